@@ -200,7 +200,7 @@ let sources: [Target] = [
             "RecordFormat", "Schemas", "Security", "WireProtocol",
         ]),
 
-    module("Events/Events", ["Codecs", "LogCore", "Primitives"]),
+    module("Events/Events", ["Codecs", "LogCore", "Primitives", "RecordFormat"]),
     module(
         "Events/EventsClient",
         ["Client", "Events", "LogCore", "Primitives", "RecordFormat", "WireProtocol"]),

@@ -125,7 +125,7 @@ extension LogTests {
         let state = try await rig.log.table(
             EventTopic<RecordBytes, RecordBytes>(
                 job.name + "-state", key: .recordBytes, value: .recordBytes))
-        #expect(state.all.keys.count { $0.starts(with: Array("pairs".utf8) + [0, 5]) } == 9)
+        #expect(state.all.keys.count { $0.starts(with: Array("pairs".utf8) + [0, 11]) } == 9)
     }
 
     @Test(

@@ -4,34 +4,52 @@ public import LogCore
 /// What a job's handler works with: the state of the record's partition, and the output. All that it
 /// changes commits with the record's position. It is valid until the handler returns.
 public final class JobContext {
-    /// The record that is being handled. For a window that closes, its key and value, at offset -1.
-    public private(set) var record = LogRecord(
-        partition: 0, offset: -1, timestamp: 0, key: nil, value: nil)
+    /// The record that is being handled. For a window that closes or a timer, its key and value, at
+    /// offset -1. A re-keyed record has the offset of its parcel, which it shares with others.
+    public var record: LogRecord {
+        if isEarly { hasShownEarlyRecord = true }
+        return current
+    }
 
-    /// The time of the event, in milliseconds since 1970: the record's timestamp, the later one of a
-    /// join's two, or the last millisecond of a window.
+    /// The time of the event, in milliseconds since 1970: the record's timestamp or what `eventTime` has
+    /// found, the later one of a join's two, the last millisecond of a window, or the time of a timer.
     public internal(set) var timestamp: Int64 = 0
 
-    var output = EventOutput()
+    let job: StreamJob
+    let effects = RoundEffects()
+    let warnings: JobWarnings
     /// nil for a job without state.
     var share: JobShare?
+    /// nil if all keys meet anyway.
+    var placement: PlacementCheck?
+    /// Ends the round without a commit, whatever a handler catches.
+    var refusal: EventLogError?
+    /// The most bytes of a record, in the topics for which that is known.
+    var recordLimits: [String: Int] = [:] {
+        didSet { leastLimit = recordLimits.values.min() ?? .max }
+    }
+    /// Whether the record is one that the job has just appended, so that it has no offset yet.
+    var isEarly = false
+    var hasShownEarlyRecord = false
+
+    private(set) var current = LogRecord(
+        partition: 0, offset: -1, timestamp: 0, key: nil, value: nil)
+    /// The number of the record's input; nil for a timer.
+    private(set) var input: Int?
+    /// For a timer, the name of what it belongs to.
+    private var owner = ""
+    /// When the round began, by this machine's clock.
+    private(set) var roundStart: Int64 = 0
     /// The latest time that windows and joins take, as of the start of the round.
     private(set) var horizon = Int64.max
-    private var topic = ""
     /// Each topic gets one copy of the record, however many handlers and windows set it aside.
-    private var copiedTo: [String] = []
-    private let job: StreamJob
-    private let warn: @Sendable (String) -> Void
-    /// When the round began, and the earliest time for the next warning, by this machine's clock.
-    private var roundStart: Int64 = 0
-    private var nextWarning: Int64 = 0
+    var copiedTo: [String] = []
+    private var leastLimit = Int.max
+    /// Whether the job has re-key steps, or is one.
+    private let isStaged: Bool
 
-    private static let warningIntervalMilliseconds: Int64 = 600_000
-    /// Clocks may differ by this much without a warning.
-    private static let clockSkewMilliseconds: Int64 = 60_000
-
-    init(_ job: StreamJob, warn: @escaping @Sendable (String) -> Void) {
-        (self.job, self.warn) = (job, warn)
+    init(_ job: StreamJob, isStaged: Bool, _ warnings: JobWarnings) {
+        (self.job, self.isStaged, self.warnings) = (job, isStaged, warnings)
     }
 
     /// Appends a record to a topic, which must exist.
@@ -41,33 +59,117 @@ public final class JobContext {
         _ value: Value, key: Key? = nil, to topic: EventTopic<Key, Value>,
         headers: [LogHeader] = [], timestamp: Int64? = nil
     ) throws {
-        try output.append(
-            value, key: key, to: topic, headers: headers, timestamp: timestamp ?? self.timestamp)
+        let record = try effects.output.encode(
+            value, key: key, for: topic, headers: headers, timestamp: timestamp ?? self.timestamp)
+        guard topic.codecs.isOfStep else { return try append(record, to: topic.name) }
+        guard topic.name == job.name else { throw undeclared("the re-key step \(topic.name)") }
+        try rekey(record)
     }
 
     /// The key's value; nil if it has none.
     public func get<Key, Value>(_ key: Key, from state: JobState<Key, Value>) throws -> Value? {
-        let key = state.keys(.value, nil, try state.codecs.required(key: key))
-        guard let bytes = try self.state().get(key) else { return nil }
+        let key = try state.codecs.required(key: key)
+        var stored = try self.state(of: state.stage).get(state.keys(state.layout.kind, nil, key))
+        if case .table(let input) = state.layout {
+            if stored == nil { stored = try formerValue(for: key, in: state) }
+            checkPlacement(of: key, in: input, for: self.input, wasFound: stored != nil)
+        }
+        guard let bytes = try state.layout.value(in: stored) else { return nil }
         return try state.codecs.value(stored: bytes)
     }
 
     /// Sets the key's value. nil deletes the key.
+    ///
+    /// - Throws: `tooLarge` if the job's state topic would not take the value.
     public func set<Key, Value>(_ value: Value?, for key: Key, in state: JobState<Key, Value>)
         throws
     {
-        let key = state.keys(.value, nil, try state.codecs.required(key: key))
-        try self.state().set(key, to: try value.flatMap(state.codecs.stored))
+        let key = state.keys(state.layout.kind, nil, try state.codecs.required(key: key))
+        let (own, bytes) = (try self.state(of: state.stage), try value.flatMap(state.codecs.stored))
+        guard case .expiring(let timeToLive) = state.layout, bytes != nil else {
+            return try own.set(key, to: bytes)
+        }
+        try setDeadline(timestamp + timeToLive, bytes, at: key, of: state.codecs.topic)
     }
 
-    func begin(_ record: LogRecord, of topic: String) {
-        (self.record, self.topic, timestamp) = (record, topic, record.timestamp.asEventTime)
+    // MARK: For the runner and the job's parts
+
+    /// The input or the timer's owner that the record comes from.
+    var source: String { input.map { job.inputs[$0].topic } ?? owner }
+
+    /// Names the record in a message.
+    var subject: String {
+        let key = current.key.map { " with the key \($0.bytes.quoted)" } ?? ""
+        guard let input else {
+            return "what is due at \(current.timestamp)\(key) in \(owner.printable), partition "
+                + "\(current.partition)"
+        }
+        return "the record\(job.inputs[input].isOfStep ? key : "") at offset \(current.offset) of "
+            + "\(source)-\(current.partition)"
+    }
+
+    func beginRound(at now: Int64) {
+        roundStart = now
+        horizon = job.futureTolerance.map { now + $0.wholeMilliseconds } ?? .max
+    }
+
+    func begin(_ record: LogRecord, of input: Int?, at time: Int64) {
+        (current, self.input, timestamp) = (record, input, time)
         if !copiedTo.isEmpty { copiedTo = [] }
+    }
+
+    /// Runs the program's closure for something of `name` that is due, as if that were a record.
+    func handleDue(
+        _ key: Bytes, _ value: Bytes?, at time: Int64, of name: String,
+        _ body: (LogRecord) throws -> Void
+    ) throws {
+        let record = LogRecord(
+            partition: share?.number ?? 0, offset: -1, timestamp: time, key: RecordBytes(key),
+            value: value.map { RecordBytes($0) })
+        begin(record, of: nil, at: time)
+        owner = name
+        try skippingFailure { try body(record) }
+    }
+
+    /// Passes the record on to this step's topic with another key, and with its own bytes and headers.
+    func forward(as key: RecordBytes?) throws {
+        let headers = current.hasHeaders ? current.headers : []
+        try rekey(NewRecord(current.value, key: key, headers: headers, timestamp: timestamp))
+    }
+
+    func append(_ record: NewRecord, to topic: String) throws {
+        try requireRoom(for: record, in: topic)
+        effects.append(record, to: topic)
+    }
+
+    private func rekey(_ record: NewRecord) throws {
+        guard let share else { throw undeclared("a re-key step") }
+        try requireRoom(for: record, in: job.name)
+        effects.append(RekeyedRecord(upstream: share.number, turn: share.turn, record: record))
+    }
+
+    func hasRoom(for record: NewRecord, in topic: String) -> Bool {
+        let size = record.approximateSize
+        return size <= leastLimit || size <= recordLimits[topic] ?? .max
+    }
+
+    private func requireRoom(for record: NewRecord, in topic: String) throws {
+        if hasRoom(for: record, in: topic) { return }
+        throw EventLogError(
+            .tooLarge,
+            "\(subject) gives a record of \(record.approximateSize) bytes, and \(topic) takes "
+                + "\(recordLimits[topic] ?? 0); raise that topic's max.message.bytes")
     }
 
     func state() throws -> PartitionState {
         guard let share else { throw undeclared("a state") }
         return share.state
+    }
+
+    /// - Parameter stage: the job or the step that has declared what is to be used.
+    func state(of stage: String) throws -> PartitionState {
+        if isStaged, stage != job.name { throw undeclared("a state of \(stage)") }
+        return try state()
     }
 
     func timers(of name: String) throws -> Timers {
@@ -77,126 +179,10 @@ public final class JobContext {
         return share.timers[index]
     }
 
-    func beginRound(at now: Int64) {
-        roundStart = now
-        horizon = job.futureTolerance.map { now + $0.wholeMilliseconds } ?? .max
-    }
-
-    /// Copies a late record to the topic for those. Without that topic the record is dropped, unless
-    /// it is late because stream time is past `horizon`.
-    func setAside(in late: String?, by timers: Timers) throws {
-        warnIfInFuture(timers.now)
-        if let late { return copy(to: late, at: timestamp) }
-        guard timers.now > horizon else { return }
-        try reject(
-            "is late because an earlier one has moved stream time to \(timers.now), in the future; "
-                + "give the windows or the join a new name")
-    }
-
-    private func warnIfInFuture(_ streamTime: Int64) {
-        guard streamTime > roundStart + Self.clockSkewMilliseconds, roundStart >= nextWarning else {
-            return
-        }
-        nextWarning = roundStart + Self.warningIntervalMilliseconds
-        warn(
-            "the job \(job.name) treats records as late from offset \(record.offset) of "
-                + "\(topic)-\(record.partition) on, because an earlier one has moved stream time to "
-                + "\(streamTime), in the future; set the job's futureTolerance, and give the windows "
-                + "or the join a new name")
-    }
-
-    /// Sets the record aside if its time is past `horizon`, and returns whether it was.
-    func setAsideIfFromFuture(in late: String?) throws -> Bool {
-        guard timestamp > horizon else { return false }
-        if let late {
-            // A broker may refuse the timestamp, so a header has it.
-            copy(
-                to: late, at: nil,
-                adding: [LogHeader("apus.timestamp", RecordBytes("\(timestamp)"))])
-        } else {
-            try reject(
-                "has the timestamp \(timestamp), which is further ahead of this machine's clock than "
-                    + "the job's futureTolerance; raise that, or give the job a topic for late "
-                    + "records or for dead letters")
-        }
-        return true
-    }
-
-    private func copy(to topic: String, at time: Int64?, adding headers: [LogHeader] = []) {
-        guard isFirstCopy(for: topic) else { return }
-        output.append(
-            NewRecord(
-                record.value, key: record.key, headers: record.headers + headers, timestamp: time),
-            to: topic)
-    }
-
-    /// Makes the record a dead letter, or throws if the job has no topic for those.
-    private func reject(_ reason: String) throws {
-        let place = "offset \(record.offset) of \(topic)-\(record.partition)"
-        let _: Void? = try orDeadLetter {
-            throw EventLogError(.invalidArgument, "the record at \(place) \(reason)")
-        }
-    }
-
-    /// nil if the record has gone to the dead letters.
-    func decode<Key, Value>(_ record: LogRecord, with codecs: Codecs<Key, Value>) throws -> (
-        Key, Value
-    )? {
-        try orDeadLetter { (try codecs.key(of: record), try codecs.value(of: record)) }
-    }
-
-    /// nil if `decode` has thrown, and the record has gone to the dead letters.
-    func orDeadLetter<Success>(_ decode: () throws -> Success) throws -> Success? {
-        do { return try decode() } catch {
-            guard let deadLetters = job.deadLetters, (error as? EventLogError)?.codecRemedy == nil
-            else { throw error }
-            guard isFirstCopy(for: deadLetters) else { return nil }
-            output.append(
-                NewRecord(deadLetter: record, of: topic, group: job.name, error: error),
-                to: deadLetters)
-            return nil
-        }
-    }
-
-    private func isFirstCopy(for topic: String) -> Bool {
-        if copiedTo.contains(topic) { return false }
-        copiedTo.append(topic)
-        return true
-    }
-
     private func undeclared(_ what: String) -> EventLogError {
-        EventLogError(.invalidArgument, "the job \(job.name) uses \(what) that it has not declared")
-    }
-}
-
-/// What a job keeps for one partition number. Blocks.
-final class JobShare {
-    let number: Int
-    let log: LogPartition
-    let state: PartitionState
-    /// In the order of `StreamJob.clocked`.
-    let timers: [Timers]
-
-    init(_ job: StreamJob, number: Int, log: LogPartition) throws {
-        let state = PartitionState(log)
-        (self.number, self.log, self.state) = (number, log, state)
-        timers = try job.clocked.map { try Timers($0.name, rules: $0.rules, in: state) }
-    }
-
-    var mayBeDue: Bool { timers.contains { $0.mayBeDue } }
-
-    /// The offset up to which the state has an input's records. It outlasts the group's offsets, which
-    /// expire, so that no record is counted twice.
-    func position(in topic: String, id: String) throws -> Int64 {
-        guard !id.isEmpty, let stored = try state.get(StateKey.job(.position, nil, Bytes(topic)))
-        else { return 0 }
-        var reader = ByteReader(stored)
-        let offset = try reader.readInt64()
-        return try reader.readBytes(count: reader.remaining) == Bytes(id) ? offset : 0
-    }
-
-    func setPosition(in topic: String, id: String, to offset: Int64) throws {
-        try state.set(
-            StateKey.job(.position, nil, Bytes(topic)), to: Bytes(numbers: offset, rest: Bytes(id)))
+        let error = EventLogError(
+            .invalidArgument, "the job \(job.name) uses \(what) that it has not declared")
+        refusal = error
+        return error
     }
 }

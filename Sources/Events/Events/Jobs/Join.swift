@@ -19,102 +19,111 @@ extension StreamJob {
         within: Duration, grace: Duration, late: String?,
         matched: @escaping @Sendable (Key, Left, Right, JobContext) throws -> Void
     ) {
-        require(min(within, grace) >= .zero, "a length of the join \(name) is negative")
+        declareJoin(name, left, right, (within, grace, late), matched: matched, unmatched: nil)
+    }
+
+    /// Like `join`. A left record that has met no partner is given to `joined` with nil, once stream time
+    /// is more than `within` plus `grace` past it. A late record has no result.
+    public mutating func leftJoin<Key, Left, Right>(
+        _ name: String, _ left: EventTopic<Key, Left>, _ right: EventTopic<Key, Right>,
+        within: Duration, grace: Duration, late: String?,
+        joined: @escaping @Sendable (Key, Left, Right?, JobContext) throws -> Void
+    ) {
+        declareJoin(
+            name, left, right, (within, grace, late),
+            matched: { try joined($0, $1, .some($2), $3) },
+            unmatched: { try joined($0, $1, .none, $2) })
+    }
+
+    private mutating func declareJoin<Key, Left, Right>(
+        _ name: String, _ left: EventTopic<Key, Left>, _ right: EventTopic<Key, Right>,
+        _ times: (within: Duration, grace: Duration, late: String?),
+        matched: @escaping @Sendable (Key, Left, Right, JobContext) throws -> Void,
+        unmatched: (@Sendable (Key, Left, JobContext) throws -> Void)?
+    ) {
+        require(min(times.within, times.grace) >= .zero, "a length of the join \(name) is negative")
+        let (within, grace) = (times.within.wholeMilliseconds, times.grace.wholeMilliseconds)
+        let isLeft = unmatched != nil
+        let keys = declare(
+            name, as: isLeft ? .leftJoin : .join,
+            rules: "\(left.name) with \(right.name) within \(within) ms, grace \(grace) ms")
         let rules = JoinRules(
-            name: name, keys: declare(name), within: within.wholeMilliseconds,
-            grace: grace.wholeMilliseconds, late: late)
+            name: name, records: JoinRecords(keys: keys, within: within), grace: grace,
+            late: times.late, isLeft: isLeft)
         add(
             Clocked(
-                name: name, rules: Bytes(numbers: rules.within, -1, rules.grace), lateTopic: late
-            ) { key, _, context in try rules.expire(key, context)
+                name: name, rules: Bytes(numbers: within, isLeft ? -3 : -2, grace),
+                formerRules: isLeft ? nil : Bytes(numbers: within, -1, grace), lateTopic: times.late
+            ) { stateKey, _, context in
+                guard let gone = try rules.records.remove(stateKey, from: try context.state()),
+                    let unmatched, gone.side == 0, !gone.record.hasMatched
+                else { return }
+                try context.handleDue(gone.key, gone.record.value, at: gone.record.time, of: name) {
+                    try unmatched(
+                        try left.codecs.key(of: $0),
+                        try left.codecs.value(stored: gone.record.value),
+                        context)
+                }
             })
+        // A step encodes its keys as this program does, so the other side's must be encoded alike.
+        let keyCodecs = left.codecs.isOfStep || right.codecs.isOfStep ? left.codecs : nil
+        let encode: @Sendable (Key) -> Bytes? = { keyCodecs?.canonical($0) }
+        let inputs = [addInput(left), addInput(right)]
         read(left) { record, context in
-            try rules.handle(record, side: 0, left.codecs, context) { key, value, other in
-                try matched(key, value, try right.codecs.value(stored: other), context)
+            try rules.handle(record, side: 0, of: inputs, left.codecs, encode, context) {
+                try matched($0, $1, try right.codecs.value(stored: $2), context)
             }
         }
         read(right) { record, context in
-            try rules.handle(record, side: 1, right.codecs, context) { key, value, other in
-                try matched(key, try left.codecs.value(stored: other), value, context)
+            try rules.handle(record, side: 1, of: inputs, right.codecs, encode, context) {
+                try matched($0, try left.codecs.value(stored: $2), $1, context)
             }
         }
     }
 }
 
-/// Stores the records of a join's two sides. Those of one key and side are numbered, and each has a timer.
+/// Matches a record with those of the other side, and keeps it until no record on time could match it.
 private struct JoinRules: Sendable {
     let name: String
-    let keys: StateKey
-    let within: Int64
+    let records: JoinRecords
     let grace: Int64
     let late: String?
+    let isLeft: Bool
 
+    /// - Parameters:
+    ///   - inputs: the numbers of the two sides' inputs.
+    ///   - encode: gives the key under which the record is stored, or nil for the record's own bytes.
     func handle<Key, Value>(
-        _ record: LogRecord, side: Int64, _ codecs: Codecs<Key, Value>, _ context: JobContext,
+        _ record: LogRecord, side: Int, of inputs: [Int], _ codecs: Codecs<Key, Value>,
+        _ encode: (Key) -> Bytes?, _ context: JobContext,
         matched: (Key, Value, _ other: Bytes?) throws -> Void
     ) throws {
         let decoded = try context.orDeadLetter {
-            (
-                try codecs.requiredKey(of: record), try codecs.key(of: record),
-                try codecs.value(of: record)
-            )
+            (try codecs.requiredKey(of: record), try codecs.value(of: record))
         }
-        guard let (rawKey, key, value) = decoded else { return }
-        let (state, timers, time) = (
-            try context.state(), try context.timers(of: name), context.timestamp
-        )
+        guard let ((key, rawKey), value) = decoded else { return }
+        let (state, timers) = (try context.state(), try context.timers(of: name))
+        let (time, ownKey) = (context.timestamp, encode(key) ?? rawKey)
+        context.samplePlacement(of: rawKey, encodedAs: ownKey, in: inputs[side])
         if try context.setAsideIfFromFuture(in: late) { return }
         if time < timers.now - grace { return try context.setAside(in: late, by: timers) }
-        timers.advance(to: time)
-        for number in try numbers(of: rawKey, side: 1 - side, in: state) {
-            guard let stored = try state.get(keys(.joinRecord, 2 * number + 1 - side, rawKey))
-            else {
-                continue
+        context.effects.advance(timers, to: time)
+        var own = JoinRecords.Record(time: time, value: codecs.storableValue(of: record))
+        let hasFormer = timers.upgradeTime.map { time <= $0 + records.within } ?? false
+        try records.forEach(of: ownKey, side: 1 - side, near: time, hasFormer: hasFormer, in: state)
+        {
+            stateKey, other in
+            if isLeft, side == 1, !other.hasMatched {
+                var marked = other
+                marked.hasMatched = true
+                try state.set(stateKey, to: marked.stored)
             }
-            var reader = ByteReader(stored)
-            let otherTime = try reader.readInt64().asEventTime
-            if abs(otherTime - time) > within { continue }
-            context.timestamp = max(time, otherTime)
-            try matched(key, value, try reader.readNullableBytes(compact: false))
+            own.hasMatched = true
+            context.timestamp = max(time, other.time)
+            try matched(key, value, other.value)
         }
-        let own = try numbers(of: rawKey, side: side, in: state)
-        let stateKey = keys(.joinRecord, 2 * own.upperBound + side, rawKey)
-        var writer = ByteWriter(capacity: 12 + (record.value?.count ?? 0))
-        writer.write(time)
-        writer.write(bytes: codecs.storableValue(of: record), compact: false)
-        try state.set(stateKey, to: writer.finish())
-        try setNumbers(own.lowerBound..<own.upperBound + 1, of: rawKey, side: side, in: state)
-        try timers.add(stateKey, at: time + within + grace + 1)
-    }
-
-    func expire(_ stateKey: Bytes, _ context: JobContext) throws {
-        let state = try context.state()
-        let (number, key) = try keys.parts(of: stateKey)
-        let side = number & 1
-        try state.set(stateKey, to: nil)
-        let left = try numbers(of: key, side: side, in: state).drop {
-            try state.get(keys(.joinRecord, 2 * $0 + side, key)) == nil
-        }
-        try setNumbers(left, of: key, side: side, in: state)
-    }
-
-    private func numbers(of key: Bytes, side: Int64, in state: PartitionState) throws -> Range<
-        Int64
-    > {
-        guard let stored = try state.get(keys(.joinRange, side, key)) else { return 0..<0 }
-        var reader = ByteReader(stored)
-        let (first, next) = (try reader.readInt64(), try reader.readInt64())
-        guard first >= 0, first <= next, next < 1 << 61, next - first <= Int32.max else {
-            throw EventLogError(.decodingFailed, "the state of the join \(name) is damaged")
-        }
-        return first..<next
-    }
-
-    private func setNumbers(
-        _ numbers: Range<Int64>, of key: Bytes, side: Int64, in state: PartitionState
-    ) throws {
-        try state.set(
-            keys(.joinRange, side, key),
-            to: numbers.isEmpty ? nil : Bytes(numbers: numbers.lowerBound, numbers.upperBound))
+        context.checkPlacement(of: ownKey, in: inputs[1 - side], for: nil, wasFound: own.hasMatched)
+        let stateKey = try records.add(own, of: ownKey, side: side, to: state)
+        context.effects.schedule(stateKey, at: time + records.within + grace + 1, in: timers)
     }
 }

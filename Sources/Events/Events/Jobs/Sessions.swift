@@ -42,23 +42,34 @@ private struct OpenSessions {
 
 /// A session closes when no record that is on time could join it any more.
 extension WindowRules {
-    func addToSession(_ value: Value, for key: Bytes, _ timers: Timers, _ context: JobContext)
+    func addToSession(
+        _ value: Value, for key: Key, encodedAs rawKey: Bytes, _ timers: Timers,
+        _ context: JobContext
+    )
         throws
     {
         let (time, gap) = (context.timestamp, shape.size)
         if time < timers.now - grace { return try context.setAside(in: late, by: timers) }
-        let stateKey = keys(.sessions, nil, key)
+        let stateKey = keys(.sessions, nil, rawKey)
         var sessions = try OpenSessions(try context.state().get(stateKey))
         let start = sessions.all.firstIndex { $0.last + gap >= time } ?? sessions.all.count
         let met = sessions.all[start...].prefix { $0.first - gap <= time }
         // In the order of time: the event lies in or after the first session, or before a later one.
         var values = try met.map { try codecs.value(stored: $0.value) }
         values.insert(value, at: met.count { $0.first <= time })
+        let sum = try values.dropFirst().reduce(values[0], combine)
         let merged = OpenSessions.Session(
             first: min(met.first?.first ?? time, time), last: max(met.last?.last ?? time, time),
-            value: try codecs.stored(try values.dropFirst().reduce(values[0], combine)))
+            value: try codecs.stored(sum))
         sessions.all.replaceSubrange(met.indices, with: [merged])
         try store(sessions, at: stateKey, context)
+        guard let updated else { return }
+        for gone in met where (gone.first, gone.last) != (merged.first, merged.last) {
+            try updated(
+                WindowUpdate(key: key, value: nil, start: gone.first, end: gone.last + 1), context)
+        }
+        try updated(
+            WindowUpdate(key: key, value: sum, start: merged.first, end: merged.last + 1), context)
     }
 
     func closeSessions(_ stateKey: Bytes, due: Int64, _ context: JobContext) throws {
@@ -83,7 +94,7 @@ extension WindowRules {
         var sessions = sessions
         if let due = sessions.all.first.map(closingTime), due < sessions.due {
             sessions.due = due
-            try context.timers(of: name).add(stateKey, at: due)
+            context.effects.schedule(stateKey, at: due, in: try context.timers(of: name))
         }
         try context.state().set(stateKey, to: sessions.stored)
     }

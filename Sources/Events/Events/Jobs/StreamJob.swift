@@ -14,27 +14,36 @@ public import LogCore
 ///     try await log.run(job)
 ///
 /// State belongs to a partition number: a record sees what records of the same number, in any input,
-/// have left. So use the record's key as the state's key. To group by something else, append the
-/// records to another topic with that key, and read that topic too.
+/// have left. So use the record's key as the state's key. To group by something else, give the
+/// records that key with `rekey`.
 ///
 /// Handlers run one at a time, on a thread of the job. They may run again for a record after a crash, so
 /// their only effects should be those through the context.
 public struct StreamJob: Sendable {
     typealias Handler = @Sendable (LogRecord, JobContext) throws -> Void
+    /// nil for a record that keeps its timestamp.
+    typealias TimeReader = @Sendable (LogRecord) throws -> Int64?
     typealias Expiry = @Sendable (_ key: Bytes, _ due: Int64, JobContext) throws -> Void
 
     struct Input: Sendable {
         let topic: String
+        /// Whether a re-key step writes it.
+        let isOfStep: Bool
         var isTable = false
         var handlers: [Handler] = []
     }
 
-    /// A window or a join: what has a stream time and timers.
+    /// What has a stream time and timers: windows, a join, timers, or a state with a time to live.
     struct Clocked: Sendable {
         let name: String
-        /// Its length, its advance (0 for sessions, -1 for a join) and its grace.
+        /// Its length, its advance (0 for sessions, negative for others) and its grace.
         let rules: Bytes
-        let lateTopic: String?
+        /// The same rules as an earlier layout of its state stored them.
+        var formerRules: Bytes?
+        var lateTopic: String?
+        /// Whether each record moves its stream time, before the record is handled. Windows and joins
+        /// move theirs only when they are given a record.
+        var followsInput = false
         let expire: Expiry
     }
 
@@ -44,6 +53,20 @@ public struct StreamJob: Sendable {
     /// The topic for input records that cannot be decoded, which is created if it is missing. Without
     /// it, such a record ends the run with `decodingFailed`, and is read again at the next one.
     public var deadLetters: String?
+
+    /// Whether a record whose handler throws goes to `deadLetters` too. What its handlers have done is
+    /// undone. By default the records before it are committed, and the run ends with the handler's error.
+    ///
+    /// An error of the job itself, such as a full disk or a stored value that cannot be decoded, always
+    /// ends the run.
+    public var skipsFailedRecords = false
+
+    /// After this long without a record, a partition that has caught up lets its stream time go on with
+    /// the clock, so that its last windows close and its timers fire. The default, nil, leaves them
+    /// waiting for the next record.
+    ///
+    /// A record that comes afterwards may be late, so results then depend on when records arrive.
+    public var quietAfter: Duration?
 
     /// How far a record's timestamp may be ahead of this machine's clock. The default, nil, is no limit.
     ///
@@ -56,8 +79,13 @@ public struct StreamJob: Sendable {
 
     private(set) var inputs: [Input] = []
     private(set) var preparations: [(topic: String, step: RecordPreparation)] = []
-    private(set) var stateNames: [String] = []
+    private(set) var states: [JobShape.Declaration] = []
     private(set) var clocked: [Clocked] = []
+    /// Its re-key steps. Each is named after the topic that it writes.
+    var steps: [StreamJob] = []
+    /// By topic.
+    var timeReaders: [String: TimeReader] = [:]
+    var board = JobBoard()
     /// The first mistake in its description, which `run` throws.
     private(set) var mistake: String?
 
@@ -83,44 +111,56 @@ public struct StreamJob: Sendable {
     public mutating func state<Key, Value>(
         _ name: String, key: RecordCodec<Key>, value: RecordCodec<Value>
     ) -> JobState<Key, Value> {
-        JobState(keys: declare(name), codecs: Codecs(topic: name, key: key, value: value))
+        JobState(
+            keys: declare(name, as: .state), codecs: Codecs(topic: name, key: key, value: value),
+            stage: self.name, layout: .plain)
     }
 
-    /// Declares a state that holds the newest value of each key of a topic, to join other inputs with.
+    /// Takes the time of a topic's events from their contents instead of their timestamps, also in the
+    /// job's re-key steps. A record without a value keeps its timestamp.
     ///
-    /// Inputs are handled in the order of their timestamps, and tables first among equal ones. So a
-    /// record sees the values of its own time, also when the job catches up.
-    public mutating func table<Key, Value>(_ topic: EventTopic<Key, Value>) -> JobState<Key, Value>
-    {
-        let (keys, codecs) = (declare(topic.name), topic.codecs)
-        read(topic, isTable: true) { record, context in
-            let key = try context.orDeadLetter {
-                if record.value != nil { _ = try codecs.value(of: record) }
-                return try codecs.requiredKey(of: record)
-            }
-            guard let key else { return }
-            let value = codecs.storableValue(of: record)
-            try context.state().set(keys(.value, nil, key), to: value?.detached)
+    ///     job.eventTime(of: orders) { _, order in order.placedAt }
+    ///
+    /// - Parameter time: returns milliseconds since 1970. It may be called more than once for a record.
+    public mutating func eventTime<Key, Value>(
+        of topic: EventTopic<Key, Value>, _ time: @escaping @Sendable (Key, Value) throws -> Int64
+    ) {
+        let codecs = topic.codecs
+        timeReaders[topic.name] = { record in
+            if record.value == nil { return nil }
+            return try time(try codecs.key(of: record), try codecs.value(of: record))
         }
-        return JobState(keys: keys, codecs: codecs)
     }
 
     mutating func read<Key, Value>(
         _ source: EventTopic<Key, Value>, isTable: Bool = false, _ handler: @escaping Handler
     ) {
-        let topic = source.name
-        if let step = source.codecs.preparation { preparations.append((topic, step)) }
-        let index = inputs.firstIndex { $0.topic == topic } ?? inputs.count
-        if index == inputs.count { inputs.append(Input(topic: topic)) }
-        inputs[index].handlers.append(handler)
-        if isTable { inputs[index].isTable = true }
+        let number = addInput(source)
+        if !source.codecs.isOfStep, let step = source.codecs.preparation {
+            preparations.append((source.name, step))
+        }
+        inputs[number].handlers.append(handler)
+        if isTable { inputs[number].isTable = true }
     }
 
-    mutating func declare(_ name: String) -> StateKey {
+    /// Makes the topic an input unless it is one, and returns its number.
+    mutating func addInput<Key, Value>(_ source: EventTopic<Key, Value>) -> Int {
+        let (topic, isOfStep) = (source.name, source.codecs.isOfStep)
         require(
-            !name.isEmpty && !name.utf8.contains(0) && !stateNames.contains(name),
+            isOfStep == steps.contains { $0.name == topic },
+            "\(topic) belongs to a re-key step, and only the job that declares it can read it, "
+                + "through what rekey returns")
+        if let number = inputs.firstIndex(where: { $0.topic == topic }) { return number }
+        inputs.append(Input(topic: topic, isOfStep: isOfStep))
+        return inputs.count - 1
+    }
+
+    /// - Parameter rules: what must not change while the state has this name.
+    mutating func declare(_ name: String, as kind: JobShape.Kind, rules: String = "") -> StateKey {
+        require(
+            !name.isEmpty && !name.utf8.contains(0) && !states.contains { $0.name == name },
             "the name \"\(name)\" of a state is empty, holds a zero or is used twice")
-        stateNames.append(name)
+        states.append(JobShape.Declaration(stage: self.name, kind: kind, name: name, rules: rules))
         return StateKey(name: name)
     }
 
@@ -136,19 +176,43 @@ public struct StreamJob: Sendable {
 public struct JobState<Key, Value>: Sendable {
     let keys: StateKey
     let codecs: Codecs<Key, Value>
+    /// The name of the job or the step that has declared it.
+    let stage: String
+    let layout: StateLayout
+}
+
+/// How a state stores its values.
+enum StateLayout: Sendable {
+    case plain
+    /// Like `plain`. The input with this number writes them.
+    case table(input: Int)
+    /// In `Deadline`s, this many milliseconds after they were set.
+    case expiring(timeToLive: Int64)
+
+    var kind: StateKey.Kind { if case .expiring = self { .deadline } else { .value } }
+
+    /// The program's value in what the state holds under a key.
+    func value(in stored: Bytes?) throws -> Bytes? {
+        guard case .expiring = self else { return stored }
+        return try stored.flatMap { try Deadline($0).value }
+    }
 }
 
 extension Codecs {
     /// For a record that is stored by its key.
-    func requiredKey(of record: LogRecord) throws -> Bytes {
-        _ = try key(of: record)
+    func requiredKey(of record: LogRecord) throws -> (decoded: Key, raw: Bytes) {
+        let decoded = try key(of: record)
         guard let key = record.key else {
             throw EventLogError(
                 .decodingFailed,
                 "the record at offset \(record.offset) of \(topic)-\(record.partition) has no key")
         }
-        return key.bytes
+        return (decoded, key.bytes)
     }
+
+    /// The key as this program encodes it, which another program may have done differently. nil if the
+    /// codec only decodes.
+    func canonical(_ key: Key) -> Bytes? { (try? encode(key: key))?.bytes }
 
     func required(key: Key) throws -> Bytes {
         guard let bytes = try encode(key: key) else {

@@ -41,6 +41,20 @@ public struct ClosedWindow<Key, Value> {
 
 extension ClosedWindow: Sendable where Key: Sendable, Value: Sendable {}
 
+/// A change to the value of one key in a window that is still open.
+public struct WindowUpdate<Key, Value> {
+    /// The key.
+    public let key: Key
+    /// All values so far, combined. nil for a session that has become part of one with other bounds.
+    public let value: Value?
+    /// The window's first millisecond since 1970. For a session, that of its first event.
+    public let start: Int64
+    /// The millisecond after its last one. For a session, after that of its last event.
+    public let end: Int64
+}
+
+extension WindowUpdate: Sendable where Key: Sendable, Value: Sendable {}
+
 /// Values by key and window, from `StreamJob.windows`. `JobContext.add` adds to them.
 public struct JobWindows<Key, Value>: Sendable {
     let base: WindowRules<Key, Value>
@@ -50,7 +64,8 @@ extension StreamJob {
     /// Declares values by key and window of event time. Each is given to `closed` once, and then deleted.
     ///
     /// *Stream time* is the latest timestamp that has been added in a partition. A window closes when
-    /// stream time is `grace` past its end, so the last windows of a quiet partition stay open.
+    /// stream time is `grace` past its end, so the last windows of a quiet partition stay open
+    /// unless the job has `quietAfter`.
     ///
     /// - Parameters:
     ///   - name: unique in the job. The stored values belong to it, so another shape or grace needs
@@ -65,16 +80,42 @@ extension StreamJob {
         combine: @escaping @Sendable (Value, Value) throws -> Value,
         closed: @escaping @Sendable (ClosedWindow<Key, Value>, JobContext) throws -> Void
     ) -> JobWindows<Key, Value> {
+        declareWindows(
+            name, shape, grace, late, Codecs(topic: name, key: key, value: value), combine: combine,
+            closed: closed, updated: nil)
+    }
+
+    /// Like the form without `updated`, which gets each window's new value whenever something is added.
+    public mutating func windows<Key, Value>(
+        _ name: String, _ shape: WindowShape, grace: Duration, late: String?,
+        key: RecordCodec<Key>, value: RecordCodec<Value>,
+        combine: @escaping @Sendable (Value, Value) throws -> Value,
+        closed: @escaping @Sendable (ClosedWindow<Key, Value>, JobContext) throws -> Void,
+        updated: @escaping @Sendable (WindowUpdate<Key, Value>, JobContext) throws -> Void
+    ) -> JobWindows<Key, Value> {
+        declareWindows(
+            name, shape, grace, late, Codecs(topic: name, key: key, value: value), combine: combine,
+            closed: closed, updated: updated)
+    }
+
+    private mutating func declareWindows<Key, Value>(
+        _ name: String, _ shape: WindowShape, _ grace: Duration, _ late: String?,
+        _ codecs: Codecs<Key, Value>, combine: @escaping WindowRules<Key, Value>.Combine,
+        closed: @escaping WindowRules<Key, Value>.Closed, updated: WindowRules<Key, Value>.Updated?
+    ) -> JobWindows<Key, Value> {
         require(
             shape.isValid,
             "the windows \(name) must advance by at least 1 ms and a thousandth of their size, "
                 + "and by at most their size")
         require(grace >= .zero, "the grace of the windows \(name) is negative")
+        let grace = grace.wholeMilliseconds
+        let cut =
+            shape.advance.map { "\(shape.size) ms every \($0) ms" } ?? "a gap of \(shape.size) ms"
         let rules = WindowRules(
-            name: name, keys: declare(name), codecs: Codecs(topic: name, key: key, value: value),
-            shape: shape, grace: grace.wholeMilliseconds, late: late, combine: combine,
-            closed: closed)
-        let numbers = Bytes(numbers: shape.size, shape.advance ?? 0, rules.grace)
+            stage: self.name, keys: declare(name, as: .windows, rules: "\(cut), grace \(grace) ms"),
+            codecs: codecs, shape: shape, grace: grace, late: late, combine: combine,
+            closed: closed, updated: updated)
+        let numbers = Bytes(numbers: shape.size, shape.advance ?? 0, grace)
         add(
             Clocked(name: name, rules: numbers, lateTopic: late) {
                 try rules.expire($0, due: $1, $2)
@@ -94,43 +135,53 @@ extension JobContext {
 
 /// Adds to windows and closes them. Each stored window has a timer.
 final class WindowRules<Key, Value>: Sendable {
-    let name: String
+    typealias Combine = @Sendable (Value, Value) throws -> Value
+    typealias Closed = @Sendable (ClosedWindow<Key, Value>, JobContext) throws -> Void
+    typealias Updated = @Sendable (WindowUpdate<Key, Value>, JobContext) throws -> Void
+
+    let stage: String
     let keys: StateKey
     let codecs: Codecs<Key, Value>
     let shape: WindowShape
     let grace: Int64
     let late: String?
-    let combine: @Sendable (Value, Value) throws -> Value
-    let closed: @Sendable (ClosedWindow<Key, Value>, JobContext) throws -> Void
+    let combine: Combine
+    let closed: Closed
+    let updated: Updated?
 
     init(
-        name: String, keys: StateKey, codecs: Codecs<Key, Value>, shape: WindowShape, grace: Int64,
-        late: String?, combine: @escaping @Sendable (Value, Value) throws -> Value,
-        closed: @escaping @Sendable (ClosedWindow<Key, Value>, JobContext) throws -> Void
+        stage: String, keys: StateKey, codecs: Codecs<Key, Value>, shape: WindowShape, grace: Int64,
+        late: String?, combine: @escaping Combine, closed: @escaping Closed, updated: Updated?
     ) {
-        (self.name, self.keys, self.codecs, self.shape) = (name, keys, codecs, shape)
-        (self.grace, self.late, self.combine, self.closed) = (grace, late, combine, closed)
+        (self.stage, self.keys, self.codecs, self.shape) = (stage, keys, codecs, shape)
+        (self.grace, self.late) = (grace, late)
+        (self.combine, self.closed, self.updated) = (combine, closed, updated)
     }
 
+    var name: String { codecs.topic }
+
     func add(_ value: Value, for key: Key, _ context: JobContext) throws {
-        let (timers, time) = (try context.timers(of: name), context.timestamp)
-        let key = try codecs.required(key: key)
+        let (state, time) = (try context.state(of: stage), context.timestamp)
+        let (timers, rawKey) = (try context.timers(of: name), try codecs.required(key: key))
         if try context.setAsideIfFromFuture(in: late) { return }
-        timers.advance(to: time)
+        context.effects.advance(timers, to: time)
         guard let advance = shape.advance else {
-            return try addToSession(value, for: key, timers, context)
+            return try addToSession(value, for: key, encodedAs: rawKey, timers, context)
         }
         var start = time - time % advance
         while start + shape.size > time, start >= 0 {
             let due = start + shape.size + grace
             if due <= timers.now { return try context.setAside(in: late, by: timers) }
-            let (stateKey, state) = (keys(.window, start, key), try context.state())
-            var isNew = false
+            let stateKey = keys(.window, start, rawKey)
+            var (isNew, sum) = (false, value)
             try state.update(stateKey) { old in
                 isNew = old == nil
-                return try codecs.stored(isNew ? value : combine(codecs.value(stored: old), value))
+                if !isNew { sum = try combine(codecs.value(stored: old), value) }
+                return try codecs.stored(sum)
             }
-            if isNew { try timers.add(stateKey, at: due) }
+            if isNew { context.effects.schedule(stateKey, at: due, in: timers) }
+            try updated?(
+                WindowUpdate(key: key, value: sum, start: start, end: start + shape.size), context)
             start -= advance
         }
     }
@@ -148,14 +199,11 @@ final class WindowRules<Key, Value>: Sendable {
     func close(_ key: Bytes, _ value: Bytes?, start: Int64, end: Int64, _ context: JobContext)
         throws
     {
-        let record = LogRecord(
-            partition: context.share?.number ?? 0, offset: -1, timestamp: end - 1,
-            key: RecordBytes(key), value: value.map { RecordBytes($0) })
-        context.begin(record, of: name)
-        try closed(
-            ClosedWindow(
+        try context.handleDue(key, value, at: end - 1, of: name) { record in
+            let window = ClosedWindow(
                 key: try codecs.key(of: record), value: try codecs.value(stored: value),
-                start: start,
-                end: end), context)
+                start: start, end: end)
+            try closed(window, context)
+        }
     }
 }

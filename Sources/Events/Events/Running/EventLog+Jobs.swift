@@ -1,3 +1,4 @@
+internal import ApusPrimitives
 internal import LogCore
 
 extension EventLog {
@@ -12,95 +13,173 @@ extension EventLog {
     ///   a cluster are waited out once the job has started. Whatever the error, a later call goes on
     ///   without losing or repeating anything.
     public func run(_ job: StreamJob, until stop: StopPoint = .cancelled) async throws {
-        while true {
-            do { return try await runOnce(job, until: stop) } catch let error as EventLogError {
-                // The state has a value that the codec is not prepared for, such as one of an older
-                // schema. Handlers cannot wait, so the job starts again from its last commit.
-                guard let remedy = error.codecRemedy else { throw error }
-                try await backend.persist {
-                    try await remedy()
-                    return true
-                }
-            }
-        }
-    }
-
-    private func runOnce(_ job: StreamJob, until stop: StopPoint) async throws {
-        let (name, topics) = (try Self.checked(job.name), job.inputs.map(\.topic))
-        if let mistake = job.mistake ?? (topics.isEmpty ? "it has no input" : nil) {
-            throw EventLogError(.invalidArgument, "the job \(name) cannot run: \(mistake)")
-        }
-        if job.futureTolerance ?? .zero < .zero {
-            throw EventLogError(
-                .invalidArgument, "the futureTolerance of the job \(name) is negative")
-        }
-        let sideTopics = (job.clocked.map(\.lateTopic) + [job.deadLetters]).compactMap(\.self)
-        if !job.stateNames.isEmpty {
-            try StateLogs.requireAbsent(of: name, from: topics + sideTopics)
-            try await requireState(of: name, reading: topics)
-        }
-        var facts: [TopicFacts] = []
-        for topic in topics { facts.append(try await backend.describe(topic)) }
-        let partitions = facts[0].partitions
-        guard facts.allSatisfy({ $0.partitions == partitions }) else {
-            let counts = zip(topics, facts).map { "\($0) has \($1.partitions)" }
-            throw EventLogError(
-                .partitionsDiffer,
-                "the inputs of the job \(name) need the same number of partitions, so that equal keys "
-                    + "meet: \(counts.joined(separator: ", "))")
-        }
-        for topic in sideTopics {
-            try await ensureSideTopic(topic, partitions: partitions, sources: topics)
-        }
-        let logs =
-            job.stateNames.isEmpty
-            ? nil : try await StateLogs(job: name, partitions: partitions, in: self)
+        job.board.failure = nil
+        let post = job.board.add(job.name)
+        defer { job.board.remove(post) }
         do {
-            try await backend.work(
-                WorkRequest(topics: topics, name: name, instance: instance),
-                preparing: job.preparations
-            ) { feed in
-                let runner = JobRunner(job, inputs: facts, logs) { [backend] in
-                    backend.reportStall($0)
-                }
-                var loop = WorkLoop(feed, runner, until: stop)
-                try await loop.run { try await runner.round(&$0) }
-            }
+            try job.validate()
+            try await JobRun(job, in: self, until: stop, post: post).run()
+        } catch let failure as StepFailure {
+            let reason =
+                "the job \(job.name) stops at \(failure.subject): \("\(failure.error)".printable)"
+            job.board.failure = reason
+            backend.reportStall(reason)
+            throw failure.error
         } catch {
-            await logs?.close()
+            if !(error is CancellationError) { job.board.failure = "\(error)" }
             throw error
         }
-        await logs?.close()
+    }
+}
+
+/// One call of `run`: the job's stages, side by side.
+///
+/// The steps start when the last stage has committed, because only that stage knows whether the job's
+/// shape may follow the stored one. They end when it does.
+final class JobRun: Sendable {
+    let job: StreamJob
+    let log: EventLog
+    let shape: JobShape
+    let ownTopics: [String]
+    let warnings: JobWarnings
+    /// The backend's, with each stage's share of the memory.
+    let runtime: EventRuntime
+    /// The most bytes of a record, by topic, as far as they are known.
+    let recordLimits = Watched<[String: Int]>([:])
+    private let stop: StopPoint
+    private let post: Int
+    private let hasStarted = Watched(false)
+
+    /// What a batch adds to the estimated size of its one record.
+    private static let batchOverhead = 64
+
+    init(_ job: StreamJob, in log: EventLog, until stop: StopPoint, post: Int) {
+        (self.job, self.log, self.stop, self.post) = (job, log, stop, post)
+        (shape, ownTopics, warnings) = (JobShape(job), job.ownTopics, JobWarnings(log.backend))
+        var runtime = log.backend.runtime
+        runtime.limits.cacheBytes /= job.stages.count
+        runtime.limits.inboxBytes /= job.stages.count
+        self.runtime = runtime
     }
 
-    /// Throws if the job is past the start of an input and has no state topic. It would go on with
-    /// wrong results.
-    private func requireState(of name: String, reading topics: [String]) async throws {
-        let state = StateLogs.topic(of: name)
-        func exists() async throws -> Bool {
-            do { _ = try await backend.describe(state) } catch let error as EventLogError
-                where error.kind == .unknownTopic
-            {
-                return false
+    func run() async throws {
+        while true {
+            do { return try await runStages() } catch is JobStage.Outdated {
+            } catch let error as EventLogError where error.kind == .unavailable && hasStarted.value
+            {}
+            try await runtime.sleep(milliseconds: 200)
+        }
+    }
+
+    private func runStages() async throws {
+        var last = try await JobStage(job, isStep: false, log.backend)
+        try await last.createTopics(in: log)
+        var runners: [JobRunner] = []
+        let mayStart = Watched(false)
+        do {
+            for stage in last.all {
+                let logs =
+                    stage.hasState
+                    ? try await StateLogs(
+                        job: stage.job.name, partitions: stage.partitions, in: log) : nil
+                runners.append(JobRunner(stage, of: self, logs, hasCommitted: mayStart))
+                try await findRecordLimits(of: stage)
             }
-            return true
+            try await run(runners, steps: mayStart)
+        } catch {
+            for runner in runners { await runner.logs?.close() }
+            throw error
         }
-        if try await exists() { return }
-        var hasBegun = false
-        for topic in topics where !hasBegun {
-            let starts = try await backend.offsets(of: topic, at: .earliest)
-            let positions = try await backend.positions(of: name, in: topic)
-            hasBegun = starts.enumerated().contains { positions[$0] ?? 0 > $1 }
+        for runner in runners { await runner.logs?.close() }
+    }
+
+    private func run(_ runners: [JobRunner], steps mayStart: Watched<Bool>) async throws {
+        if runners.count == 1 { return try await work(runners[0], until: stop, post: post) }
+        try await withThrowingTaskGroup { group in
+            group.addTask { try await self.work(runners[0], until: self.stop, post: self.post) }
+            for runner in runners.dropFirst() {
+                group.addTask {
+                    try await mayStart.wait { $0 ? () : nil }
+                    let post = self.job.board.add(runner.stage.job.name)
+                    defer { self.job.board.remove(post) }
+                    try await self.work(runner, until: .cancelled, post: post)
+                }
+            }
+            // A step ends only with an error.
+            try await group.next()
+            group.cancelAll()
         }
-        guard hasBegun else { return }
-        // Another instance may have created it just now, and one broker may not know that yet.
-        for _ in 0..<10 {
-            try await Task.sleep(for: .milliseconds(100))
-            if try await exists() { return }
+    }
+
+    private func work(_ runner: JobRunner, until stop: StopPoint, post: Int) async throws {
+        let stage = runner.stage.job
+        var request = WorkRequest(
+            topics: stage.inputs.map(\.topic), name: stage.name, instance: log.instance)
+        request.claim = runner.logs.map { logs in
+            WorkRequest.StateClaim(stateTopic: logs.topic, shape: shape.stored) { [shape] running in
+                _ = try shape.following(try JobShape(stored: running))
+            } onWait: { reason in
+                stage.board.update(post) {
+                    ($0.phase, $0.reason) = (reason == nil ? .starting : .waiting, reason)
+                }
+            }
         }
-        throw EventLogError(
-            .unknownTopic,
-            "the job \(name) has positions, but its state \(state) is missing; reset it to .earliest, "
-                + "or to go on with an empty state, ensure that topic with .newestPerKey")
+        do {
+            try await log.backend.work(request, preparing: stage.preparations) { feed in
+                hasStarted.update { $0 = true }
+                try await runner.run(on: feed, until: stop, post: post)
+            }
+        } catch let error as EventLogError where error.kind == .tooLarge {
+            guard let output = runner.uncommitted, try await learnRecordLimits(from: output) else {
+                throw error
+            }
+            throw JobStage.Outdated()
+        }
+    }
+
+    // MARK: Records that are too large
+
+    // A handler gets an error for a record or a value that its topic would not take. So the record can be
+    // named or skipped, and the others commit.
+
+    private func findRecordLimits(of stage: JobStage) async throws {
+        let name = stage.job.name
+        let own = (stage.hasState ? [StateLogs.topic(of: name)] : []) + (stage.isStep ? [name] : [])
+        for topic in own + stage.job.sideTopics where recordLimits.value[topic] == nil {
+            guard let limit = try await log.backend.recordLimit(of: topic),
+                !limit.isAfterCompression
+            else { continue }
+            recordLimits.update { $0[topic] = limit.bytes - Self.batchOverhead }
+        }
+    }
+
+    /// Finds the limits of other topics when a commit has been refused. Returns whether one is new.
+    private func learnRecordLimits(from output: EventOutput) async throws -> Bool {
+        let before = recordLimits.value
+        for part in output.parts {
+            let largest = part.records.map(\.approximateSize).max() ?? 0
+            guard let limit = try await log.backend.recordLimit(of: part.topic),
+                largest + Self.batchOverhead > limit.bytes
+            else { continue }
+            // With compression, only the size that has failed is known to be too much.
+            let bytes =
+                limit.isAfterCompression
+                ? largest - Self.batchOverhead : limit.bytes - Self.batchOverhead
+            recordLimits.update { $0[part.topic] = min($0[part.topic] ?? .max, bytes) }
+        }
+        return recordLimits.value != before
+    }
+
+    /// The limits as a stage's handlers need them. A re-keyed record must fit the step's topic in a
+    /// parcel, and the states in which it may have to wait.
+    func recordLimits(for stage: JobStage) -> [String: Int] {
+        var limits = recordLimits.value
+        guard stage.isStep else { return limits }
+        let reader = job.stages.first { $0.steps.contains { $0.name == stage.job.name } }
+        let both = [
+            limits[stage.job.name], reader.flatMap { limits[StateLogs.topic(of: $0.name)] },
+        ]
+        limits[stage.job.name] = both.compactMap(\.self).min().map { $0 - Parcel.overhead }
+        return limits
     }
 }

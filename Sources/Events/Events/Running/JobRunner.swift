@@ -1,79 +1,287 @@
 internal import ApusPrimitives
 internal import LogCore
+internal import Synchronization
 
-/// Runs a job's handlers over an inbox, in the order of the records' timestamps.
+/// The `Worker` of one stage of a job. It does all that a round needs from the backend, and runs the
+/// `StageRounds` on the stage's thread.
 ///
-/// A round ends when a partition's next record has not arrived, because it may be the earliest. It also
-/// ends when it is large or has taken long. Timers fire before the next record, in this round or the
-/// next, so results do not depend on where rounds end.
-///
-/// It is safe to send: one task uses it, and waits while it works on the job's thread.
+/// It is safe to send: one task uses it, and waits while it works on the stage's thread.
 final class JobRunner: Worker, @unchecked Sendable {
-    /// Of output and changes to the state.
-    private static let roundBytes = 4 << 20
-    private static let roundTime = Duration.milliseconds(200)
-    /// Of all partitions together.
-    private static let cacheBytes = 32 << 20
+    /// A merge that has waited this long gets new ends, and the wait is reported.
+    private static let longWaitMilliseconds: Int64 = 10_000
 
-    let mergesByTime = true
-    private let job: StreamJob
-    /// In the order of the job's inputs.
-    private let facts: [TopicFacts]
-    private let logs: StateLogs?
+    let drainsFeed = true
+    let stage: JobStage
+    let logs: StateLogs?
+    /// The output of the last round, until it is committed.
+    private(set) var uncommitted: EventOutput?
+    private let run: JobRun
+    private let hasCommitted: Watched<Bool>
     /// One real thread, which a queue of Dispatch is not. Each thread has its own arena in malloc, and
-    /// each arena would keep the memory of a whole cache.
-    private let thread = BackgroundThreads()
-    private let context: JobContext
-    private var shares: [Int: JobShare] = [:]
-    private var began = ContinuousClock.now
-    private var steps = 0
-    private var isRoundOver = false
+    /// each arena would keep the memory of a whole cache. nil in a simulation.
+    private let thread: BackgroundThreads?
+    private let isCancelled = Atomic(false)
+    private var stop = StopPoint.cancelled
+    private var post = 0
+    /// nil until the epoch's partitions are loaded.
+    private var epoch: Epoch?
+    private var nextTrim: MonotonicTime
+    /// How far the job has read its steps' topics, where that is not deleted yet.
+    private var untrimmed: [Place: Int64] = [:]
 
-    init(
-        _ job: StreamJob, inputs: [TopicFacts], _ logs: StateLogs?,
-        warn: @escaping @Sendable (String) -> Void
-    ) {
-        (self.job, facts, self.logs) = (job, inputs, logs)
-        context = JobContext(job, warn: warn)
+    private struct Epoch {
+        let rounds: StageRounds
+        let inbox: Inbox
+        let laneCount: Int
+        /// The inbox's count of deliveries when the topics were last checked, and the ends last asked for.
+        var checked = -1
+        var vouched = -1
+        var hasTargets = false
+        /// Since when the merge has waited without handling a record.
+        var waitingSince: MonotonicTime?
     }
 
-    var hasWork: Bool { shares.values.contains { $0.mayBeDue } }
+    /// - Parameter hasCommitted: is set by the first commit.
+    init(_ stage: JobStage, of run: JobRun, _ logs: StateLogs?, hasCommitted: Watched<Bool>) {
+        (self.stage, self.run, self.logs, self.hasCommitted) = (stage, run, logs, hasCommitted)
+        thread = run.runtime.executor == nil ? BackgroundThreads() : nil
+        nextTrim = run.runtime.now.adding(milliseconds: run.runtime.limits.trimMilliseconds)
+    }
 
-    func reset() { shares = [:] }
+    private var backend: any EventBackend { run.log.backend }
+    private var now: MonotonicTime { run.runtime.now }
 
-    nonisolated(nonsending) func prepare(_ places: [Place]) async throws {
-        guard let logs else { return }
-        for place in places where shares[place.partition] == nil {
-            let number = place.partition
-            guard number < facts[0].partitions else {
-                throw EventLogError(
-                    .partitionsDiffer,
-                    "\(place.topic) has got more partitions than the state of the job \(job.name) has"
-                )
-            }
-            let log = try await logs.load(number)
-            try await onThread {
-                $0.shares[number] = try JobShare($0.job, number: number, log: log)
-            }
+    nonisolated(nonsending) func run(on feed: any WorkFeed, until stop: StopPoint, post: Int)
+        async throws
+    {
+        (self.stop, self.post) = (stop, post)
+        var loop = WorkLoop(feed, self, until: stop, run.runtime)
+        try await loop.run { _ in try await round() }
+        try await trim()
+    }
+
+    // MARK: Worker
+
+    var patience: Int64? {
+        guard let epoch else { return nil }
+        if needsAnotherRound { return 0 }
+        let times = [
+            wakeUpTime, untrimmed.isEmpty ? nil : nextTrim,
+            epoch.waitingSince.map { _ in now.adding(milliseconds: 1000) },
+        ]
+        return times.compactMap(\.self).min().map {
+            min(max($0.milliseconds(since: now), 20), 60_000)
         }
     }
 
-    nonisolated(nonsending) func round(_ inbox: inout Inbox) async throws -> EventOutput {
-        let output: EventOutput
-        (inbox, output) = try await onThread { [inbox] runner in
-            var inbox = inbox
-            let output = try runner.work(on: &inbox)
-            return (inbox, output)
+    private var needsAnotherRound: Bool {
+        guard let rounds = epoch?.rounds else { return false }
+        return rounds.isUnfinished || rounds.merge.needsEnds || rounds.failure != nil
+            || rounds.shares.contains { $0.mayBeDue }
+    }
+
+    private var wakeUpTime: MonotonicTime? {
+        epoch.flatMap { $0.rounds.shares.compactMap($0.rounds.wakeUpTime).min() }
+    }
+
+    func hasWork(in inbox: Inbox) -> Bool {
+        needsAnotherRound || epoch?.rounds.merge.hasRecords == true || epoch?.waitingSince != nil
+            || wakeUpTime.map { $0 <= now } == true
+    }
+
+    func isAtTargets(of inbox: Inbox) -> Bool {
+        !needsAnotherRound && epoch?.rounds.merge.isAtTargets == true
+    }
+
+    func reset() {
+        (epoch, uncommitted) = (nil, nil)
+        // The feed may have said that it waits for other instances.
+        stage.job.board.update(post) { post in
+            post.partitions = []
+            if post.phase == .running { post.phase = .starting }
         }
-        return output
+    }
+
+    nonisolated(nonsending) func prepare(_ inbox: Inbox, _ feed: any WorkFeed) async throws -> Bool
+    {
+        if let failure = epoch?.rounds.failure { try await resolve(failure) }
+        if let logs, epoch?.checked != inbox.deliveries || epoch?.laneCount != inbox.lanes.count {
+            try await stage.requireUnchanged(state: logs, backend)
+        }
+        if epoch?.laneCount != inbox.lanes.count, try await !load(inbox) { return false }
+        epoch?.checked = inbox.deliveries
+        guard let merge = epoch?.rounds.merge else { return false }
+        if stop.isAtEnd, !stage.steps.isEmpty, epoch?.hasTargets == false {
+            merge.setTargets(try await feed.ends(of: stage.upstreamPlaces, includingOpen: false))
+            epoch?.hasTargets = true
+        }
+        if wantsEnds {
+            let began = now
+            merge.setEnds(try await feed.ends(of: merge.watchedPlaces, includingOpen: true))
+            epoch?.rounds.endsTime = began
+            epoch?.vouched = inbox.deliveries
+        }
+        if now >= nextTrim { try await trim() }
+        return true
     }
 
     nonisolated(nonsending) func didCommit(_ output: EventOutput, ends: [Place: Int64]) async throws
     {
+        uncommitted = nil
+        guard let rounds = epoch?.rounds else { return }
+        var counts = exchange(&rounds.context.effects.counts, with: JobBoard.Counts())
+        counts.commits = 1
+        stage.job.board.update(post, adding: counts) { post in
+            if rounds.shares.isEmpty { return }
+            post.partitions = rounds.shares.map { ($0.number, $0.turn > 0 ? $0.turn : nil) }
+        }
+        if !hasCommitted.value { hasCommitted.update { $0 = true } }
+        for input in rounds.merge.inputs where stage.job.inputs[input.number].isOfStep {
+            untrimmed[input.lane.place] = input.lane.position
+        }
+        // The job's own output has moved the ends of these inputs.
+        let written = Set(output.parts.map(\.topic))
+        if !written.isDisjoint(with: stage.upstreamInputs) { epoch?.hasTargets = false }
+        if !written.isDisjoint(with: stage.ordinaryInputs) {
+            rounds.merge.forgetEnds()
+            epoch?.vouched = -1
+        }
         guard let logs else { return }
-        for part in output.parts {
-            guard let number = part.partition, let log = shares[number]?.log else { continue }
-            try await logs.didCommit(part.records, to: log, next: ends[Place(part.topic, number)])
+        for part in output.parts where part.topic == logs.topic {
+            guard let share = rounds.shares.first(where: { $0.number == part.partition }) else {
+                continue
+            }
+            try await logs.didCommit(
+                part.records, to: share.log, next: ends[Place(part.topic, share.number)])
+        }
+    }
+
+    // MARK: Before a round
+
+    /// Prepares a codec that was not prepared, which a handler cannot wait for. Throws any other failure.
+    private nonisolated(nonsending) func resolve(_ failure: StepFailure) async throws {
+        guard let remedy = (failure.error as? EventLogError)?.codecRemedy else {
+            throw StepFailure(error: translating(failure.error), subject: failure.subject)
+        }
+        try await backend.persist {
+            try await remedy()
+            return true
+        }
+        epoch?.rounds.failure = nil
+    }
+
+    /// Returns false if the instance has some of a partition number's inputs and not the others.
+    private nonisolated(nonsending) func load(_ inbox: Inbox) async throws -> Bool {
+        let numbers = Set(inbox.lanes.map(\.place.partition)).sorted()
+        if logs != nil,
+            let lane = inbox.lanes.first(where: { $0.place.partition >= stage.partitions })
+        {
+            throw stage.isStaged ? JobStage.Outdated() : stage.grownError(of: lane.place.topic)
+        }
+        // Another instance has the others, and would write the same partition of the state.
+        if logs != nil, inbox.lanes.count != numbers.count * stage.job.inputs.count {
+            let reason = "it has only some inputs of a partition; do other programs use its group?"
+            publish(.waiting, reason)
+            return false
+        }
+        publish(.restoring)
+        let (loader, lanes) = (StageLoader(stage: stage, run: run), inbox.lanes.count)
+        var loaded: [(number: Int, log: LogPartition)] = []
+        for number in numbers {
+            if let logs { loaded.append((number, try await logs.load(number))) }
+        }
+        let former = stage.isStep || loaded.isEmpty ? nil : try await loader.formerShape()
+        epoch = nil
+        let built = Unsent(inbox)
+        let rounds = try await onThread { [loaded] runner in
+            Unsent(try runner.makeRounds(loaded, built.value, loader, former))
+        }.value
+        try await loader.requireNothingLost(in: Set(rounds.shares.filter(\.isNew).map(\.number)))
+        epoch = Epoch(rounds: rounds, inbox: inbox, laneCount: lanes)
+        stage.job.board.update(post) { $0.partitions = numbers.map { ($0, nil) } }
+        publish(.running)
+        return true
+    }
+
+    /// Blocks.
+    ///
+    /// - Parameter former: nil if the stage does not keep the job's shape.
+    private func makeRounds(
+        _ logs: [(number: Int, log: LogPartition)], _ inbox: Inbox, _ loader: StageLoader,
+        _ former: JobShape?
+    ) throws -> StageRounds {
+        let context = JobContext(stage.job, isStaged: stage.isStaged, run.warnings)
+        context.recordLimits = run.recordLimits(for: stage)
+        if !logs.isEmpty, stage.partitions > 1, stage.job.inputs.count > 1 {
+            context.placement = PlacementCheck(
+                stage.job, partitions: stage.partitions, run.warnings)
+        }
+        let shares = try logs.map { try loader.share($0.number, in: $0.log, for: context) }
+        if let former { for share in shares { try loader.adoptShape(in: share, former: former) } }
+        return try StageRounds(stage, of: run, context, shares, inbox)
+    }
+
+    /// A merge that waits keeps its ends. New ones could be ahead again each time that it has caught up.
+    private var wantsEnds: Bool {
+        guard let epoch else { return false }
+        let (rounds, merge) = (epoch.rounds, epoch.rounds.merge)
+        if merge.awaited != nil {
+            return now > rounds.endsTime.adding(milliseconds: Self.longWaitMilliseconds)
+        }
+        return merge.needsEnds
+            || (merge.waits && epoch.vouched != epoch.inbox.deliveries && merge.hasRecords)
+            || wakeUpTime.map { $0 <= now && $0 > rounds.endsTime } == true
+    }
+
+    /// Deletes the parcels that the stage has committed. If that fails, they only take space.
+    private nonisolated(nonsending) func trim() async throws {
+        nextTrim = now.adding(milliseconds: run.runtime.limits.trimMilliseconds)
+        if untrimmed.isEmpty { return }
+        do {
+            try await backend.trim(before: untrimmed)
+        } catch let error as EventLogError {
+            if error.kind == .unavailable { return }
+            run.warnings.warn(
+                .trimming,
+                "the job \(stage.job.name) cannot trim its steps' topics, which grow: \(error)")
+        }
+        untrimmed = [:]
+    }
+
+    private func publish(_ phase: JobStatus.Phase, _ reason: String? = nil) {
+        stage.job.board.update(post) { ($0.phase, $0.reason) = (phase, reason) }
+        if let reason { run.warnings.warn(.waiting, "the job \(stage.job.name) waits: \(reason)") }
+    }
+
+    // MARK: A round
+
+    private nonisolated(nonsending) func round() async throws -> EventOutput {
+        guard let rounds = epoch?.rounds else { return EventOutput() }
+        let handledBefore = rounds.context.effects.counts.handled
+        let output = try await withTaskCancellationHandler {
+            try await onThread { runner in
+                try runner.epoch?.rounds.round { runner.isCancelled.load(ordering: .relaxed) }
+            }
+        } onCancel: {
+            isCancelled.store(true, ordering: .relaxed)
+        }
+        uncommitted = output
+        noteWait(
+            for: rounds.merge.awaited,
+            hasMoved: rounds.context.effects.counts.handled > handledBefore)
+        return output ?? EventOutput()
+    }
+
+    private func noteWait(for awaited: String?, hasMoved: Bool) {
+        let before = epoch?.waitingSince
+        epoch?.waitingSince = awaited == nil ? nil : hasMoved ? now : before ?? now
+        guard let before, now.milliseconds(since: before) >= Self.longWaitMilliseconds else {
+            return
+        }
+        if let awaited, !hasMoved {
+            publish(.waiting, "its next record may come from \(awaited)")
+        } else {
+            publish(.running)
         }
     }
 
@@ -81,126 +289,31 @@ final class JobRunner: Worker, @unchecked Sendable {
         _ body: @escaping @Sendable (JobRunner) throws -> Success
     ) async throws -> Success {
         do {
+            guard let thread else { return try body(self) }
             return try await withCheckedThrowingContinuation { caller in
                 // This lane has one thread, at normal priority.
                 let isTaken = thread.submit(to: .publication) {
                     caller.resume(with: Result { try body(self) })
                 }
                 if isTaken { return }
-                caller.resume(throwing: EventLogError(.failed, "\(job.name) cannot start a thread"))
+                caller.resume(
+                    throwing: EventLogError(.failed, "\(stage.job.name) cannot start a thread"))
             }
-        } catch let error as DecodeError {
-            throw EventLogError(
-                .decodingFailed, "the state of the job \(job.name) is damaged: \(error)")
+        } catch {
+            throw translating(error)
         }
     }
 
-    // MARK: On the job's thread
-
-    private func work(on inbox: inout Inbox) throws -> EventOutput {
-        if shares.values.reduce(0, { $0 + $1.state.cachedBytes }) > Self.cacheBytes {
-            for share in shares.values { share.state.trim() }
-        }
-        (began, steps, isRoundOver) = (.now, 0, false)
-        context.beginRound(at: LogStore.now)
-        for share in shares.values { try fireTimers(of: share) }
-        if !inbox.lanes.contains(where: \.isWaiting) { try merge(&inbox.lanes) }
-        var output = exchange(&context.output, with: EventOutput())
-        guard let logs else { return output }
-        try StateLogs.requireAbsent(of: job.name, from: output.parts.map(\.topic))
-        for (number, share) in shares {
-            for timers in share.timers { try timers.save() }
-            let changes = share.state.takeChanges()
-            if !changes.isEmpty { output.append(changes, to: Place(logs.topic, number)) }
-        }
-        return output
+    private func translating(_ error: any Error) -> any Error {
+        guard let error = error as? DecodeError else { return error }
+        return EventLogError(
+            .decodingFailed, "the state of the job \(stage.job.name) is damaged: \(error)")
     }
+}
 
-    /// A lane, with what the job knows of it.
-    private struct Source {
-        let lane: Int
-        let input: Int
-        let share: JobShare?
-        /// The state has the records before this offset already.
-        let known: Int64
-    }
+/// Takes a value to the stage's thread and back. It is safe to send: the task waits meanwhile.
+private struct Unsent<Value>: @unchecked Sendable {
+    let value: Value
 
-    /// Tables first, and then in the job's order: that decides among equal timestamps.
-    private func sources(of lanes: [Inbox.Lane]) throws -> [Source] {
-        let order = job.inputs.indices.sorted { job.inputs[$0].isTable && !job.inputs[$1].isTable }
-        return try order.flatMap { input in
-            let topic = job.inputs[input].topic
-            return try lanes.indices.filter { lanes[$0].place.topic == topic }.map { lane in
-                let share = shares[lanes[lane].place.partition]
-                let known = try share?.position(in: topic, id: facts[input].id) ?? 0
-                return Source(lane: lane, input: input, share: share, known: known)
-            }
-        }
-    }
-
-    private func merge(_ lanes: inout [Inbox.Lane]) throws {
-        let sources = try sources(of: lanes)
-        var handled = sources.map(\.known)
-        var heads = MinHeap<Timed>()
-        for (number, source) in sources.enumerated() {
-            if let time = lanes[source.lane].nextTime {
-                heads.insert(turn(of: number, at: time))
-            }
-        }
-        while !isRoundOver, let head = heads.min {
-            let source = sources[head.number]
-            let record = lanes[source.lane].take()
-            if record.offset >= source.known {
-                try handle(record, from: source)
-                handled[head.number] = record.offset + 1
-            }
-            if let time = lanes[source.lane].nextTime {
-                heads.replaceMin(with: turn(of: head.number, at: time))
-            } else if lanes[source.lane].isWaiting {
-                break
-            } else {
-                heads.removeMin()
-            }
-        }
-        for (source, next) in zip(sources, handled) where next > source.known {
-            try source.share?.setPosition(
-                in: job.inputs[source.input].topic, id: facts[source.input].id, to: next)
-        }
-    }
-
-    /// A record from the future goes first. Otherwise it would hold back the rest of its partition,
-    /// while the other inputs move stream time past those records.
-    private func turn(of source: Int, at time: Int64) -> Timed {
-        Timed(time: time > context.horizon ? .min : time, number: source)
-    }
-
-    private func handle(_ record: LogRecord, from source: Source) throws {
-        context.share = source.share
-        context.begin(record, of: job.inputs[source.input].topic)
-        for handler in job.inputs[source.input].handlers {
-            context.timestamp = record.timestamp.asEventTime
-            try handler(record, context)
-        }
-        countStep(in: source.share)
-        if let share = source.share { try fireTimers(of: share) }
-    }
-
-    private func fireTimers(of share: JobShare) throws {
-        while !isRoundOver, let index = share.timers.firstIndex(where: { $0.mayBeDue }) {
-            guard let (due, key) = try share.timers[index].takeDue() else { continue }
-            context.share = share
-            try job.clocked[index].expire(key, due, context)
-            countStep(in: share)
-        }
-    }
-
-    private func countStep(in share: JobShare?) {
-        steps += 1
-        if context.output.bytes + (share?.state.changedBytes ?? 0) >= Self.roundBytes {
-            isRoundOver = true
-        }
-        guard steps % 64 == 0 else { return }
-        let cached = shares.values.reduce(0) { $0 + $1.state.cachedBytes }
-        if cached > Self.cacheBytes || .now - began > Self.roundTime { isRoundOver = true }
-    }
+    init(_ value: Value) { self.value = value }
 }

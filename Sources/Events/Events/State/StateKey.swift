@@ -10,10 +10,11 @@ struct StateKey: Sendable {
         case window = 2
         /// The time of the key's timer, then each open session's start, end and value.
         case sessions = 3
-        /// With the side of a join: the first and the next number of the key's records.
-        case joinRange = 4
-        /// With twice the record's number, plus its side: its time and value.
-        case joinRecord = 5
+        /// Only in joins that release 0.3 began. With the side: the first and the next number of the
+        /// key's records.
+        case formerJoinRange = 4
+        /// Likewise, with twice the record's number, plus its side: its time and value.
+        case formerJoinRecord = 5
         /// The stream time, the number of timer pages, the page that is being filled, and the rules.
         case clock = 6
         /// With the page's number: times and keys, earliest first.
@@ -22,6 +23,30 @@ struct StateKey: Sendable {
         case position = 8
         /// Without a name, in a local copy only: the next offset, a time and the topic id.
         case checkpoint = 9
+        /// With a join's bucket of time: the first and the next number of the key's records on each side.
+        case joinBucket = 10
+        /// With the bucket, and before the key twice the record's number plus its side: its time, its
+        /// value, and whether it has matched.
+        case joinRecord = 11
+        /// The stream time at which a join got its buckets.
+        case upgrade = 12
+        /// The time of the key's timer, the time at which the key is due, and its value if it has one.
+        case deadline = 13
+        /// Without a name: the `JobShape`.
+        case shape = 14
+        /// Without a name: when the partition was first written.
+        case birth = 15
+        /// Without a name, and with an input's name as the key: its `PlacementSample`.
+        case placement = 16
+        /// Without a name: the mark of records that the job has handled before it appended them.
+        case mark = 17
+        /// Without a name: a step's turn, and the number of its next parcel for each partition.
+        case outbox = 18
+        /// Without a name, with an upstream partition and a step's name: how far that `Channel` is.
+        case channel = 19
+        /// Without a name, with a parcel's number, an upstream partition and a step's name: the
+        /// parcel's offset and its bytes.
+        case parcel = 20
     }
 
     /// For what belongs to the job as a whole.
@@ -40,6 +65,24 @@ struct StateKey: Sendable {
         return writer.finish()
     }
 
+    /// nil for a key of a later release.
+    func kind(of key: Bytes) -> Kind? {
+        key.count < name.count + 2 ? nil : Kind(rawValue: key[name.count + 1])
+    }
+
+    /// Names a key of any state in a message.
+    static func describe(_ key: Bytes) -> String {
+        let name = Bytes(Array(key.array.prefix { $0 != 0 }))
+        let numbers =
+            switch StateKey(name: name.text ?? "").kind(of: key) {
+            case .value, .sessions, .deadline: 0
+            case .joinRecord, .parcel: 2
+            default: 1
+            }
+        let own = key.slice(min(name.count + 2 + 8 * numbers, key.count)..<key.count)
+        return "the key \(own.quoted) of the state \(name.quoted)"
+    }
+
     /// The number and the program's key, of a key that has both.
     func parts(of key: Bytes) throws -> (number: Int64, key: Bytes) {
         var reader = ByteReader(key)
@@ -56,6 +99,12 @@ struct StateKey: Sendable {
 }
 
 extension Bytes {
+    /// The beginning of a key or a name, for a message.
+    var quoted: String {
+        let shown = String(decoding: slice(0..<Swift.min(count, 100)).array, as: UTF8.self)
+        return "\"\(shown.printable)\""
+    }
+
     /// Numbers of 8 bytes, and then `rest`.
     init(numbers: Int64..., rest: Bytes = .empty) {
         var writer = ByteWriter(capacity: 8 * numbers.count + rest.count)

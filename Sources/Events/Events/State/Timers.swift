@@ -1,6 +1,6 @@
 internal import ApusPrimitives
 
-/// The stream time of one window or join in one partition, and the keys that are due at later times.
+/// The stream time of one window, join or set of timers in one partition, and the keys that are due at later times.
 ///
 /// The state can only be read by key, so timers are stored in numbered pages. Memory holds each page's
 /// earliest time, and the pages in use. Numbers of empty pages are used again.
@@ -21,6 +21,9 @@ final class Timers {
     private let rules: Bytes
     /// The latest event time so far.
     private(set) var now: Int64 = 0
+    /// The stream time at which `formerRules` gave way to `rules`; nil if they never applied.
+    private(set) var upgradeTime: Int64?
+    private var isUpgrading = false
     private var isChanged = false
     /// The first time of each page; nil if it is empty.
     private var firstTimes: [Int64?] = []
@@ -32,15 +35,25 @@ final class Timers {
     /// The pages that have changed since `save`, each sorted by time.
     private var open: [Int: [Timer]] = [:]
 
-    /// - Parameter rules: whatever decides when keys are due. Under other rules a window that has closed
-    ///   could open again, so the stored ones must be the same.
-    init(_ name: String, rules: Bytes, in state: PartitionState) throws {
+    /// - Parameters:
+    ///   - rules: whatever decides when keys are due. Under other rules a window that has closed
+    ///     could open again, so the stored ones must be the same.
+    ///   - formerRules: the same rules as an earlier layout stored them.
+    init(_ name: String, rules: Bytes, formerRules: Bytes?, in state: PartitionState) throws {
         (keys, self.rules, self.state) = (StateKey(name: name), rules, state)
         var count: Int64 = 1
         if var clock = try state.get(keys(.clock)).map({ ByteReader($0) }) {
             (now, count) = (try clock.readInt64().asEventTime, try clock.readInt64())
             filling = Int(clamping: try clock.readInt64())
-            guard try clock.readBytes(count: clock.remaining) == rules else {
+            let stored = try clock.readBytes(count: clock.remaining)
+            if stored == formerRules {
+                (upgradeTime, isUpgrading, isChanged) = (now, true, true)
+            } else if stored == rules {
+                upgradeTime = try state.get(keys(.upgrade)).map { stored in
+                    var reader = ByteReader(stored)
+                    return try reader.readInt64().asEventTime
+                }
+            } else {
                 throw EventLogError(
                     .invalidArgument,
                     "the state of \(name) was made with another shape, length or grace; go back to "
@@ -62,9 +75,18 @@ final class Timers {
     /// Whether the stream time has reached a timer. It may be true of one that is gone.
     var mayBeDue: Bool { earliest.min.map { $0.time <= now } ?? false }
 
+    /// The time of the earliest timer.
+    var nextTime: Int64? {
+        while let next = earliest.min, firstTimes[next.number] != next.time { earliest.removeMin() }
+        return earliest.min?.time
+    }
+
     func advance(to time: Int64) {
         if time > now { (now, isChanged) = (time, true) }
     }
+
+    /// Undoes an `advance` after which no timer has been taken.
+    func goBack(to time: Int64) { now = time }
 
     func add(_ key: Bytes, at time: Int64) throws {
         var timers = try take(filling)
@@ -112,6 +134,8 @@ final class Timers {
                 keys(.timerPage, Int64(number)), to: timers.isEmpty ? nil : writer.finish())
         }
         open = [:]
+        if isUpgrading { try state.set(keys(.upgrade), to: upgradeTime.map { Bytes(numbers: $0) }) }
+        isUpgrading = false
         guard isChanged else { return }
         try state.set(
             keys(.clock),

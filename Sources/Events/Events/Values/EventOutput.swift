@@ -24,6 +24,20 @@ public struct EventOutput: Sendable {
         _ value: Value, key: Key? = nil, to topic: EventTopic<Key, Value>,
         headers: [LogHeader] = [], timestamp: Int64? = nil
     ) throws {
+        if topic.codecs.isOfStep {
+            throw EventLogError(
+                .invalidArgument, "only the re-key step \(topic.name) can append to its topic")
+        }
+        append(
+            try encode(value, key: key, for: topic, headers: headers, timestamp: timestamp),
+            to: topic.name)
+    }
+
+    /// The record that `append` would add.
+    mutating func encode<Key, Value>(
+        _ value: Value, key: Key?, for topic: EventTopic<Key, Value>, headers: [LogHeader],
+        timestamp: Int64?
+    ) throws -> NewRecord {
         if let timestamp, timestamp < 0 {
             throw EventLogError(
                 .invalidArgument, "a record for \(topic.name) has the negative time \(timestamp)")
@@ -38,16 +52,31 @@ public struct EventOutput: Sendable {
             throw EventLogError(
                 .encodingFailed, "a record for \(topic.name): \(error)", cause: error)
         }
-        append(record, to: topic.name)
+        return record
     }
 
-    mutating func append(_ record: NewRecord, to topic: String) {
+    /// Returns the index of the record's part.
+    @discardableResult
+    mutating func append(_ record: NewRecord, to topic: String) -> Int {
         bytes += record.approximateSize
         if let index = parts.lastIndex(where: { $0.partition == nil && $0.topic == topic }) {
             parts[index].records.append(record)
-        } else {
-            parts.append(Part(topic: topic, partition: nil, records: [record]))
+            return index
         }
+        parts.append(Part(topic: topic, partition: nil, records: [record]))
+        return parts.count - 1
+    }
+
+    /// Undoes the newest `append` of one record, which returned `part`.
+    mutating func removeLast(of part: Int) {
+        bytes -= parts[part].records.removeLast().approximateSize
+        if parts[part].records.isEmpty { parts.remove(at: part) }
+    }
+
+    /// Gives a record this header in place of any others of its name.
+    mutating func setHeader(_ header: LogHeader, ofRecord index: Int, in part: Int) {
+        parts[part].records[index].headers.removeAll { $0.name == header.name }
+        parts[part].records[index].headers.append(header)
     }
 
     mutating func append(_ records: [NewRecord], to place: Place) {

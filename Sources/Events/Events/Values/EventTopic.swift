@@ -15,6 +15,8 @@ public struct EventTopic<Key, Value>: Sendable {
         self.name = name
         codecs = Codecs(topic: name, key: key, value: value)
     }
+
+    init(_ codecs: Codecs<Key, Value>) { (name, self.codecs) = (codecs.topic, codecs) }
 }
 
 /// Which records a topic keeps.
@@ -50,9 +52,11 @@ public struct StopPoint: Sendable, Hashable {
     let topic: String
     let key: RecordCodec<Key>
     let value: RecordCodec<Value>
+    /// Whether the topic is that of a re-key step, which holds its records in parcels.
+    let isOfStep: Bool
 
-    init(topic: String, key: RecordCodec<Key>, value: RecordCodec<Value>) {
-        (self.topic, self.key, self.value) = (topic, key, value)
+    init(topic: String, key: RecordCodec<Key>, value: RecordCodec<Value>, isOfStep: Bool = false) {
+        (self.topic, self.key, self.value, self.isOfStep) = (topic, key, value, isOfStep)
     }
 
     func encode(key: Key) throws -> RecordBytes? {

@@ -6,7 +6,8 @@ internal import Synchronization
 package final class Watched<Value: Sendable>: Sendable {
     private struct State {
         var value: Value
-        var signals: [Int: AsyncStream<Void>.Continuation] = [:]
+        /// In the order in which the tasks began to wait, so that a simulation replays.
+        var signals: [(id: Int, signal: AsyncStream<Void>.Continuation)] = []
         var nextID = 0
     }
 
@@ -18,8 +19,8 @@ package final class Watched<Value: Sendable>: Sendable {
 
     /// Changes the value, and lets all waiting tasks check it again.
     package func update<Success: Sendable>(_ change: (inout Value) -> Success) -> Success {
-        let (result, signals) = state.withLock { (change(&$0.value), Array($0.signals.values)) }
-        for signal in signals { signal.yield() }
+        let (result, signals) = state.withLock { (change(&$0.value), $0.signals) }
+        for (_, signal) in signals { signal.yield() }
         return result
     }
 
@@ -31,10 +32,10 @@ package final class Watched<Value: Sendable>: Sendable {
         let (changes, signal) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         let id = state.withLock { state in
             state.nextID += 1
-            state.signals[state.nextID] = signal
+            state.signals.append((state.nextID, signal))
             return state.nextID
         }
-        defer { state.withLock { $0.signals[id] = nil } }
+        defer { state.withLock { $0.signals.removeAll { $0.id == id } } }
         signal.yield()
         for await _ in changes {
             if let result = state.withLock({ take(&$0.value) }) { return result }

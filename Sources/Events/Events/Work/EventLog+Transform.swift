@@ -9,7 +9,7 @@ extension EventLog {
     ///     }
     ///
     /// After a crash or a rebalance `body` may see a record again, so anything else that it does can
-    /// happen twice. For state, several inputs or windows, run a `StreamJob`.
+    /// happen twice. A batch has about as many records as `body` has handled in a second. For state, several inputs or windows, run a `StreamJob`.
     ///
     /// - Throws: the error of `body`, or an `EventLogError`. A later call goes on without losing or
     ///   repeating output.
@@ -25,29 +25,57 @@ extension EventLog {
             WorkRequest(topics: [topic.name], name: try Self.checked(name), instance: instance),
             preparing: preparations
         ) { feed in
-            var loop = WorkLoop(feed, Stateless(), until: stop)
+            let (batches, runtime) = (PacedBatches(), backend.runtime)
+            var pace = Pace()
+            var loop = WorkLoop(feed, batches, until: stop, runtime)
             try await loop.run { inbox in
-                var (records, output) = ([LogRecord](), EventOutput())
-                for number in inbox.lanes.indices {
-                    while inbox.lanes[number].nextTime != nil {
-                        records.append(inbox.lanes[number].take())
-                    }
-                }
-                if !records.isEmpty {
-                    try await body(EventBatch(records: records, codecs: topic.codecs), &output)
-                }
+                var output = EventOutput()
+                let records = batches.take(pace.limit ?? .max, from: inbox)
+                if records.isEmpty { return output }
+                pace.begin(at: runtime.now)
+                try await body(EventBatch(records: records, codecs: topic.codecs), &output)
+                pace.didFinish(records.count, at: runtime.now)
                 return output
             }
         }
     }
 }
 
-private struct Stateless: Worker {
-    let mergesByTime = false
-    let hasWork = false
+/// Cuts what has arrived into batches. The partitions take turns at being first.
+private final class PacedBatches: Worker {
+    /// A store takes only so much output in one transaction.
+    private static let batchBytes = 1 << 20
+
+    let drainsFeed = false
+    let patience: Int64? = nil
+    private var turn = 0
+
+    func take(_ limit: Int, from inbox: Inbox) -> [LogRecord] {
+        var (records, bytes) = ([LogRecord](), 0)
+        turn += 1
+        for step in inbox.lanes.indices {
+            let lane = inbox.lanes[(turn + step) % inbox.lanes.count]
+            while records.count < limit, bytes < Self.batchBytes, !lane.isAtTarget,
+                let record = lane.first
+            {
+                records.append(record)
+                bytes += record.sizeInBytes
+                lane.removeFirst()
+            }
+        }
+        return records
+    }
+
+    func hasWork(in inbox: Inbox) -> Bool { inbox.lanes.contains { !$0.isEmpty && !$0.isAtTarget } }
+    func isAtTargets(of inbox: Inbox) -> Bool { inbox.lanes.allSatisfy(\.isAtTarget) }
 
     func reset() {}
-    nonisolated(nonsending) func prepare(_ places: [Place]) async throws {}
+
+    nonisolated(nonsending) func prepare(_ inbox: Inbox, _ feed: any WorkFeed) async throws -> Bool
+    {
+        true
+    }
+
     nonisolated(nonsending) func didCommit(_ output: EventOutput, ends: [Place: Int64]) async throws
     {}
 }

@@ -2,15 +2,18 @@ internal import LogCore
 
 /// What keeps state between the rounds of a `WorkLoop`.
 protocol Worker {
-    /// Whether it takes records by time, so that it must know which partitions have more to come.
-    var mergesByTime: Bool { get }
-    /// Whether it has something to do without any input.
-    var hasWork: Bool { get }
+    /// Whether a round should begin with all that has arrived, instead of with one delivery.
+    var drainsFeed: Bool { get }
+    /// The milliseconds that the loop may wait for records before it calls the worker; nil for no limit.
+    var patience: Int64? { get }
 
     /// Forgets everything that is not committed. A new epoch begins.
     func reset()
-    /// Gets ready for these partitions. It is called before each round.
-    nonisolated(nonsending) func prepare(_ places: [Place]) async throws
+    /// Gets ready for a round with what has arrived. Returns false if there can be none yet.
+    nonisolated(nonsending) func prepare(_ inbox: Inbox, _ feed: any WorkFeed) async throws -> Bool
+    func hasWork(in inbox: Inbox) -> Bool
+    /// Whether it has handled all that a loop with a stop point has to.
+    func isAtTargets(of inbox: Inbox) -> Bool
     nonisolated(nonsending) func didCommit(_ output: EventOutput, ends: [Place: Int64]) async throws
 }
 
@@ -22,80 +25,76 @@ struct WorkLoop {
     private let feed: any WorkFeed
     private let worker: any Worker
     private let stop: StopPoint
-    private var inbox = Inbox(epoch: -1)
+    private let runtime: EventRuntime
+    private var inbox: Inbox
     /// With a stop point: the topics whose targets are still right. Output to a topic moves its target.
     private var targeted: Set<String> = []
 
-    init(_ feed: any WorkFeed, _ worker: any Worker, until stop: StopPoint) {
-        (self.feed, self.worker, self.stop) = (feed, worker, stop)
+    init(_ feed: any WorkFeed, _ worker: any Worker, until stop: StopPoint, _ runtime: EventRuntime)
+    {
+        (self.feed, self.worker, self.stop, self.runtime) = (feed, worker, stop, runtime)
+        inbox = Inbox(epoch: -1, runtime.limits)
     }
 
     /// - Parameter handle: takes some records, and returns what to commit with their positions.
     nonisolated(nonsending) mutating func run(
-        _ handle: nonisolated(nonsending) (inout Inbox) async throws -> EventOutput
+        _ handle: nonisolated(nonsending) (Inbox) async throws -> EventOutput
     ) async throws {
         var waits = false
         while true {
-            try await receive(waits: waits)
+            try await receive(within: waits ? worker.patience : 0)
             waits = true
             guard inbox.isComplete, try await prepare() else { continue }
-            if inbox.hasWork || inbox.hasMoved || worker.hasWork {
-                waits = try await !round(handle)
-            } else if stop.isAtEnd, inbox.isAtTargets {
+            if inbox.hasMoved || worker.hasWork(in: inbox), try await round(handle) {
+                waits = false
+            } else if stop.isAtEnd, worker.isAtTargets(of: inbox) {
                 return
             }
         }
     }
 
-    private nonisolated(nonsending) mutating func receive(waits: Bool) async throws {
-        var waits = waits
+    private nonisolated(nonsending) mutating func receive(within milliseconds: Int64?) async throws
+    {
+        var milliseconds = milliseconds
         while true {
             feed.pause(only: inbox.fullPlaces)
-            let arrival = try await feed.next(within: waits ? nil : 0)
-            waits = false
+            let arrival = try await feed.next(within: milliseconds)
+            milliseconds = 0
             if arrival.epoch != inbox.epoch {
-                (inbox, targeted) = (Inbox(epoch: arrival.epoch), [])
+                (inbox, targeted) = (Inbox(epoch: arrival.epoch, runtime.limits), [])
                 worker.reset()
             }
             inbox.add(arrival)
-            if arrival.records.isEmpty || !worker.mergesByTime { return }
+            if arrival.records.isEmpty || !worker.drainsFeed { return }
         }
     }
 
     /// Returns false during an outage, which the loop waits out.
     private nonisolated(nonsending) mutating func prepare() async throws -> Bool {
-        let places = inbox.lanes.map(\.place)
-        let lacksTargets = stop.isAtEnd && places.contains { !targeted.contains($0.topic) }
         do {
-            try await worker.prepare(places)
-            guard lacksTargets || (worker.mergesByTime && places.count > 1 && inbox.hasWork) else {
-                return true
+            let lanes =
+                stop.isAtEnd ? inbox.lanes.filter { !targeted.contains($0.place.topic) } : []
+            if !lanes.isEmpty {
+                let ends = try await feed.ends(of: lanes.map(\.place), includingOpen: false)
+                for lane in lanes { lane.target = ends[lane.place] ?? 0 }
+                targeted.formUnion(lanes.map(\.place.topic))
             }
-            let ends = try await feed.ends(of: places, includingOpen: false)
-            for (number, place) in places.enumerated() {
-                inbox.lanes[number].end = ends[place] ?? 0
-                if stop.isAtEnd, !targeted.contains(place.topic) {
-                    inbox.lanes[number].target = ends[place] ?? 0
-                }
-            }
-            targeted = Set(places.map(\.topic))
-            return true
+            return try await worker.prepare(inbox, feed)
         } catch let error as EventLogError where error.kind == .unavailable {
-            try await Task.sleep(for: .milliseconds(200))
+            try await runtime.sleep(milliseconds: 200)
             return false
         }
     }
 
-    /// Returns false if nothing could be done before more records arrive.
+    /// Returns false if nothing could be done.
     private nonisolated(nonsending) mutating func round(
-        _ handle: nonisolated(nonsending) (inout Inbox) async throws -> EventOutput
+        _ handle: nonisolated(nonsending) (Inbox) async throws -> EventOutput
     ) async throws -> Bool {
         guard feed.hold(epoch: inbox.epoch) else { return true }
         defer { feed.release() }
-        let hadWork = worker.hasWork
-        let output = try await handle(&inbox)
-        guard inbox.hasMoved || !output.parts.isEmpty else { return hadWork }
+        let output = try await handle(inbox)
         try Task.checkCancellation()
+        guard inbox.hasMoved || !output.parts.isEmpty else { return false }
         // Always with positions: they make a cluster refuse an instance that has been replaced.
         guard let ends = try await feed.commit(output, positions: inbox.positions) else {
             return true

@@ -1,0 +1,142 @@
+internal import ApusPrimitives
+internal import LogCore
+
+/// Late records, records from the future, and dead letters.
+extension JobContext {
+    /// Clocks may differ by this much before a time counts as being in the future.
+    static let clockSkewMilliseconds: Int64 = 60_000
+
+    /// Copies a late record to the topic for those. Without that topic the record is dropped, unless
+    /// it is late because stream time is past `horizon`.
+    func setAside(in late: String?, by timers: Timers) throws {
+        effects.counts.late += 1
+        if timers.now > roundStart + Self.clockSkewMilliseconds {
+            warnings.warn(
+                .future,
+                "the job \(job.name) treats records as late from offset \(current.offset) of "
+                    + "\(source)-\(current.partition) on, because an earlier one has moved stream time "
+                    + "to \(timers.now), in the future; set the job's futureTolerance, and give the "
+                    + "windows or the join a new name")
+        }
+        if let late { return try copy(to: late, at: timestamp) }
+        guard timers.now > horizon else { return }
+        try reject(
+            "is late because an earlier one has moved stream time to \(timers.now), in the future; "
+                + "give the windows or the join a new name")
+    }
+
+    /// Sets the record aside if its time is past `horizon`, and returns whether it was.
+    func setAsideIfFromFuture(in late: String?) throws -> Bool {
+        guard timestamp > horizon else { return false }
+        if let late {
+            // A broker may refuse the timestamp, so a header has it.
+            try copy(
+                to: late, at: nil,
+                adding: [LogHeader("apus.timestamp", RecordBytes("\(timestamp)"))])
+        } else {
+            try reject(
+                "has the timestamp \(timestamp), which is further ahead of this machine's clock than "
+                    + "the job's futureTolerance; raise that, or give the job a topic for late "
+                    + "records or for dead letters")
+        }
+        return true
+    }
+
+    private func copy(to topic: String, at time: Int64?, adding headers: [LogHeader] = []) throws {
+        guard isFirstCopy(for: topic) else { return }
+        try append(
+            NewRecord(
+                current.value, key: current.key, headers: current.headers + headers, timestamp: time
+            ),
+            to: topic)
+    }
+
+    /// Makes the record a dead letter, or throws if the job has no topic for those.
+    private func reject(_ reason: String) throws {
+        let _: Void? = try orDeadLetter {
+            throw EventLogError(.invalidArgument, "\(subject) \(reason)")
+        }
+    }
+
+    /// nil if the record has gone to the dead letters.
+    func decode<Key, Value>(_ record: LogRecord, with codecs: Codecs<Key, Value>) throws -> (
+        Key, Value
+    )? {
+        try orDeadLetter { (try codecs.key(of: record), try codecs.value(of: record)) }
+    }
+
+    /// nil if `decode` has thrown, and the record has gone to the dead letters.
+    func orDeadLetter<Success>(_ decode: () throws -> Success) throws -> Success? {
+        do { return try decode() } catch {
+            guard (error as? EventLogError)?.codecRemedy == nil, makeDeadLetter(because: error)
+            else { throw error }
+            return nil
+        }
+    }
+
+    /// If `body` fails and the job skips failed records, undoes it and makes the record a dead letter.
+    func skippingFailure(_ body: () throws -> Void) throws {
+        guard job.skipsFailedRecords else { return try body() }
+        let before = effects.savepoint
+        do { try body() } catch {
+            guard refusal == nil, Self.isOfRecord(error) else { throw error }
+            effects.undo(to: before)
+            copiedTo = []
+            guard makeDeadLetter(because: error) else { throw error }
+        }
+    }
+
+    /// False for a failure of the job itself, which would make dead letters of good records.
+    private static func isOfRecord(_ error: any Error) -> Bool {
+        guard let error = error as? EventLogError else { return !(error is DecodeError) }
+        return error.codecRemedy == nil
+            && [.tooLarge, .encodingFailed, .invalidArgument].contains(error.kind)
+    }
+
+    /// Returns false if it cannot. A letter names its record's offset, which an early record lacks.
+    private func makeDeadLetter(because error: any Error) -> Bool {
+        guard let topic = job.deadLetters, !isEarly else { return false }
+        guard isFirstCopy(for: topic) else { return true }
+        var letter = NewRecord(deadLetter: current, of: source, group: job.name, error: error)
+        if !hasRoom(for: letter, in: topic) {
+            letter = letter.withoutContents
+            warnings.backend.reportLoss(
+                "\(subject) is too large for \(topic), so its dead letter has no value; raise that "
+                    + "topic's max.message.bytes")
+        }
+        effects.append(letter, to: topic)
+        effects.counts.deadLetters += 1
+        return true
+    }
+
+    private func isFirstCopy(for topic: String) -> Bool {
+        if copiedTo.contains(topic) { return false }
+        copiedTo.append(topic)
+        return true
+    }
+}
+
+/// Reports each kind of trouble at most every ten minutes.
+final class JobWarnings: Sendable {
+    enum Kind: Hashable {
+        case future, placement, strayKey, ownInput, shape, emptyState, waiting,
+            trimming
+    }
+
+    private static let intervalMilliseconds: Int64 = 600_000
+
+    let backend: any EventBackend
+    private let next = Watched<[Kind: MonotonicTime]>([:])
+
+    init(_ backend: any EventBackend) { self.backend = backend }
+
+    func warn(_ kind: Kind, _ message: @autoclosure () -> String) {
+        let now = backend.runtime.now
+        let isDue = next.update { next in
+            if let time = next[kind], now < time { return false }
+            next[kind] = now.adding(milliseconds: Self.intervalMilliseconds)
+            return true
+        }
+        if isDue { backend.reportStall(message()) }
+    }
+}

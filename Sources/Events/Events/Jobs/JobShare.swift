@@ -1,0 +1,79 @@
+internal import ApusPrimitives
+internal import LogCore
+
+/// What a stage of a job keeps for one partition number. Blocks.
+final class JobShare {
+    let number: Int
+    let log: LogPartition
+    let state: PartitionState
+    /// In the order of `StreamJob.clocked`.
+    let timers: [Timers]
+    /// Those of `timers` that follow the input.
+    let inputTimers: [Timers]
+    /// Whether the state had been written by this release or a later one.
+    private(set) var isBorn: Bool
+    /// Whether the state had nothing of the job's inputs when it was loaded.
+    let isNew: Bool
+    /// The shape that the next `save` writes; nil if the stored one is right.
+    var unsavedShape: Bytes?
+    /// The header value of the records that it has handled before they were written; see `OwnInputs`.
+    var mark: RecordBytes?
+    /// nil unless the stage is a re-key step.
+    var outbox: Outbox?
+    /// The latest event time that the partition has come to.
+    var turn: Int64 = 0
+    /// Since when it has had no record, and its stream time at that moment once that is needed.
+    var quiet: (since: MonotonicTime, streamTime: Int64?)
+
+    init(
+        _ job: StreamJob, number: Int, log: LogPartition, state: PartitionState, now: MonotonicTime
+    )
+        throws
+    {
+        (self.number, self.log, self.state, quiet) = (number, log, state, (now, nil))
+        timers = try job.clocked.map {
+            try Timers($0.name, rules: $0.rules, formerRules: $0.formerRules, in: state)
+        }
+        inputTimers = zip(job.clocked, timers).filter(\.0.followsInput).map(\.1)
+        mark = try state.get(StateKey.job(.mark)).map { RecordBytes($0) }
+        isBorn = try state.get(StateKey.job(.birth)) != nil
+        isNew =
+            try !isBorn
+            && job.inputs.allSatisfy {
+                try state.get(StateKey.job(.position, nil, Bytes($0.topic))) == nil
+            }
+    }
+
+    var mayBeDue: Bool { timers.contains { $0.mayBeDue } }
+
+    /// The offset up to which the state has an input's records. It outlasts the group's offsets, which
+    /// expire, so that no record is counted twice.
+    func position(in topic: String, id: String) throws -> Int64 {
+        guard !id.isEmpty, let stored = try state.get(StateKey.job(.position, nil, Bytes(topic)))
+        else { return 0 }
+        var reader = ByteReader(stored)
+        let offset = try reader.readInt64()
+        return try reader.readBytes(count: reader.remaining) == Bytes(id) ? offset : 0
+    }
+
+    func setPosition(in topic: String, id: String, to offset: Int64) throws {
+        try state.set(
+            StateKey.job(.position, nil, Bytes(topic)), to: Bytes(numbers: offset, rest: Bytes(id)))
+    }
+
+    /// All changes of the round.
+    ///
+    /// - Parameter hasBegun: whether the partition is past offset 0 of an input. Until then, or until
+    ///   it has another change, nothing is written: the topic may turn out to be the program's own.
+    func takeChanges(hasBegun: Bool, at now: Int64) throws -> [NewRecord] {
+        for one in timers { try one.save() }
+        if !isBorn, hasBegun || state.changedBytes > 0 {
+            try state.set(StateKey.job(.birth), to: Bytes(numbers: now))
+            isBorn = true
+        }
+        if isBorn, let shape = unsavedShape.take() {
+            try state.set(StateKey.job(.shape), to: shape)
+        }
+        return state.takeChanges()
+    }
+}

@@ -1,0 +1,150 @@
+internal import ApusPrimitives
+
+/// The stored records of a join's two sides, 0 and 1. Blocks.
+///
+/// Time is cut into buckets of twice `within`, and the records of one key, bucket and side are numbered.
+/// So a record's partners are in at most two buckets, however many records its key has.
+struct JoinRecords: Sendable {
+    struct Record {
+        let time: Int64
+        let value: Bytes?
+        /// Kept up to date only on the left side of a left join.
+        var hasMatched = false
+
+        var stored: Bytes {
+            var writer = ByteWriter(capacity: 13 + (value?.count ?? 0))
+            writer.write(time)
+            writer.write(bytes: value, compact: false)
+            writer.write(hasMatched)
+            return writer.finish()
+        }
+    }
+
+    /// The numbers that a bucket's records have on each side.
+    private struct Bucket {
+        var left: Range<Int64> = 0..<0
+        var right: Range<Int64> = 0..<0
+
+        subscript(side: Int) -> Range<Int64> {
+            get { side == 0 ? left : right }
+            set { if side == 0 { left = newValue } else { right = newValue } }
+        }
+
+        var stored: Bytes? {
+            if left.isEmpty, right.isEmpty { return nil }
+            return Bytes(
+                numbers: left.lowerBound, left.upperBound, right.lowerBound, right.upperBound)
+        }
+    }
+
+    let keys: StateKey
+    let within: Int64
+
+    private func bucket(of time: Int64) -> Int64 { time / (2 * within + 1) }
+
+    private func recordKey(_ key: Bytes, bucket: Int64, side: Int, number: Int64) -> Bytes {
+        keys(.joinRecord, bucket, Bytes(numbers: 2 * number + Int64(side), rest: key))
+    }
+
+    /// Visits the records of one key and side that are at most `within` from `time`, with their keys
+    /// in the state.
+    ///
+    /// - Parameter hasFormer: whether some of them may be in the layout of release 0.3.
+    func forEach(
+        of key: Bytes, side: Int, near time: Int64, hasFormer: Bool, in state: PartitionState,
+        _ visit: (Bytes, Record) throws -> Void
+    ) throws {
+        func visitIfNear(_ stateKey: Bytes) throws {
+            guard let record = try state.get(stateKey).map(Self.record),
+                abs(record.time - time) <= within
+            else { return }
+            try visit(stateKey, record)
+        }
+        if hasFormer {
+            for number in try formerNumbers(of: key, side: side, in: state) {
+                try visitIfNear(keys(.formerJoinRecord, 2 * number + Int64(side), key))
+            }
+        }
+        for bucket in bucket(of: max(time - within, 0))...bucket(of: time + within) {
+            for number in try Self.bucket(try state.get(keys(.joinBucket, bucket, key)))[side] {
+                try visitIfNear(recordKey(key, bucket: bucket, side: side, number: number))
+            }
+        }
+    }
+
+    /// Returns the record's key in the state.
+    func add(_ record: Record, of key: Bytes, side: Int, to state: PartitionState) throws -> Bytes {
+        let number = bucket(of: record.time)
+        let bucketKey = keys(.joinBucket, number, key)
+        var bucket = try Self.bucket(try state.get(bucketKey))
+        let stateKey = recordKey(key, bucket: number, side: side, number: bucket[side].upperBound)
+        try state.insert(stateKey, record.stored)
+        bucket[side] = bucket[side].lowerBound..<bucket[side].upperBound + 1
+        try state.set(bucketKey, to: bucket.stored)
+        return stateKey
+    }
+
+    /// Returns what it has removed, unless that was in the layout of release 0.3.
+    func remove(_ stateKey: Bytes, from state: PartitionState) throws
+        -> (key: Bytes, side: Int, record: Record)?
+    {
+        let stored = try state.get(stateKey)
+        try state.set(stateKey, to: nil)
+        let (first, rest) = try keys.parts(of: stateKey)
+        guard keys.kind(of: stateKey) == .joinRecord else {
+            try trimFormerNumbers(of: rest, side: Int(first & 1), in: state)
+            return nil
+        }
+        var reader = ByteReader(rest)
+        let side = Int(try reader.readInt64() & 1)
+        let key = try reader.readBytes(count: reader.remaining)
+        var bucket = try Self.bucket(try state.get(keys(.joinBucket, first, key)))
+        bucket[side] = try bucket[side].drop {
+            try state.get(recordKey(key, bucket: first, side: side, number: $0)) == nil
+        }
+        try state.set(keys(.joinBucket, first, key), to: bucket.stored)
+        return try stored.map { (key, side, try Self.record($0)) }
+    }
+
+    private static func record(_ stored: Bytes) throws -> Record {
+        var reader = ByteReader(stored)
+        return Record(
+            time: try reader.readInt64().asEventTime,
+            value: try reader.readNullableBytes(compact: false),
+            hasMatched: try reader.remaining > 0 && reader.readBool())
+    }
+
+    private static func bucket(_ stored: Bytes?) throws -> Bucket {
+        guard var reader = stored.map({ ByteReader($0) }) else { return Bucket() }
+        return Bucket(left: try numbers(from: &reader), right: try numbers(from: &reader))
+    }
+
+    private static func numbers(from reader: inout ByteReader) throws -> Range<Int64> {
+        let (first, next) = (try reader.readInt64(), try reader.readInt64())
+        guard first >= 0, first <= next, next < 1 << 61, next - first <= Int32.max else {
+            throw EventLogError(.decodingFailed, "the state of a join is damaged")
+        }
+        return first..<next
+    }
+
+    // MARK: The layout of release 0.3, which has no buckets
+
+    private func formerNumbers(of key: Bytes, side: Int, in state: PartitionState) throws
+        -> Range<Int64>
+    {
+        guard let stored = try state.get(keys(.formerJoinRange, Int64(side), key)) else {
+            return 0..<0
+        }
+        var reader = ByteReader(stored)
+        return try Self.numbers(from: &reader)
+    }
+
+    private func trimFormerNumbers(of key: Bytes, side: Int, in state: PartitionState) throws {
+        let left = try formerNumbers(of: key, side: side, in: state).drop {
+            try state.get(keys(.formerJoinRecord, 2 * $0 + Int64(side), key)) == nil
+        }
+        try state.set(
+            keys(.formerJoinRange, Int64(side), key),
+            to: left.isEmpty ? nil : Bytes(numbers: left.lowerBound, left.upperBound))
+    }
+}

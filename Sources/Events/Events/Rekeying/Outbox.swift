@@ -1,0 +1,83 @@
+internal import ApusPrimitives
+internal import LogCore
+
+/// Packs what one partition of a step has re-keyed in a round into parcels. Blocks.
+///
+/// Whenever the partition has moved on, every partition downstream gets a parcel, even without records.
+final class Outbox {
+    private let upstream: Int
+    private let state: PartitionState
+    /// The number of the next parcel for each partition downstream.
+    private var numbers: [Int64]
+    /// The turn of the last record that the partition had handled when it was loaded.
+    let storedTurn: Int64
+    /// What the last parcels of this epoch said.
+    private var sent: (watermark: Int64, progress: Bytes?) = (.min, nil)
+
+    /// - Parameter partitions: those of the step's topic.
+    init(of step: String, upstream: Int, partitions: Int, in state: PartitionState) throws {
+        (self.upstream, self.state) = (upstream, state)
+        guard let stored = try state.get(StateKey.job(.outbox)) else {
+            (storedTurn, numbers) = (0, Array(repeating: 0, count: partitions))
+            return
+        }
+        var reader = ByteReader(stored)
+        storedTurn = try reader.readInt64().asEventTime
+        guard reader.remaining == 8 * partitions else {
+            throw EventLogError(
+                .partitionsDiffer,
+                "the topic \(step) has got another number of partitions; reset the job with "
+                    + "log.reset(job), or give it a new name")
+        }
+        numbers = try (0..<partitions).map { _ in try reader.readInt64().asEventTime }
+    }
+
+    /// The parcels for each partition downstream; none if there is nothing new.
+    ///
+    /// - Parameter progress: nil while the input that has been handled has effects still to come.
+    func parcels(
+        of records: [RekeyedRecord], turn: Int64, watermark: Int64, progress: [Origin: Int64]?,
+        closingAt limit: Int
+    ) throws -> [[NewRecord]] {
+        let progress = progress.map(Origin.encode) ?? sent.progress
+        if records.isEmpty, sent == (watermark, progress) { return [] }
+        sent = (watermark, progress)
+        var routed = [[RekeyedRecord]](repeating: [], count: numbers.count)
+        for one in records {
+            let partition = one.record.key?.bytes.partition(among: routed.count)
+            routed[partition ?? upstream % routed.count].append(one)
+        }
+        let parcels = routed.indices.map { pack(routed[$0], for: $0, closingAt: limit) }
+        var writer = ByteWriter(capacity: 8 + 8 * numbers.count)
+        for number in [turn] + numbers { writer.write(number) }
+        try state.set(StateKey.job(.outbox), to: writer.finish())
+        return parcels
+    }
+
+    /// A record that exceeds `limit` has a parcel to itself, so that it fits the topic.
+    private func pack(_ records: [RekeyedRecord], for partition: Int, closingAt limit: Int)
+        -> [NewRecord]
+    {
+        var (parcels, start, size) = ([NewRecord](), 0, 0)
+        func close(before end: Int, watermark: Int64, progress: Bytes?) {
+            let bytes = Parcel.encode(
+                records[start..<end], upstream: upstream, number: numbers[partition],
+                watermark: watermark, progress: progress)
+            parcels.append(NewRecord(RecordBytes(bytes)))
+            numbers[partition] += 1
+            (start, size) = (end, 0)
+        }
+        for index in records.indices {
+            let own = records[index].record.approximateSize
+            if size > 0, size + own > limit {
+                close(before: index, watermark: records[index].turn, progress: nil)
+            }
+            size += own
+        }
+        if size > limit, let last = records.last {
+            close(before: records.count, watermark: last.turn, progress: nil)
+        }
+        close(before: records.count, watermark: sent.watermark, progress: sent.progress)
+        return parcels
+    }
+}

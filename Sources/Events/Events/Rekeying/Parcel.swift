@@ -1,0 +1,164 @@
+internal import ApusPrimitives
+internal import LogCore
+
+/// One partition of an ordinary input, somewhere upstream.
+struct Origin: Hashable, Comparable, Sendable {
+    /// A hash of the topic's name and id, so that offsets in an earlier topic of that name do not count.
+    let topic: UInt32
+    let partition: Int32
+
+    init(_ place: Place, topicID: String) {
+        topic = Bytes("\(place.topic) \(topicID)").murmur2
+        partition = Int32(clamping: place.partition)
+    }
+
+    fileprivate init(from reader: inout ByteReader) throws {
+        (topic, partition) = (try reader.readUInt32(), try reader.readInt32())
+    }
+
+    static func < (left: Origin, right: Origin) -> Bool {
+        (left.topic, left.partition) < (right.topic, right.partition)
+    }
+
+    static func encode(_ offsets: [Origin: Int64]) -> Bytes {
+        var writer = ByteWriter(capacity: 16 * offsets.count)
+        for (origin, offset) in offsets.sorted(by: { $0.key < $1.key }) {
+            writer.write(origin.topic)
+            writer.write(origin.partition)
+            writer.write(offset)
+        }
+        return writer.finish()
+    }
+
+    static func decode(_ bytes: Bytes) throws -> [Origin: Int64] {
+        var (reader, offsets) = (ByteReader(bytes), [Origin: Int64]())
+        while reader.remaining > 0 {
+            let origin = try Origin(from: &reader)
+            offsets[origin] = try reader.readInt64()
+        }
+        return offsets
+    }
+}
+
+/// The value of a record in the topic of a re-key step: records from one upstream partition, and how
+/// far that partition has come after them. Stored topics and states depend on this layout.
+///
+/// | Field | Bytes |
+/// |---|---|
+/// | `magic` | 4 |
+/// | `upstream` | 4 |
+/// | `number`, `watermark` | 8 each |
+/// | `progress` | 4 for its length, or -1; then each `Origin` with its offset |
+/// | each record | its turn, its timestamp, the lengths of its key (or -1) and of the rest, as varints; then the record as in a batch, from its key on |
+struct Parcel {
+    /// A record, and its place in the order of all records upstream.
+    struct Entry {
+        let turn: Int64
+        let record: LogRecord
+        /// Where the next entry begins.
+        let end: Int
+    }
+
+    /// "APR1".
+    private static let magic: UInt32 = 0x4150_5231
+    /// What a parcel, its batch, and its key in a state add to one record, at most.
+    static let overhead = 512
+
+    let bytes: Bytes
+    /// In the step's topic.
+    let offset: Int64
+    let upstream: Int
+    /// Counts the parcels from that upstream partition to this one.
+    let number: Int64
+    /// No later record from upstream has an earlier turn.
+    let watermark: Int64
+    /// The encoded offsets below which all input has had its effect; nil if they have not changed.
+    let progress: Bytes?
+    /// Where the first entry begins.
+    let start: Int
+
+    /// nil if the bytes are not a parcel.
+    init?(_ bytes: Bytes, offset: Int64) {
+        var reader = ByteReader(bytes)
+        do {
+            guard try reader.readUInt32() == Self.magic else { return nil }
+            upstream = Int(try reader.readUInt32())
+            (number, watermark) = (try reader.readInt64(), try reader.readInt64())
+            progress = try reader.readNullableBytes(compact: false)
+        } catch {
+            return nil
+        }
+        (self.bytes, self.offset, start) = (bytes, offset, reader.position)
+    }
+
+    /// nil after the last entry.
+    func entry(at position: Int, partition: Int) throws -> Entry? {
+        var reader = ByteReader(bytes)
+        try reader.skip(position)
+        if reader.remaining == 0 { return nil }
+        let (turn, timestamp) = (try reader.readVarlong(), try reader.readVarlong())
+        let keyCount = Int(try reader.readVarint())
+        var record = try LogRecord(
+            fromKeyOn: try reader.readBytes(count: Int(try reader.readVarint())),
+            keyCount: max(keyCount, 0), partition: partition, offset: offset, timestamp: timestamp)
+        if keyCount < 0 {
+            record = LogRecord(
+                partition: partition, offset: offset, timestamp: timestamp, key: nil,
+                value: record.value, headers: record.headers)
+        }
+        return Entry(turn: turn, record: record, end: reader.position)
+    }
+
+    static func encode(
+        _ records: ArraySlice<RekeyedRecord>, upstream: Int, number: Int64, watermark: Int64,
+        progress: Bytes?
+    ) -> Bytes {
+        var writer = ByteWriter(
+            capacity: records.reduce(28 + (progress?.count ?? 0)) { $0 + $1.record.approximateSize }
+        )
+        writer.write(magic)
+        writer.write(UInt32(upstream))
+        writer.write(number)
+        writer.write(watermark)
+        writer.write(bytes: progress, compact: false)
+        for one in records { write(one, to: &writer) }
+        return writer.finish()
+    }
+
+    private static func write(_ one: RekeyedRecord, to writer: inout ByteWriter) {
+        let (key, headers) = (one.record.key?.bytes, one.record.headers)
+        let size = headers.reduce(
+            (key?.count ?? 0) + size(of: one.record.value?.count) + size(ofNumber: headers.count)
+        ) { $0 + Self.size(of: $1.name.utf8.count) + Self.size(of: $1.value?.count) }
+        writer.writeVarlong(one.turn)
+        writer.writeVarlong(one.record.timestamp ?? 0)
+        writer.writeVarint(Int32(key?.count ?? -1))
+        writer.writeVarint(Int32(size))
+        writer.write(raw: key ?? .empty)
+        write(one.record.value?.bytes, to: &writer)
+        writer.writeVarint(Int32(headers.count))
+        for header in headers {
+            write(Bytes(header.name), to: &writer)
+            write(header.value?.bytes, to: &writer)
+        }
+    }
+
+    private static func write(_ field: Bytes?, to writer: inout ByteWriter) {
+        writer.writeVarint(Int32(field?.count ?? -1))
+        if let field { writer.write(raw: field) }
+    }
+
+    /// The size of a field of so many bytes, with its length.
+    private static func size(of count: Int?) -> Int { size(ofNumber: count ?? 0) + (count ?? 0) }
+
+    private static func size(ofNumber number: Int) -> Int {
+        (Int.bitWidth - (number << 1 | 1).leadingZeroBitCount + 6) / 7
+    }
+}
+
+/// A record that a step has appended to its own topic.
+struct RekeyedRecord {
+    let upstream: Int
+    let turn: Int64
+    let record: NewRecord
+}

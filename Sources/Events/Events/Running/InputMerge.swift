@@ -1,0 +1,346 @@
+internal import ApusPrimitives
+internal import LogCore
+
+/// Puts the records of a stage's inputs into the order of their turns. Blocks.
+///
+/// A *source* is a partition of an ordinary input, or one `Channel` of a re-keyed input. The earliest of
+/// the sources' next records goes first. A source that has no record at hand could still get an earlier
+/// one, so the merge waits for it, unless:
+/// - its watermark is past the record's turn, or
+/// - it is *drained*: it has delivered all that its origins had at a moment when the record had arrived.
+///
+/// `setEnds` gives it such a moment. So the order does not depend on which records arrive first.
+final class InputMerge {
+    enum Next {
+        case record(Source, Head)
+        /// It has moved a parcel into its channel.
+        case progress
+        case none
+    }
+
+    /// The next record of a source.
+    struct Head {
+        let record: LogRecord
+        /// `.min` for a record that has no place in time, which goes at once.
+        let turn: Int64
+        let timestamp: Int64
+        /// What reading its event time has thrown.
+        let error: (any Error)?
+        fileprivate let entry: Parcel.Entry?
+    }
+
+    /// One partition of one input.
+    final class Input {
+        let lane: Inbox.Lane
+        let number: Int
+        let share: JobShare?
+        fileprivate let timeReader: StreamJob.TimeReader?
+        fileprivate let topicID: String
+        /// The state has the records before this offset already.
+        fileprivate var known: Int64
+        fileprivate var handled: Int64
+        /// As of the last `setEnds`: where the partition ended, and how much of it had arrived.
+        fileprivate var end: Int64 = 0
+        fileprivate var vouched: Int64 = 0
+        /// For a re-keyed input, the numbers of its sources, by upstream partition.
+        fileprivate var channels: Range<Int>?
+
+        fileprivate init(_ lane: Inbox.Lane, number: Int, _ share: JobShare?, _ stage: JobStage)
+            throws
+        {
+            (self.lane, self.number, self.share) = (lane, number, share)
+            timeReader = stage.job.timeReaders[lane.place.topic]
+            topicID = stage.facts[lane.place.topic]?.id ?? ""
+            known = try share?.position(in: lane.place.topic, id: topicID) ?? 0
+            handled = known
+        }
+
+        /// The lane's next record that is new to the job.
+        var first: LogRecord? {
+            while let record = lane.first {
+                guard record.offset < known || share?.hasHandledEarly(record) == true else {
+                    return record
+                }
+                remove(record)
+            }
+            return nil
+        }
+
+        fileprivate func remove(_ record: LogRecord) {
+            handled = max(handled, record.offset + 1)
+            lane.removeFirst()
+        }
+    }
+
+    final class Source {
+        let input: Input
+        fileprivate let channel: Channel?
+        /// The partitions upstream of a channel.
+        fileprivate let origins: [(origin: Origin, place: Place)]
+        fileprivate var head: Head?
+        fileprivate var isInHeap = false
+        /// Whether a channel was at the targets when it had finished the parcel at this offset.
+        fileprivate var target: (isReached: Bool, offset: Int64) = (false, .min)
+
+        fileprivate init(_ input: Input, _ channel: Channel?, _ origins: [(Origin, Place)]) {
+            (self.input, self.channel, self.origins) = (input, channel, origins)
+        }
+
+        fileprivate func hasPassed(_ offsets: [Place: Int64]) -> Bool {
+            origins.allSatisfy { channel?.progress[$0.origin] ?? 0 >= offsets[$0.place] ?? 0 }
+        }
+    }
+
+    /// Tables first, and then in the job's order: that decides among equal turns.
+    private(set) var inputs: [Input] = []
+    private var sources: [Source] = []
+    /// False if each partition number has one source, so that nothing needs to wait.
+    let waits: Bool
+    private let stage: JobStage
+    /// Each source at its turn, or at a lower bound of that. Drained sources are left out.
+    private var heap = MinHeap<Timed>()
+    private var leftOut = 0
+    private var horizon = Int64.max
+    private var ends: [Place: Int64] = [:]
+    private var targets: [Place: Int64]?
+    /// Whether it has stopped at a record that arrived after the last `setEnds`.
+    private(set) var needsEnds = false
+    /// The source that it has stopped to wait for.
+    private var blocker: Source?
+
+    init(_ stage: JobStage, _ lanes: [Inbox.Lane], shares: [Int: JobShare]) throws {
+        let all = stage.job.inputs
+        (self.stage, waits) = (stage, all.count > 1 || !stage.steps.isEmpty)
+        for number in all.indices.filter({ all[$0].isTable })
+            + all.indices.filter({ !all[$0].isTable })
+        {
+            let step = stage.steps.first { $0.job.name == all[number].topic }
+            let origins = (0..<(step?.partitions ?? 0)).map { upstream in
+                (step?.origins(of: upstream) ?? []).map { (stage.origin($0), $0) }
+            }
+            for lane in lanes where lane.place.topic == all[number].topic {
+                try add(Input(lane, number: number, shares[lane.place.partition], stage), origins)
+            }
+        }
+    }
+
+    /// - Parameter origins: by upstream partition; none for an ordinary input.
+    private func add(_ input: Input, _ origins: [[(Origin, Place)]]) throws {
+        inputs.append(input)
+        guard let share = input.share, !origins.isEmpty else {
+            return sources.append(Source(input, nil, []))
+        }
+        input.channels = sources.count..<sources.count + origins.count
+        for upstream in origins.indices {
+            let channel = try Channel(
+                of: input.lane.place.topic, upstream: upstream, partition: share.number,
+                in: share.state)
+            sources.append(Source(input, channel, origins[upstream]))
+        }
+    }
+
+    // MARK: Between rounds
+
+    /// The partitions that `setEnds` needs.
+    var watchedPlaces: [Place] {
+        Set(inputs.filter { $0.channels == nil }.map(\.lane.place) + stage.upstreamPlaces).sorted()
+    }
+
+    var hasRecords: Bool {
+        inputs.contains { !$0.lane.isEmpty } || sources.contains { $0.channel?.isEmpty == false }
+    }
+
+    /// - Parameter ends: found out after all that is in the lanes had arrived.
+    func setEnds(_ ends: [Place: Int64]) {
+        (self.ends, needsEnds) = (ends, false)
+        for input in inputs {
+            (input.end, input.vouched) = (ends[input.lane.place] ?? 0, input.lane.arrived)
+        }
+    }
+
+    /// No record passes a drained source until the next `setEnds`.
+    func forgetEnds() { for input in inputs { input.vouched = 0 } }
+
+    /// Where the steps' inputs have to be read to, for a run with a stop point.
+    func setTargets(_ targets: [Place: Int64]) {
+        self.targets = targets
+        for source in sources { source.target = (false, .min) }
+    }
+
+    var isAtTargets: Bool { sources.allSatisfy(isAtTarget) }
+
+    /// What it waits for, in words; nil if it does not wait.
+    var awaited: String? {
+        guard let place = blocker?.input.lane.place else { return nil }
+        guard let upstream = blocker?.channel?.upstream else {
+            return "\(place.topic)-\(place.partition), which may have an open transaction"
+        }
+        return "partition \(upstream) of the re-key step \(place.topic)"
+    }
+
+    // MARK: In a round
+
+    func beginRound(horizon: Int64) {
+        (self.horizon, heap, leftOut, blocker) = (horizon, MinHeap(), 0, nil)
+        for (number, source) in sources.enumerated() {
+            (source.head, source.isInHeap) = (nil, true)
+            heap.insert(Timed(time: .min, number: number))
+        }
+    }
+
+    /// It gives the same record until that is removed.
+    func next() throws -> Next {
+        while let top = heap.min {
+            let source = sources[top.number]
+            guard let head = try head(of: source) else {
+                if !waits || isDrained(source) {
+                    leaveOut(source)
+                } else if let watermark = source.channel?.watermark, watermark > top.time {
+                    heap.replaceMin(with: Timed(time: watermark, number: top.number))
+                } else {
+                    return try wait(for: source)
+                }
+                continue
+            }
+            if head.turn != top.time {
+                heap.replaceMin(with: Timed(time: head.turn, number: top.number))
+                if heap.min?.number != top.number { continue }
+            }
+            // A record past its target is handled only because one that is wanted comes after it.
+            if isAtTarget(source) {
+                if isAtTargets { return .none }
+                if !waits {
+                    leaveOut(source)
+                    continue
+                }
+            }
+            needsEnds = waits && leftOut > 0 && !isVouched(head.record.offset, in: source.input)
+            return needsEnds ? .none : .record(source, head)
+        }
+        if isAtTargets { return .none }
+        return try inputs.contains(where: pull) ? .progress : .none
+    }
+
+    func remove(_ head: Head, from source: Source) {
+        source.head = nil
+        guard let entry = head.entry else { return source.input.remove(head.record) }
+        source.channel?.remove(entry)
+    }
+
+    /// Puts the positions and the channels into the state.
+    func save() throws {
+        for source in sources {
+            source.head = nil
+            try source.channel?.save()
+        }
+        for input in inputs where input.handled > input.known {
+            try input.share?.setPosition(
+                in: input.lane.place.topic, id: input.topicID, to: input.handled)
+            if input.share != nil { input.known = input.handled }
+        }
+    }
+
+    /// Whether the partition has handled all that there was at the last `setEnds`, and has got no more.
+    func isDrained(_ share: JobShare) throws -> Bool {
+        try sources.allSatisfy {
+            try $0.input.share !== share || (head(of: $0) == nil && isDrained($0))
+        }
+    }
+
+    /// How far a partition has come: a turn that none of its later records is before, and the offsets
+    /// in its origins below which it has handled everything.
+    func progress(of share: JobShare) throws -> (watermark: Int64, offsets: [Origin: Int64]) {
+        var (bounds, offsets) = ([(turn: Int64, isVouched: Bool)](), [Origin: Int64]())
+        var hasDrained = false
+        for source in sources where source.input.share === share {
+            let (input, head) = (source.input, try head(of: source))
+            if head == nil, waits, isDrained(source) {
+                hasDrained = true
+            } else {
+                let offset = head?.record.offset ?? source.channel?.finishedOffset ?? -1
+                bounds.append(
+                    (head?.turn ?? source.channel?.watermark ?? .min, isVouched(offset, in: input)))
+            }
+            let own =
+                source.channel.map { channel in
+                    source.origins.map { ($0.origin, channel.progress[$0.origin] ?? 0) }
+                } ?? [(stage.origin(input.lane.place), input.lane.position)]
+            offsets.merge(own, uniquingKeysWith: min)
+        }
+        let earliest = bounds.map { !hasDrained || $0.isVouched ? $0.turn : .min }.min()
+        return (max(share.turn, earliest ?? .min).asEventTime, offsets)
+    }
+
+    private func head(of source: Source) throws -> Head? {
+        if let head = source.head { return head }
+        let entry = try source.channel?.peek()
+        guard let record = source.channel == nil ? source.input.first : entry?.record else {
+            return nil
+        }
+        var (time, failure): (Int64, (any Error)?) = (record.timestamp, nil)
+        do { time = try source.input.timeReader?(record) ?? time } catch { failure = error }
+        // A record from the future goes first. Otherwise it would hold back the rest of its partition,
+        // while the other inputs move stream time past those records.
+        let turn = entry?.turn ?? (failure != nil || time > horizon ? .min : time)
+        source.head = Head(
+            record: record, turn: turn, timestamp: time.asEventTime, error: failure, entry: entry)
+        return source.head
+    }
+
+    /// - Precondition: it has no head.
+    private func isDrained(_ source: Source) -> Bool {
+        source.channel == nil
+            ? source.input.lane.arrived >= source.input.end : source.hasPassed(ends)
+    }
+
+    /// A stored parcel may be from an earlier topic of the same name, so its offset is limited.
+    private func isVouched(_ offset: Int64, in input: Input) -> Bool {
+        min(offset, input.lane.arrived - 1) < input.vouched
+    }
+
+    private func isAtTarget(_ source: Source) -> Bool {
+        guard let channel = source.channel else { return source.input.lane.isAtTarget }
+        guard let targets else { return false }
+        if source.target.offset != channel.finishedOffset {
+            source.target = (source.hasPassed(targets), channel.finishedOffset)
+        }
+        return source.target.isReached
+    }
+
+    private func leaveOut(_ source: Source) {
+        heap.removeMin()
+        source.isInHeap = false
+        leftOut += 1
+    }
+
+    private func wait(for source: Source) throws -> Next {
+        if isAtTargets { return .none }
+        if try pull(from: source.input) { return .progress }
+        blocker = source
+        return .none
+    }
+
+    /// Moves the next parcel of a re-keyed input into its channel. Returns false if there is none.
+    private func pull(from input: Input) throws -> Bool {
+        guard let channels = input.channels, let record = input.first else { return false }
+        guard let parcel = record.value.flatMap({ Parcel($0.bytes, offset: record.offset) }) else {
+            let place = input.lane.place
+            throw EventLogError(
+                .decodingFailed,
+                "the job \(stage.job.name) owns \(place.topic), and another program has written offset "
+                    + "\(record.offset) of its partition \(place.partition); give the job another name"
+            )
+        }
+        // The step has got more partitions.
+        guard parcel.upstream < channels.count else { throw JobStage.Outdated() }
+        let number = channels.lowerBound + parcel.upstream
+        try sources[number].channel?.append(parcel)
+        input.remove(record)
+        if !sources[number].isInHeap {
+            sources[number].isInHeap = true
+            leftOut -= 1
+            heap.insert(Timed(time: .min, number: number))
+        }
+        return true
+    }
+}

@@ -1,0 +1,170 @@
+internal import ApusPrimitives
+internal import LogCore
+
+/// Follows the records that a job with state appends to another of its own inputs, as jobs without
+/// `rekey` do to change a key. Blocks.
+///
+/// On a backlog such a record would come back long after the other inputs have passed its time. So an
+/// instance that has all partitions handles it *early*, right after the step that has appended it. A
+/// header then tells the job to skip it when it comes back.
+///
+/// Bound: `queue` has records of the round's output only, and `watchLimit` limits the fingerprints.
+final class OwnInputs {
+    /// A record in the round's output.
+    struct Appended {
+        let input: Int
+        let partition: Int
+        let part: Int
+        let index: Int
+        let record: LogRecord
+        /// The inputs whose handlers have led to it.
+        let path: [Int]
+    }
+
+    private struct Fingerprint: Hashable {
+        let input: Int
+        let timestamp: Int64?
+        let key: UInt32?
+        let value: UInt32?
+    }
+
+    /// Its value is the job's name, or for a record that was handled early, `JobShare.mark`.
+    static let header = "apus.job"
+    /// How many records of each input are compared. A replay shows among the first.
+    private static let watchLimit = 2048
+
+    private(set) var queue = Queue<Appended>()
+    /// The round must not go past this time, because a record of it has to come back first.
+    private(set) var roundEnd: Int64?
+    private let stage: JobStage
+    private let backend: any EventBackend
+    private let warnings: JobWarnings
+    private let numbers: [String: Int]
+    private let hasAllPartitions: Bool
+    /// The inputs whose handlers need offsets.
+    private var notEarly: Set<Int> = []
+    private var watched: [Int]
+    /// Records that another job, or this one before a reset, may have appended.
+    private var foreign: Set<Fingerprint> = []
+    private var own: Set<Fingerprint> = []
+
+    init(
+        _ stage: JobStage, hasAllPartitions: Bool, _ backend: any EventBackend,
+        _ warnings: JobWarnings
+    ) {
+        (self.stage, self.hasAllPartitions) = (stage, hasAllPartitions)
+        (self.backend, self.warnings) = (backend, warnings)
+        let inputs = stage.job.inputs
+        numbers = Dictionary(inputs.indices.map { (inputs[$0].topic, $0) }) { $1 }
+        watched = inputs.map { inputs.count > 1 && !$0.isOfStep ? 0 : Self.watchLimit }
+    }
+
+    func beginRound() { (queue, roundEnd) = (Queue(), nil) }
+
+    /// Notes a record that has come from an input. Throws if the job has appended the same one.
+    func note(_ record: LogRecord, of input: Int, in share: JobShare) throws {
+        guard watched[input] < Self.watchLimit else { return }
+        watched[input] += 1
+        let writer = record.header(Self.header)
+        guard writer.map({ $0 != RecordBytes(stage.job.name) }) ?? share.isNew else { return }
+        let print = Fingerprint(
+            input: input, timestamp: record.timestamp, key: record.key?.bytes.murmur2,
+            value: record.value?.bytes.murmur2)
+        foreign.insert(print)
+        if own.contains(print) { throw replayError(in: input) }
+    }
+
+    /// Marks and queues what the step that has just ended has appended to the job's inputs.
+    ///
+    /// - Parameter path: the inputs that have led to the step, its own last. Empty for a timer.
+    func collect(from context: JobContext, path: @autoclosure () -> [Int]) throws {
+        let effects = context.effects
+        for (part, index) in effects.appended {
+            // A record that goes back to its own topic is meant to wait at the end of that queue.
+            guard let input = numbers[effects.output.parts[part].topic], input != context.input
+            else { continue }
+            let new = effects.output.parts[part].records[index]
+            let writer = LogHeader(Self.header, RecordBytes(stage.job.name))
+            effects.output.setHeader(writer, ofRecord: index, in: part)
+            try watch(new, of: input)
+            let (path, now) = (path(), max(context.share?.turn ?? 0, context.timestamp))
+            guard let time = new.timestamp, time <= now, roundEnd == nil, !path.contains(input),
+                let partition = earlyPartition(of: new, in: input)
+            else { continue }
+            let record = LogRecord(
+                partition: partition, offset: -1, timestamp: time, key: new.key, value: new.value,
+                headers: new.headers)
+            queue.append(
+                Appended(
+                    input: input, partition: partition, part: part, index: index, record: record,
+                    path: path + [input]))
+        }
+    }
+
+    /// The first of the queue has been handled early.
+    func markFirst(in output: inout EventOutput, with mark: RecordBytes) {
+        guard let first = queue.popFirst() else { return }
+        output.setHeader(LogHeader(Self.header, mark), ofRecord: first.index, in: first.part)
+    }
+
+    /// Leaves the records of the queue to come back through their topics.
+    ///
+    /// - Parameter needsOffsets: whether the first one's handler has asked for its record.
+    func postpone(needsOffsets: Bool) {
+        guard let first = queue.first else { return }
+        if needsOffsets { notEarly.insert(first.input) }
+        (queue, roundEnd) = (Queue(), first.record.timestamp)
+    }
+
+    private func earlyPartition(of record: NewRecord, in input: Int) -> Int? {
+        let count = stage.partitions
+        let partition =
+            count == 1 ? 0 : record.key.flatMap { backend.partition(of: $0, among: count) }
+        if hasAllPartitions, partition != nil, !notEarly.contains(input) { return partition }
+        let reason =
+            !hasAllPartitions
+            ? "several instances share the job"
+            : partition == nil
+                ? "keys do not decide its partitions" : "its handler uses context.record"
+        warnings.warn(
+            .ownInput,
+            "the job \(stage.job.name) appends to its own input \(stage.job.inputs[input].topic), and "
+                + "\(reason); on a backlog, those records reach tables, windows and joins too late, "
+                + "so change keys with job.rekey instead")
+        return nil
+    }
+
+    private func watch(_ record: NewRecord, of input: Int) throws {
+        guard own.count < Self.watchLimit else { return }
+        let print = Fingerprint(
+            input: input, timestamp: record.timestamp, key: record.key?.bytes.murmur2,
+            value: record.value?.bytes.murmur2)
+        own.insert(print)
+        if foreign.contains(print) { throw replayError(in: input) }
+    }
+
+    private func replayError(in input: Int) -> EventLogError {
+        EventLogError(
+            .invalidArgument,
+            "the job \(stage.job.name) appends records to its own input \(stage.job.inputs[input].topic) "
+                + "that an earlier job has appended already, so it would count them twice; give it an "
+                + "empty topic for them, or change keys with job.rekey")
+    }
+}
+
+extension JobShare {
+    func hasHandledEarly(_ record: LogRecord) -> Bool {
+        guard let mark, record.hasHeaders else { return false }
+        return record.header(OwnInputs.header) == mark
+    }
+
+    /// Its `mark`, which the first call chooses. It is lost with the state, so that a job which starts
+    /// again does not skip the records.
+    func requireMark(of job: String, _ runtime: EventRuntime) throws -> RecordBytes {
+        if let mark { return mark }
+        let new = RecordBytes("\(job) \(UUID128.random(runtime.world.random))")
+        try state.set(StateKey.job(.mark), to: new.bytes)
+        mark = new
+        return new
+    }
+}

@@ -1,0 +1,68 @@
+internal import ApusPrimitives
+internal import LogCore
+
+/// Loads the partitions of a stage's state at the start of an epoch, and refuses those that the job
+/// cannot go on with.
+struct StageLoader: Sendable {
+    let stage: JobStage
+    let run: JobRun
+
+    /// What a job that has stored no shape is known to have read, of what its steps read now.
+    func formerShape() async throws -> JobShape {
+        let moved = Set(stage.upstreamInputs).subtracting(stage.ordinaryInputs).sorted()
+        let begun = try await run.log.backend.begunPlaces(of: stage.job.name, in: moved)
+        return JobShape(of: stage.job.name, inputs: Set(begun.map(\.topic)).sorted())
+    }
+
+    /// Blocks.
+    func share(_ number: Int, in log: LogPartition, for context: JobContext) throws -> JobShare {
+        let limit = context.recordLimits[StateLogs.topic(of: stage.job.name)]
+        let state = PartitionState(
+            log, undoLog: context.effects.undoLog, limit: limit.map { $0 - 32 } ?? .max)
+        let share = try JobShare(
+            stage.job, number: number, log: log, state: state, now: run.runtime.now)
+        try context.placement?.load(share)
+        if stage.isStep {
+            share.outbox = try Outbox(
+                of: stage.job.name, upstream: number, partitions: stage.outputPartitions, in: state)
+            share.turn = share.outbox?.storedTurn ?? 0
+        }
+        return share
+    }
+
+    /// Throws unless the job's shape may follow the one that the partition has stored, or else `former`.
+    /// Blocks.
+    func adoptShape(in share: JobShare, former: JobShape) throws {
+        let stored = try share.state.get(StateKey.job(.shape))
+        let (shape, dropped) = try run.shape.following(try stored.map(JobShape.init) ?? former)
+        if shape.stored != stored { share.unsavedShape = shape.stored }
+        if dropped.isEmpty { return }
+        run.warnings.warn(
+            .shape,
+            "the job \(stage.job.name) no longer declares \(dropped.joined(separator: ", ").printable); "
+                + "what is stored there stays unused, and a new name starts empty")
+    }
+
+    /// Throws if the state has lost partitions that the job's positions were committed with.
+    ///
+    /// - Parameter numbers: the partitions whose state has nothing of the job.
+    func requireNothingLost(in numbers: Set<Int>) async throws {
+        if numbers.isEmpty { return }
+        let (backend, name) = (run.log.backend, stage.job.name)
+        let begun = try await backend.begunPlaces(of: name, in: stage.ordinaryInputs)
+            .filter { numbers.contains($0.partition) }
+        guard let place = begun.first else { return }
+        let state = StateLogs.topic(of: name)
+        guard try await backend.hasCommittedState(of: name, in: begun) else {
+            return run.warnings.warn(
+                .emptyState,
+                "the job \(name) goes on in the middle of \(place.topic), and its state \(state) is "
+                    + "empty; if that topic was created again, start again with log.reset(job)")
+        }
+        throw EventLogError(
+            .unknownTopic,
+            "the job \(name) has positions, but its state \(state) has been created again; start again "
+                + "with log.reset(job), or to go on with an empty state, reset the job's name in each input"
+        )
+    }
+}

@@ -1,0 +1,303 @@
+internal import ApusPrimitives
+internal import LogCore
+
+/// What a handler or a timer's closure has thrown, and where.
+struct StepFailure: Error {
+    let error: any Error
+    let subject: String
+}
+
+/// Runs a stage's handlers and timers, in rounds, for one epoch. Blocks.
+///
+/// A round ends when the merge has to wait, when it is large or has taken long, or at a step that fails.
+/// That step is undone, and those before it are committed. Timers that are due fire before the next
+/// record, in this round or the next, so results do not depend on where rounds end.
+final class StageRounds {
+    /// A step that takes a round past this size is undone, and begins the next. A store's transaction
+    /// takes 16 MiB for one partition.
+    private static let largestRoundBytes = 12 << 20
+
+    let merge: InputMerge
+    /// By partition number, in order.
+    let shares: [JobShare]
+    let context: JobContext
+    private let stage: JobStage
+    private let run: JobRun
+    private let ownInputs: OwnInputs?
+    private let limits: EventRuntime.JobLimits
+    private let clock: any Clock
+    /// The step at which the last round has ended.
+    var failure: StepFailure?
+    /// Whether the last round has ended at a limit.
+    private(set) var isUnfinished = false
+    /// When the ends that the merge has were asked for.
+    var endsTime = MonotonicTime(nanoseconds: .min)
+
+    /// The shares whose timers may be due.
+    private var due: [JobShare] = []
+    private var now: MonotonicTime
+    private var deadline: MonotonicTime
+    private var steps = 0
+    private var isCancelled: @Sendable () -> Bool = { false }
+
+    init(
+        _ stage: JobStage, of run: JobRun, _ context: JobContext, _ shares: [JobShare],
+        _ inbox: Inbox
+    )
+        throws
+    {
+        (self.stage, self.run, self.context, self.shares) = (stage, run, context, shares)
+        (limits, clock) = (run.runtime.limits, run.runtime.world.clock)
+        (now, deadline) = (run.runtime.now, run.runtime.now)
+        merge = try InputMerge(
+            stage, inbox.lanes, shares: Dictionary(shares.map { ($0.number, $0) }) { $1 })
+        ownInputs =
+            shares.isEmpty
+            ? nil
+            : OwnInputs(
+                stage, hasAllPartitions: shares.count == stage.partitions, run.log.backend,
+                run.warnings)
+    }
+
+    private var effects: RoundEffects { context.effects }
+    private var cachedBytes: Int { shares.reduce(0) { $0 + $1.state.cachedBytes } }
+    private var roundBytes: Int { effects.bytes + (context.share?.state.changedBytes ?? 0) }
+
+    /// Returns the output with the changes to the state.
+    func round(isCancelled: @escaping @Sendable () -> Bool) throws -> EventOutput {
+        if cachedBytes > limits.cacheBytes { for share in shares { share.state.trim() } }
+        (self.isCancelled, steps, isUnfinished, due) = (
+            isCancelled, 0, false, shares.filter(\.mayBeDue)
+        )
+        now = clock.monotonic()
+        deadline = now.adding(milliseconds: limits.roundMilliseconds)
+        context.beginRound(at: run.runtime.wallTime)
+        merge.beginRound(horizon: context.horizon)
+        ownInputs?.beginRound()
+        do {
+            repeat { try runSteps() } while try !isUnfinished && advanceQuietShares()
+        } catch let failure as StepFailure {
+            self.failure = failure
+        }
+        return try takeOutput()
+    }
+
+    /// Records that are to be handled early keep the round going, because they need its transaction.
+    private func runSteps() throws {
+        while !isUnfinished || ownInputs?.queue.isEmpty == false {
+            if let share = due.last {
+                if try !fireTimer(of: share) { due.removeLast() }
+            } else if let ownInputs, let first = ownInputs.queue.first {
+                try handleEarly(first, ownInputs)
+            } else {
+                switch try merge.next() {
+                case .record(let source, let head): try handle(head, from: source)
+                case .progress: try countStep()
+                case .none: return
+                }
+            }
+        }
+    }
+
+    // MARK: Steps
+
+    private func handle(_ head: InputMerge.Head, from source: InputMerge.Source) throws {
+        let (share, input) = (source.input.share, source.input.number)
+        if let end = ownInputs?.roundEnd, head.turn > end {
+            isUnfinished = true
+            return
+        }
+        if let share {
+            guard advance(share, to: head.turn, time: head.error == nil ? head.timestamp : 0) else {
+                return
+            }
+            try ownInputs?.note(head.record, of: input, in: share)
+            if let placement = context.placement, placement.wantsKeys(of: input, in: share.number),
+                !stage.job.inputs[input].isTable, let key = head.record.key?.bytes
+            {
+                placement.sample(key, encodedAs: key, of: input, in: share.number)
+            }
+        }
+        let isDone = try step(in: share, path: [input]) {
+            context.begin(head.record, of: input, at: head.timestamp)
+            try context.skippingFailure {
+                guard let error = head.error else { return try callHandlers(of: input) }
+                guard (error as? EventLogError)?.kind == .decodingFailed else { throw error }
+                let _: Void? = try context.orDeadLetter { throw error }
+            }
+            effects.counts.handled += 1
+        }
+        if isDone { merge.remove(head, from: source) }
+    }
+
+    private func callHandlers(of input: Int) throws {
+        let (record, time) = (context.current, context.timestamp)
+        for handler in stage.job.inputs[input].handlers {
+            context.timestamp = time
+            try handler(record, context)
+        }
+    }
+
+    /// Moves a partition's time to that of its next record. Returns false if timers have to fire first.
+    private func advance(_ share: JobShare, to turn: Int64, time: Int64) -> Bool {
+        // One record from the future must not give that turn to all records after it.
+        let present = context.roundStart + JobContext.clockSkewMilliseconds
+        if turn > share.turn || (share.turn > present && (0...present).contains(turn)) {
+            share.turn = turn.asEventTime
+        }
+        share.quiet = (now, nil)
+        if share.inputTimers.isEmpty || time > context.horizon { return true }
+        for timers in share.inputTimers { timers.advance(to: time) }
+        guard share.mayBeDue else { return true }
+        due.append(share)
+        return false
+    }
+
+    /// Windows and joins go first, in the job's order, and then the earliest of the other timers.
+    /// Returns false if none is due.
+    private func fireTimer(of share: JobShare) throws -> Bool {
+        var first: (index: Int, time: Int64)?
+        for (index, timers) in share.timers.enumerated() {
+            guard timers.mayBeDue, let time = timers.nextTime, time <= timers.now else { continue }
+            let rank = stage.job.clocked[index].followsInput ? time : .min
+            if rank < first?.time ?? .max { first = (index, rank) }
+        }
+        guard let index = first?.index else { return false }
+        guard let (time, key) = try share.timers[index].takeDue() else { return true }
+        do {
+            let isDone = try step(in: share, path: []) {
+                try stage.job.clocked[index].expire(key, time, context)
+            }
+            if !isDone { try share.timers[index].add(key, at: time) }
+        } catch {
+            try share.timers[index].add(key, at: time)
+            throw error
+        }
+        return true
+    }
+
+    /// Whatever goes wrong here goes wrong again when the record comes back, with its offset.
+    private func handleEarly(_ first: OwnInputs.Appended, _ ownInputs: OwnInputs) throws {
+        let (share, record) = (shares[first.partition], first.record)
+        let input = merge.inputs.first { $0.number == first.input && $0.share === share }
+        let reader = stage.job.timeReaders[stage.job.inputs[first.input].topic]
+        // It must not overtake a record that is in its partition already.
+        guard input?.first?.timestamp ?? .max > record.timestamp,
+            let time = try? (reader?(record) ?? record.timestamp).asEventTime
+        else { return ownInputs.postpone(needsOffsets: false) }
+        guard advance(share, to: time > context.horizon ? .min : time, time: time) else { return }
+        let mark = try share.requireMark(of: stage.job.name, run.runtime)
+        (context.isEarly, context.hasShownEarlyRecord) = (true, false)
+        defer { context.isEarly = false }
+        do {
+            let isDone = try step(in: share, path: first.path) {
+                context.begin(record, of: first.input, at: time)
+                try callHandlers(of: first.input)
+                if context.hasShownEarlyRecord { throw CancellationError() }
+                effects.counts.handled += 1
+            }
+            if isDone { ownInputs.markFirst(in: &effects.output, with: mark) }
+        } catch is StepFailure {
+            ownInputs.postpone(needsOffsets: context.hasShownEarlyRecord)
+        }
+    }
+
+    /// Runs one step, all of it or nothing. Returns false if it has to wait for the next round.
+    private func step(
+        in share: JobShare?, path: @autoclosure () -> [Int], _ body: () throws -> Void
+    )
+        throws -> Bool
+    {
+        context.share = share
+        let before = effects.savepoint
+        do { try body() } catch {
+            effects.undo(to: before)
+            throw context.refusal ?? StepFailure(error: error, subject: context.subject)
+        }
+        if let refusal = context.refusal { throw refusal }
+        if steps > 0, roundBytes > Self.largestRoundBytes {
+            effects.undo(to: before)
+            ownInputs?.postpone(needsOffsets: false)
+            isUnfinished = true
+            return false
+        }
+        if !effects.appended.isEmpty { try ownInputs?.collect(from: context, path: path()) }
+        try effects.settle()
+        if let share, share.mayBeDue, due.last !== share { due.append(share) }
+        try countStep()
+        return true
+    }
+
+    private func countStep() throws {
+        steps += 1
+        now = clock.monotonic()
+        if isCancelled() { throw CancellationError() }
+        if steps >= limits.roundSteps || roundBytes >= limits.roundBytes || now > deadline
+            || (steps % 64 == 0 && cachedBytes > limits.cacheBytes)
+        {
+            isUnfinished = true
+        }
+    }
+
+    // MARK: Quiet partitions
+
+    /// When the clock brings the partition's stream time to its next timer; nil without `quietAfter`.
+    func wakeUpTime(of share: JobShare) -> MonotonicTime? {
+        guard let pause = stage.job.quietAfter?.wholeMilliseconds,
+            let next = share.timers.compactMap(\.nextTime).min()
+        else { return nil }
+        let base = share.quiet.streamTime ?? share.timers.map(\.now).max() ?? 0
+        share.quiet.streamTime = base
+        return share.quiet.since.adding(milliseconds: max(pause, next - base))
+    }
+
+    /// Returns whether a timer has become due.
+    private func advanceQuietShares() throws -> Bool {
+        for share in shares {
+            guard let time = wakeUpTime(of: share), time <= endsTime, try merge.isDrained(share)
+            else { continue }
+            let passed = endsTime.milliseconds(since: share.quiet.since)
+            for timers in share.timers {
+                timers.advance(to: (share.quiet.streamTime ?? 0) + passed)
+            }
+            if share.mayBeDue { due.append(share) }
+        }
+        return !due.isEmpty
+    }
+
+    // MARK: The end of a round
+
+    private func takeOutput() throws -> EventOutput {
+        var output = exchange(&effects.output, with: EventOutput())
+        try run.job.requireAbsent(run.ownTopics, from: output.parts.map(\.topic))
+        if stage.isStep { try addParcels(to: &output) }
+        try merge.save()
+        let begun = Set(merge.inputs.filter { $0.lane.position > 0 }.map(\.lane.place.partition))
+        for share in shares {
+            try context.placement?.save(share)
+            let changes = try share.takeChanges(
+                hasBegun: stage.isStaged || begun.contains(share.number), at: context.roundStart)
+            if changes.isEmpty { continue }
+            output.append(changes, to: Place(StateLogs.topic(of: stage.job.name), share.number))
+        }
+        try effects.settle()
+        return output
+    }
+
+    private func addParcels(to output: inout EventOutput) throws {
+        let records = Dictionary(grouping: effects.takeRekeyed(), by: \.upstream)
+        var parcels = [[NewRecord]](repeating: [], count: stage.outputPartitions)
+        for share in shares {
+            // Timers that are still due belong to the input that has been handled.
+            let progress = share.mayBeDue ? nil : try merge.progress(of: share)
+            let own = try share.outbox?.parcels(
+                of: records[share.number] ?? [], turn: share.turn,
+                watermark: progress?.watermark ?? share.turn, progress: progress?.offsets,
+                closingAt: limits.parcelBytes)
+            for (partition, some) in (own ?? []).enumerated() { parcels[partition] += some }
+        }
+        for (partition, all) in parcels.enumerated() where !all.isEmpty {
+            output.append(all, to: Place(stage.job.name, partition))
+        }
+    }
+}
