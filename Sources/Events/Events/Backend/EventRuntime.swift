@@ -11,9 +11,11 @@ package struct EventRuntime: Sendable {
         package var roundBytes = 4 << 20
         package var roundMilliseconds: Int64 = 200
         /// The cached state of all stages and partitions together.
-        package var cacheBytes = 32 << 20
+        package var cacheBytes = 12 << 20
+        /// The sorted keys of one state that is scanned, in all partitions together.
+        package var scanBytes = 32 << 20
         /// The input that has arrived and is not handled yet, of all stages together.
-        package var inboxBytes = 16 << 20
+        package var inboxBytes = 4 << 20
         /// A partition may hold this much input, however many partitions there are.
         package var laneBytes = 256 << 10
         /// A parcel of re-keyed records is closed at this size.

@@ -17,8 +17,11 @@ struct StageLoader: Sendable {
     /// Blocks.
     func share(_ number: Int, in log: LogPartition, for context: JobContext) throws -> JobShare {
         let limit = context.recordLimits[StateLogs.topic(of: stage.job.name)]
+        let memory = PartitionState.Memory(
+            cacheBytes: run.runtime.limits.cacheBytes / stage.partitions,
+            scanBytes: run.runtime.limits.scanBytes / stage.partitions)
         let state = PartitionState(
-            log, undoLog: context.effects.undoLog, limit: limit.map { $0 - 32 } ?? .max)
+            log, undoLog: context.effects.undoLog, limit: limit.map { $0 - 32 } ?? .max, memory)
         let share = try JobShare(
             stage.job, number: number, log: log, state: state, now: run.runtime.now)
         try context.placement?.load(share)

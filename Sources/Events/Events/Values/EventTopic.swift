@@ -96,6 +96,14 @@ public struct StopPoint: Sendable, Hashable {
             CodecInput(record.value?.bytes, headers: record.codecHeaders))
     }
 
+    /// Decodes a key that a job has stored.
+    func key(stored bytes: Bytes) throws -> Key {
+        do { return try key.read(bytes, isKey: true, headers: []) } catch {
+            throw EventLogError(
+                .of(decoding: error), "a key in the state \(topic): \(error)", cause: error)
+        }
+    }
+
     /// Decodes a value that a job has stored.
     func value(stored bytes: RecordBytes?) throws -> Value {
         do { return try value.value(of: bytes) } catch {
