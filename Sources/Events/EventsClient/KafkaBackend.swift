@@ -178,6 +178,16 @@ package struct KafkaBackend: EventBackend {
         }
     }
 
+    package func ends(of topic: String, partitions: Int, includingOpen: Bool) async throws
+        -> [Int64]
+    {
+        let all = (0..<partitions).map { KafkaPartition(Place(topic, $0)) }
+        let found = try await translating {
+            try await session.kafka.ends(of: all, isStable: !includingOpen)
+        }
+        return all.map { found[$0] ?? 0 }
+    }
+
     package func positions(of name: String, in topic: String) async throws -> [Int: Int64] {
         let all = try await translating { try await session.kafka.admin.committedOffsets(of: name) }
         return Dictionary(all.filter { $0.key.topic == topic }.map { (Int($0.partition), $1) }) {

@@ -30,6 +30,8 @@ package protocol EventBackend: Sendable {
 
     /// Where a reader of committed records would begin in each partition.
     func offsets(of topic: String, at position: ReadPosition) async throws -> [Int64]
+    /// Like `WorkFeed.ends`, for the first partitions of a topic, whoever has written to it.
+    func ends(of topic: String, partitions: Int, includingOpen: Bool) async throws -> [Int64]
     /// The name's stored position in each partition that has one.
     func positions(of name: String, in topic: String) async throws -> [Int: Int64]
     func setPositions(of name: String, in topic: String, to offsets: [Int64]) async throws

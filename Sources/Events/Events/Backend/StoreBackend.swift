@@ -90,6 +90,10 @@ struct StoreBackend: EventBackend {
         }
     }
 
+    func ends(of topic: String, partitions: Int, includingOpen: Bool) async throws -> [Int64] {
+        Array(try await offsets(of: topic, at: .latest).prefix(partitions))
+    }
+
     func positions(of name: String, in topic: String) async throws -> [Int: Int64] {
         try await base.perform {
             let cursor = try base.cursor(named: name)

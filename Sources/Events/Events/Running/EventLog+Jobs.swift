@@ -87,7 +87,8 @@ final class JobRun: Sendable {
             }
             try await run(runners, steps: mayStart)
         } catch {
-            for runner in runners { await runner.logs?.close() }
+            let cause = (error as? StepFailure)?.error ?? error
+            for runner in runners { await runner.logs?.close(after: cause) }
             throw error
         }
         for runner in runners { await runner.logs?.close() }

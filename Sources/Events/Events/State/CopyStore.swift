@@ -3,11 +3,25 @@ internal import LogCore
 
 /// The store in which a process keeps its copies of a cluster's state, a topic for each partition. All
 /// of it can be read from the cluster again, so what is damaged is discarded.
+///
+/// A copy holds only committed records, and a checkpoint that is written after them, so reading on from
+/// the checkpoint is right after any crash. Its *source* says what it is a copy of, and includes the
+/// topic's id. An empty source is that of a topic without an id.
 struct CopyStore: Sendable {
+    /// How far a copy has the state topic.
+    struct Checkpoint {
+        fileprivate static let key = RecordBytes(StateKey.job(.checkpoint))
+
+        let next: Int64
+        /// When the copy last had all of it, in milliseconds since 1970.
+        let completeAt: Int64
+    }
+
     private static let topicPrefix = "partition-"
 
     let store: LogStore
     private let temporary: TemporaryState?
+    private let runtime: EventRuntime
 
     /// - Parameter name: its directory within the log's `stateDirectory`.
     init(named name: String, of log: EventLog) async throws {
@@ -36,6 +50,7 @@ struct CopyStore: Sendable {
 
     /// - Parameter path: nil for a temporary directory.
     private init(at path: String?, _ runtime: EventRuntime) throws {
+        self.runtime = runtime
         guard let path else {
             let directory = try TemporaryState(in: TemporaryState.parent(in: runtime), runtime)
             do { store = try Self.open(directory.path, runtime) } catch {
@@ -66,8 +81,41 @@ struct CopyStore: Sendable {
             .compactMap { Int($0.name.dropFirst(Self.topicPrefix.count)) }
     }
 
-    func log(of partition: Int) -> LogPartition? {
-        try? store.topic(Self.topic(of: partition)).partition(0)
+    /// nil if the copy is damaged or of another source, or may have missed a deletion. Blocks.
+    func usable(_ partition: Int, of source: Bytes) -> (LogPartition, Checkpoint)? {
+        guard !source.isEmpty, let log = try? store.topic(Self.topic(of: partition)).partition(0),
+            let stored = try? log.newestValue(forKey: Checkpoint.key)?.bytes, stored.count >= 16,
+            stored.slice(16..<stored.count) == source
+        else { return nil }
+        let found = Checkpoint(
+            next: stored.load(at: 0, as: Int64.self), completeAt: stored.load(at: 8, as: Int64.self)
+        )
+        return trusts(found.completeAt) ? (log, found) : nil
+    }
+
+    /// Whether the topic still has every deletion that a copy lacks which was complete at this time.
+    func trusts(_ completeAt: Int64) -> Bool {
+        completeAt > runtime.wallTime - Retention.trustedLag.wholeMilliseconds
+    }
+
+    func write(
+        _ records: [NewRecord], _ checkpoint: Checkpoint?, of source: Bytes, to log: LogPartition
+    ) async throws {
+        let last = checkpoint.map { checkpoint in
+            let value = Bytes(numbers: checkpoint.next, checkpoint.completeAt, rest: source)
+            return NewRecord(RecordBytes(value), key: Checkpoint.key)
+        }
+        try await store.perform {
+            for piece in records.pieces(of: 1 << 18) { try log.append(piece) }
+            if let last { try log.append([last]) }
+        }
+    }
+
+    /// The partitions whose copy the error calls damaged.
+    func damagedPartitions(in error: any Error) -> [Int] {
+        let cause = (error as? EventLogError)?.cause as? LogStoreError
+        guard case .damaged(let file, _, _) = cause else { return [] }
+        return partitions.filter { file.hasPrefix("\(store.path)/\(Self.topic(of: $0))-") }
     }
 
     /// Replaces the partition's copy with an empty one. Blocks.

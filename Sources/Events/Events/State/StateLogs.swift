@@ -3,29 +3,24 @@ internal import LogCore
 
 /// The local logs from which a job reads its state.
 ///
-/// On a store they are the state topic itself. For a cluster they are copies in a `CopyStore`. A copy
-/// holds only committed records, and a checkpoint that is written after them, so reading on from the
-/// checkpoint is right after any crash.
+/// On a store they are the state topic itself. For a cluster they are copies in a `CopyStore`.
 struct StateLogs: Sendable {
-    /// How far a copy has the state topic.
-    private struct Checkpoint {
-        static let key = RecordBytes(StateKey.job(.checkpoint))
+    private typealias Checkpoint = CopyStore.Checkpoint
 
-        let next: Int64
-        /// When the copy last had all of it, in milliseconds since 1970.
-        let completeAt: Int64
-    }
+    /// The memory for the filters of all partitions' key indexes.
+    static let filterBytes = 8 << 20
 
     let topic: String
     /// Empty if the broker has no topic ids.
     let topicID: String
+    private let partitions: Int
     private let backend: any EventBackend
     private let store: LogStore
     /// nil on a store.
     private let copies: CopyStore?
 
     init(job: String, partitions: Int, in log: EventLog) async throws {
-        (topic, backend) = (Self.topic(of: job), log.backend)
+        (topic, self.partitions, backend) = (Self.topic(of: job), partitions, log.backend)
         try await backend.ensure(
             topic, partitions: partitions, keeping: .newestPerKey, isState: true)
         let facts = try await backend.describe(topic)
@@ -51,7 +46,7 @@ struct StateLogs: Sendable {
         (store, self.copies) = (copies.store, copies)
         // Copies of partitions that have moved to other instances would otherwise stay for ever.
         try? await store.perform { [self] in
-            for number in copies.partitions where usableCopy(of: number, in: copies) == nil {
+            for number in copies.partitions where copies.usable(number, of: source) == nil {
                 try copies.discard(number)
             }
         }
@@ -69,11 +64,25 @@ struct StateLogs: Sendable {
     }
 
     private var now: Int64 { backend.runtime.wallTime }
+    private var source: Bytes { Bytes(topicID) }
 
-    func close() async { await copies?.close() }
+    /// - Parameter error: what has ended the run. If it is damage in a copy, the next run does without that copy.
+    func close(after error: (any Error)? = nil) async {
+        guard let copies else { return }
+        for number in error.map(copies.damagedPartitions) ?? [] {
+            try? await store.perform { try copies.discard(number) }
+        }
+        await copies.close()
+    }
 
     /// A log with all committed state of the partition.
     func load(_ partition: Int) async throws -> LogPartition {
+        let log = try await completeLog(of: partition)
+        log.allowKeyFilters(ofBytes: Self.filterBytes / partitions)
+        return log
+    }
+
+    private func completeLog(of partition: Int) async throws -> LogPartition {
         guard let copies else {
             return try await store.perform {
                 // A topic that a broker has created has no index yet.
@@ -95,9 +104,8 @@ struct StateLogs: Sendable {
     ///
     /// - Parameter next: the offset after them in the state topic, if it is known.
     func didCommit(_ records: [NewRecord], to log: LogPartition, next: Int64?) async throws {
-        guard copies != nil else { return }
-        try await write(
-            records, next.map { Checkpoint(next: $0, completeAt: now) }, to: log)
+        try await copies?.write(
+            records, next.map { Checkpoint(next: $0, completeAt: now) }, of: source, to: log)
     }
 
     private func catchUp(_ partition: Int, in copies: CopyStore, keepsCopy: Bool) async throws
@@ -105,7 +113,7 @@ struct StateLogs: Sendable {
     {
         let began = now
         let (log, checkpoint) = try await store.perform { () -> (LogPartition, Checkpoint?) in
-            if keepsCopy, let (log, checkpoint) = usableCopy(of: partition, in: copies) {
+            if keepsCopy, let (log, checkpoint) = copies.usable(partition, of: source) {
                 return (log, checkpoint)
             }
             return (try copies.begin(partition), nil)
@@ -115,47 +123,16 @@ struct StateLogs: Sendable {
         try await backend.read(request) { feed in
             while let records = try await feed.next(limit: 10_000) {
                 guard let last = records.last else { continue }
-                try await write(
+                try await copies.write(
                     records.filter { $0.key != nil }.map { NewRecord($0.value, key: $0.key) },
                     Checkpoint(next: last.offset + 1, completeAt: checkpoint?.completeAt ?? began),
-                    to: log)
+                    of: source, to: log)
             }
-            try await write(
-                [], feed.positions[partition].map { Checkpoint(next: $0, completeAt: began) },
-                to: log)
+            // The copy of an empty partition stays empty, which spares the job its lookups.
+            guard let next = feed.positions[partition], next > 0 else { return }
+            try await copies.write(
+                [], Checkpoint(next: next, completeAt: began), of: source, to: log)
         }
         return log
-    }
-
-    /// nil if the copy is damaged or of another topic, or may have missed a deletion. Blocks.
-    private func usableCopy(of partition: Int, in copies: CopyStore) -> (LogPartition, Checkpoint)?
-    {
-        guard let log = copies.log(of: partition), let checkpoint = try? checkpoint(of: log) else {
-            return nil
-        }
-        return (log, checkpoint)
-    }
-
-    private func checkpoint(of log: LogPartition) throws -> Checkpoint? {
-        guard let stored = try log.newestValue(forKey: Checkpoint.key) else { return nil }
-        var reader = ByteReader(stored.bytes)
-        let found = Checkpoint(next: try reader.readInt64(), completeAt: try reader.readInt64())
-        let isUsable =
-            try !topicID.isEmpty && reader.readBytes(count: reader.remaining) == Bytes(topicID)
-            && found.completeAt > now - Retention.trustedLag.wholeMilliseconds
-        return isUsable ? found : nil
-    }
-
-    private func write(_ records: [NewRecord], _ checkpoint: Checkpoint?, to log: LogPartition)
-        async throws
-    {
-        let last = checkpoint.map { checkpoint in
-            let value = Bytes(numbers: checkpoint.next, checkpoint.completeAt, rest: Bytes(topicID))
-            return NewRecord(RecordBytes(value), key: Checkpoint.key)
-        }
-        try await store.perform {
-            for piece in records.pieces(of: 1 << 20) { try log.append(piece) }
-            if let last { try log.append([last]) }
-        }
     }
 }

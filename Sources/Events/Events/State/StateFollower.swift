@@ -1,0 +1,100 @@
+internal import ApusPrimitives
+internal import LogCore
+
+/// A task that keeps copies of one state up to date, in all partitions of one topic of a cluster. It
+/// reads without a name, so the job does not notice it.
+final class StateFollower: Sendable {
+    struct Progress: Sendable {
+        /// By partition: the offset up to which the copy has the topic.
+        var positions: [Int64]
+        /// When the copies last had all of it, in milliseconds since 1970.
+        var completeAt: Int64
+        /// Why the task has ended.
+        var failure: (any Error)?
+
+        func hasReached(_ ends: [Int64]) -> Bool { zip(positions, ends).allSatisfy { $0 >= $1 } }
+    }
+
+    let facts: TopicFacts
+    /// By partition.
+    let logs: [LogPartition]
+    let progress: Watched<Progress>
+    private let task: Task<Void, any Error>
+
+    /// - Parameters:
+    ///   - prefix: what the state's keys begin with.
+    ///   - keepsCopies: whether copies that are still usable may be used.
+    init(
+        of topic: String, _ facts: TopicFacts, prefix: Bytes, into copies: CopyStore,
+        keepsCopies: Bool, _ backend: any EventBackend
+    ) async throws {
+        let began = backend.runtime.wallTime
+        let starts = try await backend.offsets(of: topic, at: .earliest)
+        let ends = try await backend.ends(of: topic, partitions: starts.count, includingOpen: true)
+        let source = facts.id.isEmpty ? Bytes.empty : Bytes(facts.id + "/" + (prefix.text ?? ""))
+        let opened = try await copies.store.perform {
+            for number in copies.partitions where number >= starts.count {
+                try copies.discard(number)
+            }
+            return try starts.indices.map { number -> (LogPartition, CopyStore.Checkpoint) in
+                if keepsCopies, let (log, checkpoint) = copies.usable(number, of: source),
+                    checkpoint.next >= starts[number], checkpoint.next <= ends[number]
+                {
+                    return (log, checkpoint)
+                }
+                return (try copies.begin(number), .init(next: starts[number], completeAt: began))
+            }
+        }
+        let logs = opened.map(\.0)
+        for log in logs { log.allowKeyFilters(ofBytes: StateLogs.filterBytes / logs.count) }
+        let progress = Watched(
+            Progress(
+                positions: opened.map(\.1.next),
+                completeAt: opened.map(\.1.completeAt).min() ?? began))
+        (self.logs, self.progress) = (logs, progress)
+        self.facts = TopicFacts(id: facts.id, partitions: logs.count)
+        task = backend.runtime.task {
+            do {
+                try await Self.follow(topic, prefix, backend, progress) { number, records, next in
+                    let checkpoint = CopyStore.Checkpoint(
+                        next: next, completeAt: progress.value.completeAt)
+                    try await copies.write(records, checkpoint, of: source, to: logs[number])
+                }
+                throw EventLogError(.closed, "the reader of \(topic) has ended")
+            } catch {
+                progress.update { $0.failure = error }
+            }
+        }
+    }
+
+    /// Returns when nothing is written to the copies any more.
+    func stop() async {
+        task.cancel()
+        _ = await task.result
+    }
+
+    private static func follow(
+        _ topic: String, _ prefix: Bytes, _ backend: any EventBackend,
+        _ progress: Watched<Progress>,
+        write: (_ partition: Int, [NewRecord], _ next: Int64) async throws -> Void
+    ) async throws {
+        var positions = progress.value.positions
+        let request = ReadRequest(topic: topic, start: .offsets(positions), stop: .cancelled)
+        try await backend.read(request) { feed in
+            while let records = try await feed.next(limit: 10_000) {
+                let own = records.filter { $0.key?.bytes.begins(with: prefix) == true }
+                let (changes, reached) = (
+                    Dictionary(grouping: own, by: \.partition), feed.positions
+                )
+                for number in positions.indices {
+                    let changed = changes[number] ?? []
+                    let next = max(reached[number] ?? 0, (changed.last?.offset ?? -1) + 1)
+                    guard next > positions[number] else { continue }
+                    try await write(number, changed.map { NewRecord($0.value, key: $0.key) }, next)
+                    positions[number] = next
+                    progress.update { $0.positions[number] = next }
+                }
+            }
+        }
+    }
+}

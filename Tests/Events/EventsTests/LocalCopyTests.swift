@@ -1,0 +1,98 @@
+import ApusEventsNode
+import ApusPrimitives
+import ApusTestSupport
+import Testing
+
+@testable import ApusEvents
+
+@Suite("Temporary state goes with its process") struct TemporaryStateTests {
+    private let files = PosixFileSystem()
+
+    /// A directory that is dropped without `remove` is as a kill leaves it.
+    private func directory(in site: Site) throws -> TemporaryState {
+        let directory = try TemporaryState(in: site.root, .system)
+        try files.createDirectory(directory.path + "/partition-0-0")
+        _ = try files.open(directory.path + "/partition-0-0/segment", .create)
+        return directory
+    }
+
+    @Test("the next directory removes those of dead owners, and no other")
+    func removesAbandoned() throws {
+        let site = Site()
+        let living = try directory(in: site)
+        let dead = try directory(in: site).path
+        // One whose owner has yet to lock it, and a store that somebody has given such a name.
+        let (starting, foreign) = (site.root + "/apus-state-new", site.root + "/apus-state-mine")
+        try files.createDirectory(starting)
+        _ = try files.open(starting + "/.lock", .create)
+        try LogStore.open(foreign).close()
+        #expect(try files.attributes(dead) != nil)
+
+        let next = try directory(in: site)
+        #expect(try files.attributes(dead) == nil)
+        #expect(try files.attributes(living.path + "/partition-0-0/segment") != nil)
+        for one in [living, next] { one.remove() }
+        #expect(try files.list(site.root) == ["apus-state-mine", "apus-state-new"])
+    }
+}
+
+extension LogTests {
+    private func countingWithCopy(in site: Site) async throws -> (EventLog, Counting, path: String)
+    {
+        let rig = try Rig(.client)
+        var log = rig.log
+        log.stateDirectory = site.root
+        let counting = try await Counting(log, rig.name("job"))
+        try await counting.feed(0..<20)
+        try await log.run(counting.job, until: .end)
+        return (log, counting, "\(site.root)/\(counting.job.name)")
+    }
+
+    @Test(
+        "a damaged copy is read from the cluster again",
+        arguments: ["apus-topics", "partition-0-0/00000000000000000000.log"])
+    func damagedCopy(file: String) async throws {
+        let site = Site()
+        defer { withExtendedLifetime(site) {} }
+        let (log, counting, path) = try await countingWithCopy(in: site)
+        try PosixFileSystem().open("\(path)/\(file)", .readWrite)
+            .write(Bytes(String(repeating: "?", count: 120)), at: 0)
+        try await counting.feed(20..<40)
+        try await log.run(counting.job, until: .end)
+        try await counting.check(upTo: 40)
+    }
+
+    @Test("damage that only a lookup finds ends one run, and the next goes on")
+    func damageFoundLater() async throws {
+        let site = Site()
+        defer { withExtendedLifetime(site) {} }
+        let (log, counting, path) = try await countingWithCopy(in: site)
+        // Housekeeping writes the key indexes to files, so that the next opening reads no old record.
+        let copy = try await LogStore.open(path)
+        for topic in copy.topics() { _ = try await topic.partition(0).newestValue(forKey: "") }
+        for _ in 0..<2 { try await copy.runHousekeeping() }
+        try await copy.close()
+        try PosixFileSystem().open("\(path)/partition-0-0/00000000000000000000.log", .readWrite)
+            .write(Bytes(String(repeating: "?", count: 40)), at: 70)
+        try await counting.feed(20..<40)
+        await expect(.failed) { try await log.run(counting.job, until: .end) }
+        try await log.run(counting.job, until: .end)
+        try await counting.check(upTo: 40)
+    }
+
+    @Test("a copy in use is refused, and one that is of no use is deleted")
+    func lockedAndUselessCopies() async throws {
+        let site = Site()
+        defer { withExtendedLifetime(site) {} }
+        let (log, counting, path) = try await countingWithCopy(in: site)
+        let copy = try await LogStore.open(path)
+        try await copy.createTopic("partition-7")
+        let error = await expect(.fenced) { try await log.run(counting.job, until: .end) }
+        #expect(error?.message.contains("stateDirectory") == true)
+        try await copy.close()
+        try await log.run(counting.job, until: .end)
+        let reopened = try await LogStore.open(path)
+        #expect(reopened.topics().map(\.name) == ["partition-0", "partition-1"])
+        try await reopened.close()
+    }
+}
