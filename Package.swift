@@ -289,7 +289,8 @@ let others: [Target] = [
         name: "ApusBenchmarks",
         dependencies: named(["Arguments", "CPlatform", "CTLS", "EventsClient", "Server"]),
         path: "Benchmarks",
-        exclude: ["README.md", "RESULTS.md", "KAFKA.md", "quix_count.py"], swiftSettings: settings),
+        exclude: ["README.md", "RESULTS.md", "KAFKA.md", "StreamsJobs.java", "quix_count.py"],
+        swiftSettings: settings),
     // What the interop suite runs as a user's program, so it sees only the public API.
     .executableTarget(
         name: "ApusClientWorker", dependencies: ["ApusClient"], path: "Tests/Support/ClientWorker",

@@ -22,7 +22,9 @@ enum CommandLineTool {
         Subject(
             "The embedded store",
             [RecordsScenario(), ReadScenario(), TailScenario(), KeysScenario()]),
-        Subject("EventLog and stream jobs", [EventLayerScenario(), WindowedCountScenario()]),
+        Subject(
+            "EventLog and stream jobs",
+            [EventLayerScenario(), WindowedCountScenario(), JoinScenario()]),
         Subject("Metadata and balancing", [MetadataScaleScenario(), BalancePlanScenario()]),
         Subject(
             "Growth", [ConnectionGrowthScenario(), PartitionGrowthScenario(), OldDataScenario()]),
@@ -67,13 +69,12 @@ enum CommandLineTool {
 
     /// Returns the exit status: 0, 1 when a scenario could not be carried out or fails, 2 for a wrong call.
     static func run(_ arguments: [String]) -> CInt {
-        if ["serve", KeysScenario.command, WindowedCountScenario.command].contains(arguments.first)
-        {
+        if ["serve", KeysScenario.command, MeasuredJob.command].contains(arguments.first) {
             do throws(BenchmarkFailed) {
                 if arguments.first == "serve" {
                     try LimitServer.run(Array(arguments.dropFirst()))
-                } else if arguments.first == WindowedCountScenario.command {
-                    try WindowedCountScenario.count(Array(arguments.dropFirst()))
+                } else if arguments.first == MeasuredJob.command {
+                    try MeasuredJob.run(Array(arguments.dropFirst()))
                 } else {
                     try KeysScenario.runStore(Array(arguments.dropFirst()))
                 }

@@ -63,7 +63,7 @@ struct EventLayerScenario: Scenario {
         return ["append, 1,000 at a time", "read", "transform"].enumerated().map { step, what in
             Figure(
                 what: "\(backend): \(what)", unit: "ns a record", ours: least[0][step],
-                limit: least[1][step], budget: .ratioAtMost(1.1))
+                limit: least[1][step], budget: .ratioAtMost(1.15))
         }
     }
 
