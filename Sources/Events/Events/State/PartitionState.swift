@@ -51,7 +51,11 @@ final class PartitionState {
 
     var cachedBytes: Int { cache.bytes }
 
-    func get(_ key: Bytes) throws -> Bytes? { cache.value(at: try number(of: key)) }
+    func get(_ key: Bytes) throws -> Bytes? {
+        // In a statement of its own, because it changes the cache.
+        let number = try number(of: key)
+        return cache.value(at: number)
+    }
 
     /// Like `get`, but it does not let the cache outgrow its share, however often a handler calls it.
     func peek(_ key: Bytes) throws -> Bytes? {
