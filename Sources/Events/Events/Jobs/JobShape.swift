@@ -82,6 +82,10 @@ struct JobShape: Sendable, Equatable {
     }
 
     init(stored: Bytes) throws {
+        guard UnfinishedReset.steps(in: stored) == nil else {
+            throw EventLogError(
+                .invalidArgument, "a reset of this job has not finished; call log.reset(job) again")
+        }
         var reader = ByteReader(stored)
         let later = EventLogError(.invalidArgument, "a later release of Apus has run this job")
         guard try reader.readInteger(UInt8.self) == Self.version else { throw later }
