@@ -55,6 +55,23 @@ struct TidyTests {
             })
     }
 
+    @Test("an EventLog takes time, chance, files and tasks from its runtime, so that seeds replay")
+    func eventRuntime() {
+        let layer = written.filter { ["Events", "EventsClient"].contains($0.module) }
+        let others = layer.filter { $0.path != "Sources/Events/Events/Backend/EventRuntime.swift" }
+        #expect(others.count == layer.count - 1 && Set(others.map(\.module)).count == 2)
+        let banned = [
+            "ContinuousClock", "SuspendingClock", "LogStore.now", "Task.sleep", "Task {", "Task(",
+            "Task.detached", "PosixRandom", "PosixClock", "PosixFileSystem",
+        ]
+        expectNone(
+            lines(of: others) { _, line in
+                banned.first { contains($0, in: line) }.map {
+                    "\($0) is banned here: use the backend's EventRuntime"
+                }
+            })
+    }
+
     @Test("no Swift concurrency below the faces that Swift programs see")
     func concurrency() {
         let below = written.filter { file in
