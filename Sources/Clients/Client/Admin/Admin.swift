@@ -84,9 +84,10 @@ extension Admin {
             @escaping @Sendable (BrokerShare<BrokerID>) async throws -> Outcome<[Element]>
     ) async throws -> (elements: [Element], failures: [ClientError]) {
         let deadline = limit ?? self.deadline
-        let brokers = try await cluster.describe(
-            topics: [], needsBrokers: needsBrokers, by: deadline
-        ).brokers.map(\.id)
+        let response = try await cluster.retrying(by: deadline) {
+            try await cluster.metadata(of: [], needsBrokers: needsBrokers, by: deadline)
+        }
+        let brokers = ClusterMetadata(response).brokers.map(\.id)
         let answers: [BrokerID: Outcome<[Element]>] = try await cluster.scatter(
             brokers, by: deadline,
             route: { keys in

@@ -85,16 +85,13 @@ extension Cluster {
 
     /// The brokers, and topics by name; nil for all.
     ///
-    /// - Parameters:
-    ///   - needsBrokers: waits until the cluster lists a broker.
-    ///   - limit: nil for the cluster's time limit.
+    /// - Parameter limit: nil for the cluster's time limit.
     package func describe(
-        topics: [String]?, needsBrokers: Bool = false, by limit: MonotonicTime? = nil
+        topics: [String]?, by limit: MonotonicTime? = nil
     ) async throws -> ClusterMetadata {
         let deadline = limit ?? deadline
         return try await retrying(by: deadline) {
-            ClusterMetadata(
-                try await self.metadata(of: topics, needsBrokers: needsBrokers, by: deadline))
+            ClusterMetadata(try await self.metadata(of: topics, by: deadline))
         }
     }
 }
