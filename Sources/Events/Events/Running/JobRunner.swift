@@ -45,7 +45,8 @@ final class JobRunner: Worker, @unchecked Sendable {
     init(_ stage: JobStage, of run: JobRun, _ logs: StateLogs?, hasCommitted: Watched<Bool>) {
         (self.stage, self.run, self.logs, self.hasCommitted) = (stage, run, logs, hasCommitted)
         thread = run.runtime.executor == nil ? BackgroundThreads() : nil
-        nextTrim = run.runtime.now.adding(milliseconds: run.runtime.limits.trimMilliseconds)
+        // At the first commit, because a run may be shorter than the time between two deletions.
+        nextTrim = run.runtime.now
     }
 
     private var backend: any EventBackend { run.log.backend }
@@ -235,8 +236,8 @@ final class JobRunner: Worker, @unchecked Sendable {
 
     /// Deletes the parcels that the stage has committed. If that fails, they only take space.
     private nonisolated(nonsending) func trim() async throws {
-        nextTrim = now.adding(milliseconds: run.runtime.limits.trimMilliseconds)
         if untrimmed.isEmpty { return }
+        nextTrim = now.adding(milliseconds: run.runtime.limits.trimMilliseconds)
         do {
             try await backend.trim(before: untrimmed)
         } catch let error as EventLogError {
