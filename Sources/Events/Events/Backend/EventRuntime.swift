@@ -51,6 +51,11 @@ package struct EventRuntime: Sendable {
 
     package func sleep(milliseconds: Int64) async throws { try await pause(milliseconds) }
 
+    /// Where blocking work runs inline, this lets other tasks go on, as they would beside a real thread.
+    nonisolated(nonsending) func letOthersRun() async {
+        if executor != nil { try? await pause(0) }
+    }
+
     /// Starts a task that the caller's cancellation does not reach.
     @discardableResult
     package func task<Success: Sendable>(_ body: @escaping @Sendable () async throws -> Success)

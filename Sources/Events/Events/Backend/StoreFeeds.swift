@@ -138,7 +138,8 @@ struct StoreWorkFeed: WorkFeed {
 
     /// A store's commit returns when readers can see it, so open transactions do not matter.
     func ends(of places: [Place], includingOpen: Bool) async throws -> [Place: Int64] {
-        try await reader.store.perform {
+        await runtime.letOthersRun()
+        return try await reader.store.perform {
             try Set(places.map(\.topic)).sorted().reduce(into: [:]) { ends, name in
                 for (index, end) in try reader.store.programTopic(name).stableEnds().enumerated() {
                     ends[Place(name, index)] = end
@@ -151,6 +152,7 @@ struct StoreWorkFeed: WorkFeed {
     func release() {}
 
     func commit(_ output: EventOutput, positions: [Place: Int64]) async throws -> [Place: Int64]? {
+        await runtime.letOthersRun()
         try await reader.store.commit(output) { transaction in
             for topic in reader.topics {
                 let own = positions.filter { $0.key.topic == topic.name }
@@ -158,6 +160,7 @@ struct StoreWorkFeed: WorkFeed {
                     cursor, Dictionary(own.map { ($0.partition, $1) }) { $1 }, in: topic)
             }
         }
+        await runtime.letOthersRun()
         return [:]
     }
 }
