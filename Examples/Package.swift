@@ -27,7 +27,11 @@ let package = Package(
                 .product(name: "ApusJSON", package: "apus"),
             ]),
         .executableTarget(
-            name: "Events", dependencies: [.product(name: "ApusEvents", package: "apus")]),
+            name: "Events",
+            dependencies: [
+                .product(name: "ApusEvents", package: "apus"),
+                .product(name: "ApusJSON", package: "apus"),
+            ]),
         .executableTarget(
             name: "Mailer", dependencies: [.product(name: "ApusClient", package: "apus")]),
         .executableTarget(
