@@ -2,10 +2,13 @@ import ApusEventsNode
 import ApusTestSupport
 import Testing
 
+/// More than a store or a broker takes by default.
+private let tooManyBytes: Int64 = 17 << 20
+
 /// A job with a step. A record with the value 1 gives too large a state, one with 2 too large an
 /// output, and one with 3 too large a re-keyed record. All others are copied to `output`.
 private func oversizedJob(_ name: String, from input: Numbers, to output: Numbers) -> StreamJob {
-    let large = RecordBytes([UInt8](repeating: 7, count: 1_100_000))
+    let large = RecordBytes([UInt8](repeating: 7, count: Int(tooManyBytes)))
     var job = StreamJob(name)
     let moved: EventTopic<String, RecordBytes> = job.rekey("same", key: .utf8, value: .recordBytes)
     {
@@ -227,7 +230,7 @@ extension LogTests {
             try context.append(
                 Int64(context.get(key, from: history)?.count ?? -1), key: key, to: output)
         }
-        let rows = [Row("a", 5, at: 1), Row("a", 1_100_000, at: 2), Row("a", 6, at: 3)]
+        let rows = [Row("a", 5, at: 1), Row("a", tooManyBytes, at: 2), Row("a", 6, at: 3)]
         try await bench.run(job, on: rows, in: input)
         #expect(try await log.rowsInOrder(output).map(\.value) == [5, 5, 6])
     }

@@ -138,6 +138,24 @@ import Testing
         #expect(try await log.rowsInOrder(output) == [Row("a", 7, at: 109), Row("b", 0, at: 111)])
     }
 
+    @Test("the earliest and the latest times do not overflow")
+    func extremeTimes() async throws {
+        var job = countingJob(size: 100, usesStep: true)
+        job.quietAfter = .seconds(Int64.max)
+        job.eventTime(of: input) { $1 }
+        let seen: JobState<String, Int64> = job.state(
+            "seen", key: .utf8, value: .integer, timeToLive: .seconds(Int64.max))
+        let timers: JobTimers<String> = job.timers("timers", key: .utf8) { key, context in
+            try context.append(0, key: "fired \(key)", to: output, timestamp: 0)
+        }
+        job.on(input) { key, time, context in
+            try context.set(time, for: key, in: seen)
+            try context.setTimer(at: time, for: key, in: timers)
+        }
+        try await bench.run(job, on: [Row("a", .min, at: 1), Row("b", .max, at: 2)], in: input)
+        #expect(try await log.rows(output).map(\.key) == ["a", "fired a", "fired b"])
+    }
+
     @Test("times that make no sense are refused")
     func mistakes() async throws {
         var jobs = (0..<3).map { _ in countingJob(size: 100) }

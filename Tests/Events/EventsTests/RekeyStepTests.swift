@@ -140,10 +140,8 @@ extension LogTests {
             try $2.append($2.get($0, from: price) ?? -1, key: $0, to: output)
         }
         let keys = (0..<8).map { "k\($0)" }
-        for key in keys {
-            try await log.append(7, key: key, to: prices, timestamp: 20)
-            try await log.append(nil, key: key, to: raw(prices.name), timestamp: 30)
-        }
+        try await log.append(keys.map { Row($0, 7, at: 20) }, to: prices)
+        for key in keys { try await log.append(nil, key: key, to: raw(prices.name), timestamp: 30) }
         let orders = [(19, -1), (20, 7), (29, 7), (30, -1)].flatMap { time, cents in
             keys.map { Row($0, Int64(cents), at: Int64(time)) }
         }
@@ -243,6 +241,10 @@ extension LogTests {
         try await expectRefusal("only the job that declares it") { job, moved in
             job = StreamJob("other")
             job.addUp(moved, into: output)
+        }
+        try await expectRefusal("only the job that declares it") { job, moved in
+            job.on(moved) { _, _, _ in }
+            job.addUp(job.rekey("again", moved), into: output)
         }
     }
 
