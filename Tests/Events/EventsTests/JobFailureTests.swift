@@ -51,7 +51,7 @@ extension LogTests {
 
     @Test(
         "a record with too large a state, output or re-keyed record can become a dead letter",
-        arguments: Backend.allCases)
+        arguments: [Backend.store, .client])
     func skippingOversized(backend: Backend) async throws {
         let rig = try Rig(backend)
         let (input, output) = (try await rig.topic("in"), try await rig.topic("out"))

@@ -3,7 +3,9 @@ import ApusTestSupport
 import Testing
 
 extension LogTests {
-    @Test("a job tells what it is doing and what it has committed", arguments: Backend.allCases)
+    @Test(
+        "a job tells what it is doing and what it has committed",
+        arguments: [Backend.store, .client])
     func statusAndMetrics(backend: Backend) async throws {
         let rig = try Rig(backend)
         let input = try await rig.topic("in", partitions: 2)

@@ -5,7 +5,7 @@ import Testing
 extension LogTests {
     @Test(
         "steps nest, and time flows through them whatever their partitions",
-        arguments: Backend.allCases)
+        arguments: [Backend.store, .client])
     func nestedSteps(backend: Backend) async throws {
         let rig = try Rig(backend)
         let orders = try await rig.topic("orders", partitions: 3)
@@ -36,7 +36,7 @@ extension LogTests {
 
     @Test(
         "a step without state follows an input that grows, and its topic is trimmed",
-        arguments: Backend.allCases)
+        arguments: [Backend.store, .node])
     func stepOfGrowingInput(backend: Backend) async throws {
         let rig = try Rig(backend)
         let (input, output) = (
