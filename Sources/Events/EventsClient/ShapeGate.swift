@@ -17,6 +17,10 @@ struct ShapeGate: Sendable {
         /// The member id under which the instance has last been allowed to work.
         var admitted: String?
         var reason: String?
+        /// The member ids of the rivals that it has seen last.
+        var rivals: [String] = []
+        /// nil until the state has been read for them.
+        var formerInputs: [String]?
         /// nil while it is not waiting.
         var nextWarning: MonotonicTime?
     }
@@ -46,10 +50,7 @@ struct ShapeGate: Sendable {
 
     // MARK: Outside the group
 
-    /// Returns when the group is known to have no rival. Throws what the claim's `admit` throws.
-    ///
-    /// It does not join a group that is rebalancing, whose subscriptions cannot be seen. Members without a
-    /// shape go on working, and another subscription beside theirs could split a partition number.
+    /// Returns when the instance may join the group. Throws what the claim's `admit` throws.
     func waitForTurn() async throws {
         var backoff = Backoff(25...700)
         while try await !isFree() {
@@ -72,7 +73,7 @@ struct ShapeGate: Sendable {
             guard let group = try await session.kafka.describe(group: request.name) else {
                 return true
             }
-            let suspects = group.isRebalancing ? group.members : rivals(in: group)
+            let suspects = group.isRebalancing ? group.members : try await rivals(in: group)
             if suspects.isEmpty { return true }
             let marks = try await session.kafka.offsetMetadata(of: request.name)
             // A shape that has not committed anything may be about to be refused itself.
@@ -81,6 +82,7 @@ struct ShapeGate: Sendable {
             }
             let topics = request.topics + StateMark.partitions(in: marks).map(\.topic)
             own = suspects.compactMap { $0.id(ofInstance: request.instance, reading: topics) }
+            if group.isRebalancing, own.isEmpty, mayJoinRebalance(of: group, marks) { return true }
             wait(for: group.isRebalancing || own.count == suspects.count ? [] : suspects)
             return false
         }
@@ -92,6 +94,19 @@ struct ShapeGate: Sendable {
             try await session.kafka.remove(instances: own, from: request.name)
             return false
         } ?? false
+    }
+
+    /// A group that is rebalancing does not show its subscriptions. Instances that start together should
+    /// share that rebalance, but not with a known rival, and not if the last commits had no shape: members
+    /// without one go on working, and another subscription beside theirs could split a partition number.
+    private func mayJoinRebalance(of group: GroupDescription, _ marks: [KafkaPartition: String])
+        -> Bool
+    {
+        let (known, own) = (
+            state.value.rivals, marks.filter { request.topics.contains($0.key.topic) }
+        )
+        return StateMark.partitions(in: own).count == own.count
+            && !group.members.contains { known.contains($0.id) }
     }
 
     // MARK: Inside the group
@@ -106,7 +121,7 @@ struct ShapeGate: Sendable {
                 wait(for: [])
                 return .pause
             }
-            let rivals = rivals(in: group).filter { $0.id != member }
+            let rivals = try await rivals(in: group).filter { $0.id != member }
             guard rivals.isEmpty else {
                 wait(for: rivals)
                 // A member without a shape does not know that it should leave.
@@ -142,14 +157,30 @@ struct ShapeGate: Sendable {
     }
 
     /// The members with another shape, and those without one that read a topic of the job.
-    private func rivals(in group: GroupDescription) -> [GroupMember] {
-        group.members.filter { member in
+    private func rivals(in group: GroupDescription) async throws -> [GroupMember] {
+        let hasStranger = group.members.contains { member in
+            Self.shape(member) == nil
+                && !(member.topics ?? []).contains(where: request.topics.contains)
+        }
+        let inputs = request.topics + (hasStranger ? try await inputsOfEarlierRelease() : [])
+        return group.members.filter { member in
             if let shape = Self.shape(member) { return shape != claim.shape }
             let topics = Set(member.topics ?? [])
             // A consumer of the same name has changed the group's protocol, which hides all shapes.
             if group.kind != .classic, topics == Set(request.topics) { return false }
-            return !topics.isDisjoint(with: request.topics)
+            return !topics.isDisjoint(with: inputs)
         }
+    }
+
+    /// Only the state tells an instance of an earlier release that has other inputs from a consumer of the
+    /// same name. Once this release has committed, there is no such instance.
+    private func inputsOfEarlierRelease() async throws -> [String] {
+        let marks = try await session.kafka.offsetMetadata(of: request.name)
+        guard StateMark.partitions(in: marks).isEmpty else { return [] }
+        if let known = state.value.formerInputs { return known }
+        let found = try await claim.formerInputs()
+        state.update { $0.formerInputs = found }
+        return found
     }
 
     // MARK: Waiting
@@ -160,8 +191,9 @@ struct ShapeGate: Sendable {
     private func attempt<Success>(ifForbidden: Success, _ ask: () async throws -> Success)
         async throws -> Success?
     {
-        do { return try await ask() } catch let error as KafkaError {
-            if [.authorizationFailed, .unsupported].contains(error.kind) { return ifForbidden }
+        do { return try await ask() } catch {
+            let own = (error as? KafkaError)?.kind
+            if own == .authorizationFailed || own == .unsupported { return ifForbidden }
             let translated = EventLogError.translating(error)
             guard let kind = (translated as? EventLogError)?.kind,
                 [.unavailable, .failed].contains(kind)
@@ -179,6 +211,7 @@ struct ShapeGate: Sendable {
         let reason =
             "an instance with other declarations or of an earlier release is running, as the member "
             + "\(first.id) on \(first.host); this one goes on when all of those have stopped"
+        state.update { $0.rivals = rivals.map(\.id) }
         if state.update({ exchange(&$0.reason, with: reason) }) != reason { claim.onWait(reason) }
         warnIfDue(reason)
     }

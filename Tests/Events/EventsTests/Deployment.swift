@@ -33,7 +33,11 @@ struct Deployment: Sendable {
     var name: String { rig.name("job") }
     var state: Numbers { topic("job-state") }
 
-    init(_ backend: Backend) async throws { try await self.init(try Rig(backend)) }
+    /// A store is its own, because the shared one gets slow with hundreds of topics.
+    init(_ backend: Backend) async throws {
+        let store = backend == .store ? try LogStore.inMemory() : nil
+        try await self.init(try store.map { Rig(log: $0.log, store: $0) } ?? Rig(backend))
+    }
 
     init(_ rig: Rig) async throws {
         (self.rig, output) = (rig, try await rig.topic("out"))

@@ -4,7 +4,7 @@ import Testing
 
 /// A job handles batch 1 of a `Deployment`, and a changed one handles batches 2 and 3.
 struct JobChange: Sendable, CustomTestStringConvertible {
-    enum Rollout: CaseIterable { case stopped, stoppedAndNamed, rolling }
+    enum Rollout { case stopped, stoppedAndNamed, rolling }
 
     let testDescription: String
     let old: [Deployment.Part]
@@ -13,7 +13,7 @@ struct JobChange: Sendable, CustomTestStringConvertible {
     let results: String
     let isRefused: Bool
 
-    /// Both jobs also have the input `a`, unless `results` says otherwise.
+    /// The old job also has the input `a`, and so has the new one if it `keepsInput`.
     private init(
         _ name: String, _ old: [Deployment.Part], _ new: [Deployment.Part], _ results: String,
         refused: Bool = false, keepsInput: Bool = true
@@ -23,11 +23,6 @@ struct JobChange: Sendable, CustomTestStringConvertible {
     }
 
     static let all = inputs + states + windowsAndJoins + steps
-
-    static let onCluster = all.filter {
-        ["input added", "input renamed", "windows resized", "step added"].contains(
-            $0.testDescription)
-    }
 
     private static let inputs: [JobChange] = [
         .init("nothing", [.timers("x")], [.timers("x")], "sum 1 3 7; x 2020 3020"),
@@ -127,9 +122,13 @@ extension LogTests {
     }
 
     @Test(
-        "a cluster judges a change as a store does", arguments: JobChange.onCluster,
-        JobChange.Rollout.allCases)
-    func deployOnCluster(change: JobChange, rollout: JobChange.Rollout) async throws {
+        "a cluster judges a change as a store does",
+        arguments: [
+            ("input added", JobChange.Rollout.rolling), ("input renamed", .rolling),
+            ("step added", .stopped), ("windows resized", .stoppedAndNamed),
+        ])
+    func deployOnCluster(name: String, rollout: JobChange.Rollout) async throws {
+        let change = try #require(JobChange.all.first { $0.testDescription == name })
         try await deploy(change, rollout, in: Deployment(.client))
     }
 

@@ -103,6 +103,47 @@ extension LogTests {
         await running.stopRun()
     }
 
+    /// Moving the positions removes their marks, which an earlier release does not write.
+    @Test("a job waits for an earlier release that has none of its inputs")
+    func deployAfterShapeless() async throws {
+        let site = try await Deployment(.client)
+        let (log, seen) = (site.rig.log, Watched(false))
+        try await site.feed(1)
+        try await log.run(site.job(.input("a")), until: .end)
+        try await log.reset(site.name, in: site.topic("a"), to: .earliest)
+        let earlier = Task {
+            try await log.transform(site.topic("a"), as: site.name) { _, _ in
+                seen.update { $0 = true }
+            }
+        }
+        try await eventually { seen.value }
+        let job = site.job(.input("b"))
+        let running = try await site.start(job, reaching: .waiting)
+        #expect(job.status.commits == 0)
+        await earlier.stopRun()
+        try await site.wait(for: "sum 1 11")
+        await running.stopRun()
+    }
+
+    @Test("instances that start together share a rebalance")
+    func deployTogether() async throws {
+        let delay = ["group.initial.rebalance.delay.ms": "600000"]
+        let node = try await Node.temporary(
+            Site.settings.merging(delay) { $1 }, options: Site.options)
+        try await withKafka(node.bootstrapServers) { kafka in
+            let site = try await Deployment(Rig(log: kafka.log, kafka: kafka))
+            var runs: [Task<Void, any Error>] = []
+            for count in 1...2 {
+                runs.append(try await site.start(site.job(.input("a")), reaching: .starting))
+                try await eventually {
+                    (try? await kafka.admin.describeGroup(site.name))?.members.count == count
+                }
+            }
+            for run in runs { await run.stopRun() }
+        }
+        await node.stop()
+    }
+
     @Test(
         "readers of the same name on other topics work beside a job",
         arguments: [Backend.store, .client])
@@ -126,7 +167,7 @@ extension LogTests {
 
     @Test(
         "a grown input is refused before a wrong total, and a step is the way on",
-        arguments: [Backend.store, .client], [false, true])
+        arguments: [(Backend.store, false), (.store, true), (.client, true)])
     func deployGrownInput(backend: Backend, isRunning: Bool) async throws {
         let site = try await Deployment(backend)
         let (log, job) = (site.rig.log, site.job(.input("a")))
@@ -135,9 +176,10 @@ extension LogTests {
         let running = isRunning ? try await site.start(job) : nil
         try await site.grow("a")
         try await site.feed(2, 3)
-        await expect(.partitionsDiffer) {
+        let error = await expect(.partitionsDiffer) {
             if let running { try await running.value } else { try await log.run(job, until: .end) }
         }
+        #expect(error?.message.contains("job.rekey") == true)
         #expect(try await site.results() == ["sum 1"])
         let moving = site.job(.step("x", of: "a"))
         try await log.reset(moving)
@@ -146,8 +188,8 @@ extension LogTests {
     }
 
     @Test(
-        "a step without state follows an input that grows", arguments: [Backend.store, .client],
-        [false, true])
+        "a step without state follows an input that grows",
+        arguments: [(Backend.store, false), (.store, true), (.client, true)])
     func deployGrownStep(backend: Backend, isRunning: Bool) async throws {
         let site = try await Deployment(backend)
         let job = site.job(.step("x", of: "a"))

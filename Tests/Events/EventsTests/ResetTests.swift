@@ -9,7 +9,8 @@ extension LogTests {
     ]
 
     @Test(
-        "a reset takes all that a job has ever had, and nothing else", arguments: Backend.allCases)
+        "a reset takes all that a job has ever had, and nothing else",
+        arguments: [Backend.store, .client])
     func resetOwned(backend: Backend) async throws {
         let (site, directory) = (try await Deployment(backend), Site())
         var log = site.rig.log

@@ -119,6 +119,8 @@ final class JobRun: Sendable {
         request.claim = runner.logs.map { logs in
             WorkRequest.StateClaim(stateTopic: logs.topic, shape: shape.stored) { [shape] running in
                 _ = try shape.following(try JobShape(stored: running))
+            } formerInputs: { [log] in
+                try await JobBelongings(stage, log.backend).stages[0].topics
             } onWait: { reason in
                 stage.board.update(post) {
                     ($0.phase, $0.reason) = (reason == nil ? .starting : .waiting, reason)

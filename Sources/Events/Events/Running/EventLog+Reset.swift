@@ -38,7 +38,7 @@ extension EventLog {
             try await backend.requireStopped(stages, instance: instance)
         }
         var actions = [requireStopped]
-        for stage in stages { actions.append { try await discardCopies(of: stage.name) } }
+        actions.append { try await CopyStore.removeAll(of: stages.map(\.name), in: self) }
         if let partitions = owned.statePartitions[last.name] {
             let mark = NewRecord(
                 RecordBytes(UnfinishedReset.encode(steps: owned.stepTopics)),
@@ -48,7 +48,9 @@ extension EventLog {
                 for number in 0..<partitions {
                     output.append([mark], to: Place(last.stateTopic, number))
                 }
-                try await backend.commit(output, instance: instance)
+                // On a cluster, a transaction would need an ACL for an id that is not the job's.
+                guard backend.store != nil else { return try await backend.append(output) }
+                try await backend.commit(output, instance: nil)
             }
             // An instance that has started meanwhile may have loaded its state without the mark.
             actions.append(requireStopped)
@@ -62,29 +64,5 @@ extension EventLog {
         for topic in owned.stepTopics { actions.append { try await backend.delete(topic) } }
         clear(last)
         return actions
-    }
-
-    /// Discards the copies of the stage, and those of its views that are not open.
-    private func discardCopies(of stage: String) async throws {
-        guard backend.store == nil, let stateDirectory else { return }
-        let names = (try? backend.runtime.world.files.list(stateDirectory)) ?? []
-        for name in names.sorted() where name == stage || name.hasPrefix("\(stage)@") {
-            let copies: CopyStore
-            do {
-                copies = try await CopyStore(named: name, of: self)
-            } catch let error as EventLogError where error.kind == .fenced {
-                guard name == stage else { continue }
-                throw EventLogError(
-                    .invalidArgument, "\(stage) is running in \(stateDirectory); stop it first",
-                    cause: error.cause)
-            }
-            do {
-                try await copies.store.perform { try copies.partitions.forEach(copies.discard) }
-            } catch {
-                await copies.close()
-                throw error
-            }
-            await copies.close()
-        }
     }
 }

@@ -106,8 +106,7 @@ struct JobStage: Sendable {
                 throw EventLogError(
                     .partitionsDiffer,
                     "the inputs of the job \(job.name) have \(partitions) partitions, and its topic "
-                        + "\(name) has \(found.partitions); to start again, call log.reset(job) or give "
-                        + "the job a new name")
+                        + "\(name) has \(found.partitions); \(StateLogs.afterGrowth)")
             }
             (facts[name], steps[index].facts[name]) = (found, found)
             steps[index].outputPartitions = partitions
@@ -151,8 +150,8 @@ struct JobStage: Sendable {
     func grownError(of topic: String) -> EventLogError {
         EventLogError(
             .partitionsDiffer,
-            "\(topic) has got more partitions than the state of the job \(job.name) has; to start "
-                + "again, call log.reset(job) or give the job a new name")
+            "\(topic) has got more partitions than the state of the job \(job.name) has; "
+                + StateLogs.afterGrowth)
     }
 }
 

@@ -139,6 +139,21 @@ struct CopyStore: Sendable {
         try? await store.disk.run { temporary.remove() }
     }
 
+    /// Removes the copies of these stages and of their views, except those that are open.
+    static func removeAll(of stages: [String], in log: EventLog) async throws {
+        guard log.backend.store == nil, let parent = log.stateDirectory else { return }
+        let runtime = log.backend.runtime
+        let remove: @Sendable () -> Void = {
+            let files = runtime.world.files
+            for name in ((try? files.list(parent)) ?? []).sorted()
+            where stages.contains(String(name.prefix { $0 != "@" })) {
+                // A copy that stays does no harm, because it names the id of a deleted topic.
+                _ = try? empty("\(parent)/\(name)", files)
+            }
+        }
+        if runtime.executor == nil { try await DiskQueue(width: 1).run(remove) } else { remove() }
+    }
+
     private static func topic(of partition: Int) -> String { "\(topicPrefix)\(partition)" }
 
     private static func open(_ path: String, _ runtime: EventRuntime) throws -> LogStore {
@@ -150,7 +165,7 @@ struct CopyStore: Sendable {
         return store
     }
 
-    /// Empties a store that cannot be opened. Returns false if it is in use, or has logs that are not
+    /// Empties a store without opening it. Returns false if it is in use, or has logs that are not
     /// copies, or has none that are.
     private static func empty(_ path: String, _ files: any FileSystem) throws -> Bool {
         guard let lock = try files.lock(path + "/.lock") else { return false }

@@ -28,8 +28,7 @@ struct StateLogs: Sendable {
             throw EventLogError(
                 .partitionsDiffer,
                 "the inputs of the job \(job) have \(partitions) partitions, and its state \(topic) "
-                    + "has \(facts.partitions); to start again, call log.reset(job) or give the job a "
-                    + "new name")
+                    + "has \(facts.partitions); \(Self.afterGrowth)")
         }
         guard try await !backend.deletesRecords(topic) else {
             throw EventLogError(
@@ -51,6 +50,11 @@ struct StateLogs: Sendable {
             }
         }
     }
+
+    /// The way forward when a job's inputs have more partitions than its state.
+    static let afterGrowth =
+        "to start again, call log.reset(job) or give the job a new name, and read a grown input "
+        + "through job.rekey, because the older records of a key are in another partition"
 
     static func topic(of job: String) -> String { "\(job)-state" }
 
