@@ -65,13 +65,15 @@ struct ProcessTests {
         let (topic, name) = (try await rig.topic("a"), rig.name("p"))
         try await rig.log.append(values: [1, 2], to: topic)
         var settings = try #require(rig.kafka).settings
+        // Its frequent heartbeats make the member notice in time if it has stopped polling.
+        settings.consumer.groupProtocol = .classic
         settings.consumer.maxPollInterval = .milliseconds(600)
         let calls = Watched<[Int64]>([])
         try await withKafka(settings) { kafka in
             let events = kafka.events
             let running = Task {
                 try await kafka.log.process(
-                    topic, as: name, retries: 1, pause: .milliseconds(1500), until: stop
+                    topic, as: name, retries: 1, pause: .milliseconds(1200), until: stop
                 ) { event in
                     let value = try event.value
                     if calls.update({
@@ -138,6 +140,19 @@ struct ProcessTests {
         await #expect(throws: CancellationError.self) { try await running.value }
         #expect(seen.value == [0, 1, 2, 3])
         #expect(try await rig.log.rest(of: topic, as: name) == Array(3..<9))
+    }
+
+    @Test("a handler that cancels its own task ends the call", arguments: Backend.allCases, [1, 4])
+    func cancelsItself(backend: Backend, concurrency: Int) async throws {
+        let rig = try Rig(backend)
+        let topic = try await rig.topic("a")
+        try await rig.log.append(values: [1], to: topic)
+        let running = Task {
+            try await rig.log.process(topic, as: rig.name("p"), concurrency: concurrency) { _ in
+                unsafe withUnsafeCurrentTask { unsafe $0?.cancel() }
+            }
+        }
+        await #expect(throws: CancellationError.self) { try await running.value }
     }
 
     @Test("a client's error that the handler throws stays as it is", arguments: Backend.allCases)

@@ -247,6 +247,8 @@ final class Processor: Sendable {
             } catch {
                 if !Task.isCancelled { fail(error) }
             }
+            // The handler has cancelled its own task. Its partition would never go on.
+            if Task.isCancelled, stopping.outcome == nil { fail(CancellationError()) }
             step { state, effects in
                 state.running[ticket] = nil
                 state.schedule.end(
