@@ -37,6 +37,17 @@ public final class EventTable<Key: Hashable & Sendable, Value: Sendable>: Sendab
         let value: Result<Value?, EventLogError>
     }
 
+    /// By both clocks: one stands still while the machine is suspended, and the other can be set back.
+    private struct Moment {
+        var monotonic = MonotonicTime(nanoseconds: 0)
+        var wall: Int64 = 0
+
+        func time(since earlier: Moment) -> Duration {
+            .milliseconds(
+                max(monotonic.milliseconds(since: earlier.monotonic), wall - earlier.wall))
+        }
+    }
+
     private struct Contents {
         var values: [Key: Value] = [:]
         /// The newest records that cannot be decoded.
@@ -46,7 +57,7 @@ public final class EventTable<Key: Hashable & Sendable, Value: Sendable>: Sendab
         /// nil before the first load.
         var topicID: String?
         /// When it last had the whole topic.
-        var completeAt = MonotonicTime(nanoseconds: 0)
+        var completeAt = Moment()
 
         mutating func apply(_ change: Change) {
             guard case .success(let value) = change.value else {
@@ -85,10 +96,10 @@ public final class EventTable<Key: Hashable & Sendable, Value: Sendable>: Sendab
     }
 
     private func load() async throws {
-        let (began, id) = (backend.runtime.now, try await backend.describe(topic.name).id)
+        let began = Moment(monotonic: backend.runtime.now, wall: backend.runtime.wallTime)
+        let id = try await backend.describe(topic.name).id
         let isUsable = contents.withLock {
-            $0.topicID == id
-                && .milliseconds(began.milliseconds(since: $0.completeAt)) < Retention.trustedLag
+            $0.topicID == id && began.time(since: $0.completeAt) < Retention.trustedLag
         }
         if isUsable {
             do {
@@ -101,7 +112,7 @@ public final class EventTable<Key: Hashable & Sendable, Value: Sendable>: Sendab
         let loaded = fresh.contents.withLock { $0 }
         contents.withLock { contents in
             // Another task has loaded it meanwhile, and may have gone further.
-            if contents.topicID == id, contents.completeAt > began { return }
+            if contents.topicID == id, contents.completeAt.monotonic > began.monotonic { return }
             contents = loaded
             (contents.topicID, contents.completeAt) = (id, began)
         }
