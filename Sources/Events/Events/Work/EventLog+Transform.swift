@@ -9,7 +9,8 @@ extension EventLog {
     ///     }
     ///
     /// After a crash or a rebalance `body` may see a record again, so anything else that it does can
-    /// happen twice. A batch has about as many records as `body` has handled in a second. For state, several inputs or windows, run a `StreamJob`.
+    /// happen twice. A batch has about as many records as `body` has handled in a second, or more if that
+    /// hardly makes the call slower. For state, several inputs or windows, run a `StreamJob`.
     ///
     /// - Throws: the error of `body`, or an `EventLogError`. A later call goes on without losing or
     ///   repeating output.
@@ -26,7 +27,7 @@ extension EventLog {
             preparing: preparations
         ) { feed in
             let (batches, runtime) = (PacedBatches(), backend.runtime)
-            var pace = Pace()
+            var pace = Pace(allowsFixedCost: true)
             var loop = WorkLoop(feed, batches, until: stop, runtime)
             try await loop.run { inbox in
                 var output = EventOutput()
