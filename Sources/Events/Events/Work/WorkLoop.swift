@@ -72,8 +72,10 @@ struct WorkLoop {
     /// Returns false during an outage, which the loop waits out.
     private nonisolated(nonsending) mutating func prepare() async throws -> Bool {
         do {
-            let lanes =
-                stop.isAtEnd ? inbox.lanes.filter { !targeted.contains($0.place.topic) } : []
+            // A store adds a new partition without a new epoch.
+            let lanes = inbox.lanes.filter {
+                stop.isAtEnd && ($0.target == .max || !targeted.contains($0.place.topic))
+            }
             if !lanes.isEmpty {
                 let ends = try await feed.ends(of: lanes.map(\.place), includingOpen: false)
                 for lane in lanes { lane.target = ends[lane.place] ?? 0 }
