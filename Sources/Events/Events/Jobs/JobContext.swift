@@ -72,7 +72,10 @@ public final class JobContext {
         var stored = try self.state(of: state.stage).get(state.keys(state.layout.kind, nil, key))
         if case .table(let input) = state.layout {
             if stored == nil { stored = try formerValue(for: key, in: state) }
-            checkPlacement(of: key, in: input, for: self.input, wasFound: stored != nil)
+            // Another job may have declared the same table, with other inputs.
+            if input < job.inputs.count, job.inputs[input].topic == state.codecs.topic {
+                checkPlacement(of: key, in: input, for: self.input, wasFound: stored != nil)
+            }
         }
         guard let bytes = try state.layout.value(in: stored) else { return nil }
         return try state.codecs.value(stored: bytes)

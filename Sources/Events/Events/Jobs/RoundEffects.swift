@@ -26,6 +26,9 @@ final class RoundEffects {
     private var newTimers: [(timers: Timers, key: Bytes, time: Int64)] = []
     private var advances: [(timers: Timers, before: Int64)] = []
 
+    /// A round that has thrown leaves entries in the log, and their states refer to the log.
+    deinit { undoLog.clear() }
+
     var bytes: Int { output.bytes + rekeyedBytes }
 
     var savepoint: Savepoint {
