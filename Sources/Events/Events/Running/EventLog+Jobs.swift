@@ -49,6 +49,8 @@ final class JobRun: Sendable {
     private let stop: StopPoint
     private let post: Int
     private let hasStarted = Watched(false)
+    /// Whether a step has appended to an input, whose end is then past the stop point.
+    private let hasMovedEnds = Watched(false)
 
     /// What a batch adds to the estimated size of its one record.
     private static let batchOverhead = 64
@@ -64,10 +66,23 @@ final class JobRun: Sendable {
 
     func run() async throws {
         while true {
-            do { return try await runStages() } catch is JobStage.Outdated {
+            do {
+                try await runStages()
+                guard hasMovedEnds.update({ exchange(&$0, with: false) }) else { return }
+                continue
+            } catch is JobStage.Outdated {
             } catch let error as EventLogError where error.kind == .unavailable && hasStarted.value
             {}
             try await runtime.sleep(milliseconds: 200)
+        }
+    }
+
+    /// Is called before the commit, which may let the last stage reach its stop point.
+    func noteOutputOfStep(_ output: EventOutput) {
+        guard stop.isAtEnd else { return }
+        let inputs = job.stages.flatMap(\.inputs).filter { !$0.isOfStep }.map(\.topic)
+        if output.parts.contains(where: { inputs.contains($0.topic) }) {
+            hasMovedEnds.update { $0 = true }
         }
     }
 

@@ -58,9 +58,8 @@ final class InputMerge {
         /// The lane's next record that is new to the job.
         var first: LogRecord? {
             while let record = lane.first {
-                guard record.offset < known || share?.hasHandledEarly(record) == true else {
-                    return record
-                }
+                let isEarly = share?.hasHandledEarly(record, of: lane.place.topic) == true
+                guard record.offset < known || isEarly else { return record }
                 remove(record)
             }
             return nil
@@ -94,7 +93,10 @@ final class InputMerge {
     /// Tables first, and then in the job's order: that decides among equal turns.
     private(set) var inputs: [Input] = []
     private var sources: [Source] = []
-    /// False if each partition number has one source, so that nothing needs to wait.
+    /// Whether several sources meet in the handlers of one partition number.
+    let hasMeetingSources: Bool
+    /// Whether it waits for a source at all. The partitions of one input wait for each other too, so
+    /// that the output is in the order of time. A step's need not, because its reader orders them.
     let waits: Bool
     private let stage: JobStage
     /// Each source at its turn, or at a lower bound of that. Drained sources are left out.
@@ -110,7 +112,8 @@ final class InputMerge {
 
     init(_ stage: JobStage, _ lanes: [Inbox.Lane], shares: [Int: JobShare]) throws {
         let all = stage.job.inputs
-        (self.stage, waits) = (stage, all.count > 1 || !stage.steps.isEmpty)
+        (self.stage, hasMeetingSources) = (stage, all.count > 1 || !stage.steps.isEmpty)
+        waits = hasMeetingSources || (!stage.isStep && lanes.count > 1)
         for number in all.indices.filter({ all[$0].isTable })
             + all.indices.filter({ !all[$0].isTable })
         {
@@ -209,7 +212,7 @@ final class InputMerge {
             // A record past its target is handled only because one that is wanted comes after it.
             if isAtTarget(source) {
                 if isAtTargets { return .none }
-                if !waits {
+                if !hasMeetingSources {
                     leaveOut(source)
                     continue
                 }

@@ -118,7 +118,10 @@ final class JobRunner: Worker, @unchecked Sendable {
         }
         if wantsEnds {
             let began = now
-            merge.setEnds(try await feed.ends(of: merge.watchedPlaces, includingOpen: true))
+            // An open transaction holds up other partitions only if it could change their results.
+            let includingOpen = merge.hasMeetingSources || stage.job.quietAfter != nil
+            merge.setEnds(
+                try await feed.ends(of: merge.watchedPlaces, includingOpen: includingOpen))
             epoch?.rounds.endsTime = began
             epoch?.vouched = inbox.deliveries
         }
@@ -267,6 +270,7 @@ final class JobRunner: Worker, @unchecked Sendable {
             isCancelled.store(true, ordering: .relaxed)
         }
         uncommitted = output
+        if stage.isStep, let output { run.noteOutputOfStep(output) }
         noteWait(
             for: rounds.merge.awaited,
             hasMoved: rounds.context.effects.counts.handled > handledBefore)

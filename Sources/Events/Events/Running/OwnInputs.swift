@@ -28,7 +28,7 @@ final class OwnInputs {
         let value: UInt32?
     }
 
-    /// Its value is the job's name, or for a record that was handled early, `JobShare.mark`.
+    /// Its value is the job's name, or for a record that was handled early, `JobShare.mark(for:)`.
     static let header = "apus.job"
     /// How many records of each input are compared. A replay shows among the first.
     private static let watchLimit = 2048
@@ -86,8 +86,11 @@ final class OwnInputs {
             let new = effects.output.parts[part].records[index]
             let writer = LogHeader(Self.header, RecordBytes(stage.job.name))
             effects.output.setHeader(writer, ofRecord: index, in: part)
-            try watch(new, of: input)
             let (path, now) = (path(), max(context.share?.turn ?? 0, context.timestamp))
+            // A record may return unchanged to the input that it came from, as from a topic for retries.
+            let mayReturn =
+                path.contains(input) || context.current.header(Self.header) == writer.value
+            if !mayReturn { try watch(new, of: input) }
             guard let time = new.timestamp, time <= now, roundEnd == nil, !path.contains(input),
                 let partition = earlyPartition(of: new, in: input)
             else { continue }
@@ -102,7 +105,7 @@ final class OwnInputs {
     }
 
     /// The first of the queue has been handled early.
-    func markFirst(in output: inout EventOutput, with mark: RecordBytes) {
+    func markFirst(in output: inout EventOutput, with mark: RecordBytes?) {
         guard let first = queue.popFirst() else { return }
         output.setHeader(LogHeader(Self.header, mark), ofRecord: first.index, in: first.part)
     }
@@ -153,18 +156,24 @@ final class OwnInputs {
 }
 
 extension JobShare {
-    func hasHandledEarly(_ record: LogRecord) -> Bool {
-        guard let mark, record.hasHeaders else { return false }
-        return record.header(OwnInputs.header) == mark
+    func hasHandledEarly(_ record: LogRecord, of topic: String) -> Bool {
+        guard mark != nil, record.hasHeaders, let value = record.header(OwnInputs.header) else {
+            return false
+        }
+        return value == mark(for: topic)
     }
 
-    /// Its `mark`, which the first call chooses. It is lost with the state, so that a job which starts
+    /// It names the topic, because another program may copy a record's headers to another input.
+    func mark(for topic: String) -> RecordBytes? {
+        mark.map { RecordBytes($0.bytes.array + " \(topic)".utf8) }
+    }
+
+    /// Chooses its `mark`, unless it has one. That is lost with the state, so that a job which starts
     /// again does not skip the records.
-    func requireMark(of job: String, _ runtime: EventRuntime) throws -> RecordBytes {
-        if let mark { return mark }
+    func ensureMark(of job: String, _ runtime: EventRuntime) throws {
+        if mark != nil { return }
         let new = RecordBytes("\(job) \(UUID128.random(runtime.world.random))")
         try state.set(StateKey.job(.mark), to: new.bytes)
         mark = new
-        return new
     }
 }

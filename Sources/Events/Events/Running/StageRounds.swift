@@ -69,11 +69,13 @@ final class StageRounds {
         (self.isCancelled, steps, isUnfinished, due) = (
             isCancelled, 0, false, shares.filter(\.mayBeDue)
         )
-        now = clock.monotonic()
-        deadline = now.adding(milliseconds: limits.roundMilliseconds)
         context.beginRound(at: run.runtime.wallTime)
         merge.beginRound(horizon: context.horizon)
         ownInputs?.beginRound()
+        // The first call sorts all sources. With many, that alone would use up the round's time.
+        _ = try merge.next()
+        now = clock.monotonic()
+        deadline = now.adding(milliseconds: limits.roundMilliseconds)
         do {
             repeat { try runSteps() } while try !isUnfinished && advanceQuietShares()
         } catch let failure as StepFailure {
@@ -180,13 +182,14 @@ final class StageRounds {
     private func handleEarly(_ first: OwnInputs.Appended, _ ownInputs: OwnInputs) throws {
         let (share, record) = (shares[first.partition], first.record)
         let input = merge.inputs.first { $0.number == first.input && $0.share === share }
-        let reader = stage.job.timeReaders[stage.job.inputs[first.input].topic]
+        let topic = stage.job.inputs[first.input].topic
+        let reader = stage.job.timeReaders[topic]
         // It must not overtake a record that is in its partition already.
         guard input?.first?.timestamp ?? .max > record.timestamp,
             let time = try? (reader?(record) ?? record.timestamp).asEventTime
         else { return ownInputs.postpone(needsOffsets: false) }
         guard advance(share, to: time > context.horizon ? .min : time, time: time) else { return }
-        let mark = try share.requireMark(of: stage.job.name, run.runtime)
+        try share.ensureMark(of: stage.job.name, run.runtime)
         (context.isEarly, context.hasShownEarlyRecord) = (true, false)
         defer { context.isEarly = false }
         do {
@@ -196,7 +199,7 @@ final class StageRounds {
                 if context.hasShownEarlyRecord { throw CancellationError() }
                 effects.counts.handled += 1
             }
-            if isDone { ownInputs.markFirst(in: &effects.output, with: mark) }
+            if isDone { ownInputs.markFirst(in: &effects.output, with: share.mark(for: topic)) }
         } catch is StepFailure {
             ownInputs.postpone(needsOffsets: context.hasShownEarlyRecord)
         }
