@@ -246,6 +246,24 @@ extension LogTests {
             job.on(moved) { _, _, _ in }
             job.addUp(job.rekey("again", moved), into: output)
         }
+        try await expectRefusal("which it does not read") { job, moved in
+            job.on(moved) { _, _, _ in }
+            let inner: Numbers = job.rekey("inner", key: .utf8, value: .integer) { step, inner in
+                step.eventTime(of: output) { _, value in value }
+                step.on(input) { try $2.append($1, key: $0, to: inner) }
+            }
+            job.addUp(inner, into: output)
+        }
+    }
+
+    @Test("a program cannot read a step's topic")
+    func readingFromOutside() async throws {
+        var job = StreamJob("job")
+        let moved = job.rekey("same", input)
+        job.addUp(moved, into: output)
+        try await log.run(job, until: .end)
+        await expect(.invalidArgument) { _ = try await log.rows(moved) }
+        await expect(.invalidArgument) { _ = try await log.table(moved) }
     }
 
     @Test("a state of another stage is refused, even if the handler catches that")

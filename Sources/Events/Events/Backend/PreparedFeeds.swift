@@ -11,6 +11,11 @@ extension EventBackend {
         _ request: ReadRequest, for codecs: Codecs<Key, Value>,
         _ body: nonisolated(nonsending) (any RecordFeed) async throws -> Void
     ) async throws {
+        if codecs.isOfStep {
+            throw EventLogError(
+                .invalidArgument,
+                "only its job can read the topic of the re-key step \(codecs.topic)")
+        }
         guard let preparation = codecs.preparation else { return try await read(request, body) }
         try await read(request) { feed in
             try await body(PreparedFeed(feed: feed, preparation: preparation, backend: self))

@@ -149,7 +149,8 @@ final class PlacementCheck {
         var message: String {
             "the job \(job.name) looks for the key \(key.quoted) in \(job.inputs[input].topic)-"
                 + "\(partition), and that topic's partitioner puts it elsewhere, so they cannot meet; "
-                + "read the inputs that are not placed by murmur2 of this key through job.rekey"
+                + "read the inputs that are not placed by murmur2 of this key through job.rekey, "
+                + "and start again with log.reset(job)"
         }
         if sample.strays.count >= Self.straysToRefuse, sample.reached < 3 * sample.strays.count {
             return EventLogError(.partitionsDiffer, message)

@@ -49,7 +49,8 @@ extension StreamJob {
     ///     }
     ///
     /// The step has its own inputs, states and steps, which only its own handlers can use. It takes
-    /// `deadLetters` and the job's other settings unless it sets its own.
+    /// the job's `deadLetters`, `futureTolerance` and `quietAfter` unless it sets its own, and skips
+    /// failed records if the job does.
     public mutating func rekey<Key, Value>(
         _ name: String, key: RecordCodec<Key>, value: RecordCodec<Value>,
         _ declare: (_ step: inout StreamJob, _ output: EventTopic<Key, Value>) -> Void

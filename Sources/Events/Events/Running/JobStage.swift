@@ -195,6 +195,11 @@ extension StreamJob {
                 .invalidArgument,
                 "two re-key steps of the job \(name) would share a topic; rename one")
         }
+        try requireInputsOfEventTimes()
+    }
+
+    private func requireInputsOfEventTimes() throws {
+        for step in steps { try step.requireInputsOfEventTimes() }
         let read = stages.flatMap(\.inputs).map(\.topic)
         if let topic = timeReaders.keys.sorted().first(where: { !read.contains($0) }) {
             throw EventLogError(
