@@ -223,9 +223,10 @@ let sources: [Target] = [
     module(
         "Development/Simulation",
         [
-            "Archive", "CAllocations", "Client", "ClusterArchive", "Coordination", "Daemon",
-            "Health", "LogCore", "LogEngine", "Metadata", "Networking", "ObjectStorage",
-            "Primitives", "RecordFormat", "Server", "Settings", "WireProtocol",
+            "Archive", "CAllocations", "Client", "ClusterArchive", "Codecs", "Coordination",
+            "Daemon", "Events", "EventsClient", "Health", "LogCore", "LogEngine", "Metadata",
+            "Networking", "ObjectStorage", "Primitives", "RecordFormat", "Server", "Settings",
+            "WireProtocol",
         ]),
     tool(
         "Development/simulate",

@@ -85,6 +85,7 @@ struct TidyTests {
                 && !file.components.contains("Embedding")
                 // The programs that the simulator runs on the client's API.
                 && !file.path.hasPrefix("Sources/Development/Simulation/Client/")
+                && !file.path.hasPrefix("Sources/Development/Simulation/Jobs/")
         }
         expectNone(
             lines(of: below) { _, line in

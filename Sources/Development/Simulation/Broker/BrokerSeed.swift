@@ -16,6 +16,7 @@ package final class BrokerSeed: TroubledSeed {
         /// Batches that were acknowledged, or sent where no acknowledgement is asked for.
         package let batches: Int
         package let excuses: [Excuse: Int]
+        package var milestones: [Milestone: Int] = [:]
 
         init(of scene: some Scene, since start: MonotonicTime, batches: Int) {
             simulatedMilliseconds = scene.agenda.now.milliseconds(since: start)

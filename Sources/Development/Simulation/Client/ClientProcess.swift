@@ -16,10 +16,10 @@ final class ClientProcess: TaskExecutor, @unchecked Sendable {
     /// Also the name of its host.
     let name: String
     let random: SeededRandomSource
+    let world: World
     private let lifetime = Lifetime()
     private let network: SimulatedNetwork
     private let logins: StalePasswordNetwork
-    private let world: World
     private let judge: Judge
     private let trace: (any LogSink)?
     private var task: Task<Void, Never>?
@@ -28,15 +28,16 @@ final class ClientProcess: TaskExecutor, @unchecked Sendable {
     private var hasConnected = false
     private(set) var hasEnded = false
 
-    init(_ name: String, on fabric: Fabric, judge: Judge, trace: (any LogSink)?, seed: UInt64) {
+    init(
+        _ name: String, on fabric: Fabric, judge: Judge, trace: (any LogSink)?, seed: UInt64,
+        disk: SimulatedDisk = SimulatedDisk()
+    ) {
         (self.name, self.judge, self.trace) = (name, judge, trace)
         random = SeededRandomSource(seed: seed)
         network = SimulatedNetwork(
             fabric: fabric, host: name, lifetime: lifetime, loops: 1, seed: random.next())
         logins = StalePasswordNetwork(network)
-        world =
-            SimulatedWorld(disk: SimulatedDisk(), clock: fabric.agenda.clock, seed: random.next())
-            .world
+        world = SimulatedWorld(disk: disk, clock: fabric.agenda.clock, seed: random.next()).world
     }
 
     func enqueue(_ job: consuming ExecutorJob) {
@@ -45,30 +46,45 @@ final class ClientProcess: TaskExecutor, @unchecked Sendable {
         network.loops[0].execute { unsafe job.runSynchronously(on: self.asUnownedTaskExecutor()) }
     }
 
+    /// Starts a task, which may throw only once it is cancelled.
+    @discardableResult
+    func spawn(_ body: @escaping @Sendable () async throws -> Void) -> Task<Void, Never> {
+        Task(executorPreference: self) { [self] in
+            do { try await body() } catch {
+                judge.require(Task.isCancelled, "\(name) has thrown: \(error)")
+            }
+        }
+    }
+
+    /// Starts the task that `stop` cancels.
+    func start(_ main: @escaping @Sendable () async throws -> Void) {
+        task = spawn { [self] in
+            defer {
+                note("has ended")
+                hasEnded = true
+            }
+            try await main()
+        }
+    }
+
     /// Runs `program` until it returns or is stopped. After an error that `isExpected`, it runs again
     /// with a new client.
     func start(
         _ settings: KafkaSettings, isExpected: @escaping @Sendable (KafkaError) -> Bool,
         program: @escaping Program
     ) {
-        task = Task(executorPreference: self) { [self] in
+        start { [self] in
             while !Task.isCancelled {
                 do {
-                    try await run(program, settings)
-                    break
+                    return try await run(settings, program)
                 } catch let error as KafkaError
                     where isExpected(error) || Task.isCancelled || isFirstLoginRefused(error)
                 {
                     judge.excuse(.clientError, if: !Task.isCancelled)
                     note("starts again: \(error)")
                     await sleep(100...1000)
-                } catch {
-                    judge.require(Task.isCancelled, "\(name) has thrown: \(error)")
-                    break
                 }
             }
-            note("has ended")
-            hasEnded = true
         }
     }
 
@@ -77,8 +93,13 @@ final class ClientProcess: TaskExecutor, @unchecked Sendable {
         error.kind == .authenticationFailed && clientStart < logins.staleUntil && !hasConnected
     }
 
-    private func run(_ program: Program, _ settings: KafkaSettings) async throws {
-        let kafka = try Kafka(settings, world: world, host: (logins, self))
+    func makeClient(_ settings: KafkaSettings) throws -> Kafka {
+        try Kafka(settings, world: world, host: (logins, self))
+    }
+
+    /// Runs `program` once with a new client, and closes that.
+    func run(_ settings: KafkaSettings, _ program: Program) async throws {
+        let kafka = try makeClient(settings)
         let events = kafka.events
         (clientStart, hasConnected) = (world.clock.monotonic(), false)
         async let logged: Void = {
@@ -99,8 +120,10 @@ final class ClientProcess: TaskExecutor, @unchecked Sendable {
     /// Brokers refuse its logins until then.
     func spoilLogins(until time: MonotonicTime) { logins.staleUntil = time }
 
-    /// Lets go of its connections and timers.
-    func discard() { network.die(isSilent: true) }
+    /// Nothing of it runs any more, and it lets go of its connections and timers.
+    ///
+    /// - Parameter isSilent: whether its peers are left to find that out by themselves.
+    func discard(isSilent: Bool = true) { network.die(isSilent: isSilent) }
 
     /// For the program. Cancellation does not end it.
     func sleep(_ milliseconds: ClosedRange<Int64>) async {
@@ -110,6 +133,17 @@ final class ClientProcess: TaskExecutor, @unchecked Sendable {
         await withCheckedContinuation { done in
             _ = loop.schedule(at: loop.now.adding(milliseconds: time)) { done.resume() }
         }
+    }
+
+    /// Throws `CancellationError` when the task is cancelled.
+    func sleep(milliseconds: Int64) async throws {
+        let loop = network.loops[0]
+        judge.require(loop.isCurrent, "a task of \(name) runs outside the simulator")
+        let (wait, end) = AsyncStream<Never>.makeStream()
+        let timer = loop.schedule(at: loop.now.adding(milliseconds: milliseconds)) { end.finish() }
+        for await _ in wait {}
+        loop.cancel(timer)
+        try Task.checkCancellation()
     }
 
     func note(_ text: @autoclosure () -> String) { trace?(.info, "\(name): \(text())") }

@@ -26,7 +26,8 @@ struct SeedCommand {
             return .passed(
                 milliseconds: runs.reduce(0) { $0 + $1.simulatedMilliseconds },
                 batches: runs[0].batches,
-                excuses: runs.reduce([:]) { $0.merging($1.excuses, uniquingKeysWith: +) })
+                excuses: runs.reduce([:]) { $0.merging($1.excuses, uniquingKeysWith: +) },
+                milestones: runs[0].milestones)
         } catch {
             return .failed(error.description)
         }
@@ -40,7 +41,7 @@ struct SeedCommand {
     }
 
     private func report(_ tally: SeedTally, milliseconds: Int64) {
-        for line in tally.excuseLines { print(line) }
+        for line in tally.milestoneLines + tally.excuseLines { print(line) }
         let verdict = tally.failures == 0 ? "all legal" : "\(tally.failures) failed"
         print(
             "\(tally.seeds) seeds in \(milliseconds) ms, "

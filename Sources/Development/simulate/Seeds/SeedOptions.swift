@@ -1,7 +1,7 @@
 internal import ApusArguments
 internal import ApusSimulation
 
-/// What the command line asks of the simulated broker, cluster, transactions, share group, client or quorum.
+/// What the command line asks of the simulated broker, cluster, transactions, share group, client, job or quorum.
 struct SeedOptions {
     let subject: SeedSubject
     private(set) var plan = SeedPlan()
@@ -13,7 +13,7 @@ struct SeedOptions {
     private(set) var sabotage: String?
 
     static let usage =
-        "simulate [cluster|balance|transactions|shares|archive|client|quorum] --seeds A..B [--limit SECONDS] | --seed N [--trace]   [--sabotage NAME] [--interleave] [--twice]"
+        "simulate [cluster|balance|transactions|shares|archive|client|jobs|quorum] --seeds A..B [--limit SECONDS] | --seed N [--trace]   [--sabotage NAME] [--interleave] [--twice]"
 
     init(_ arguments: [String], of subject: SeedSubject) throws(UsageError) {
         self.subject = subject

@@ -3,21 +3,25 @@ internal import ApusSimulation
 /// What became of one seed.
 ///
 /// A worker says it in lines: what is wrong, indented, if something is; then `passed SEED
-/// MILLISECONDS BATCHES [EXCUSE=COUNT]...` or `failed SEED`.
+/// MILLISECONDS BATCHES [EXCUSE=COUNT]... [MILESTONE=COUNT]...` or `failed SEED`.
 enum SeedResult {
     /// - Parameters:
     ///   - milliseconds: simulated ones; 0 where no time is simulated.
     ///   - batches: those that were acknowledged; 0 where there are none.
     ///   - excuses: how often each one applied.
-    case passed(milliseconds: Int64 = 0, batches: Int = 0, excuses: [Excuse: Int] = [:])
+    ///   - milestones: how often each one was reached.
+    case passed(
+        milliseconds: Int64 = 0, batches: Int = 0, excuses: [Excuse: Int] = [:],
+        milestones: [Milestone: Int] = [:])
     case failed(String)
 
     /// The lines of `seed`, each with its end.
     func lines(of seed: UInt64) -> String {
         switch self {
-        case .passed(let milliseconds, let batches, let excuses):
+        case .passed(let milliseconds, let batches, let excuses, let milestones):
             "passed \(seed) \(milliseconds) \(batches)"
-                + excuses.map { " \($0.rawValue)=\($1)" }.joined() + "\n"
+                + excuses.map { " \($0.rawValue)=\($1)" }.joined()
+                + milestones.map { " \($0.rawValue)=\($1)" }.joined() + "\n"
         case .failed(let text): "\(Self.indented(text))\nfailed \(seed)\n"
         }
     }
@@ -33,14 +37,20 @@ enum SeedResult {
             guard let milliseconds = Int64(words[2]), let batches = Int(words[3]) else {
                 return nil
             }
-            var excuses: [Excuse: Int] = [:]
+            var (excuses, milestones): ([Excuse: Int], [Milestone: Int]) = ([:], [:])
             for parts in words.dropFirst(4).map({ $0.split(separator: "=") }) {
-                guard parts.count == 2, let excuse = Excuse(rawValue: String(parts[0])),
-                    let count = Int(parts[1])
-                else { return nil }
-                excuses[excuse] = count
+                guard parts.count == 2, let count = Int(parts[1]) else { return nil }
+                if let excuse = Excuse(rawValue: String(parts[0])) {
+                    excuses[excuse] = count
+                } else if let milestone = Milestone(rawValue: String(parts[0])) {
+                    milestones[milestone] = count
+                } else {
+                    return nil
+                }
             }
-            self = .passed(milliseconds: milliseconds, batches: batches, excuses: excuses)
+            self = .passed(
+                milliseconds: milliseconds, batches: batches, excuses: excuses,
+                milestones: milestones)
         case ("failed", 2): self = .failed(text.joined(separator: "\n"))
         default: return nil
         }

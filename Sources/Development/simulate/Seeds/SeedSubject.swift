@@ -10,6 +10,7 @@ enum SeedSubject: String {
     case shares
     case archive
     case client
+    case jobs
     case quorum
 
     /// Before the options, in the command that repeats a seed.
@@ -18,7 +19,7 @@ enum SeedSubject: String {
     /// Ways to break it on purpose.
     var sabotages: [String] {
         switch self {
-        case .broker, .cluster, .balance, .transactions, .shares, .archive, .client:
+        case .broker, .cluster, .balance, .transactions, .shares, .archive, .client, .jobs:
             Sabotage.allCases.map(\.rawValue)
         case .quorum: QuorumSabotage.allCases.map(\.rawValue)
         }
@@ -65,6 +66,12 @@ enum SeedSubject: String {
         case .client:
             let sabotage = Sabotage(rawValue: sabotage) ?? .none
             return [try ClientSeed(seed: seed, sabotage: sabotage, trace: trace).run()]
+        case .jobs:
+            let run = try JobSeed(
+                seed: seed, sabotage: Sabotage(rawValue: sabotage) ?? .none, trace: trace)
+            var outcome = try run.run()
+            outcome.milestones = run.milestones
+            return [outcome]
         case .quorum:
             let sabotage = QuorumSabotage(rawValue: sabotage) ?? .none
             return [try QuorumSeed(seed: seed, sabotage: sabotage, trace: trace).run()]

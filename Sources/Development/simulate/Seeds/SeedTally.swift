@@ -13,25 +13,42 @@ struct SeedTally {
     private(set) var simulatedMilliseconds: Int64 = 0
     private(set) var batches = 0
     private var excuses: [Excuse: (count: Int, seeds: Int)] = [:]
+    private var milestones: [Milestone: (count: Int, seeds: Int)] = [:]
 
     init(command: @escaping (UInt64) -> String) { self.command = command }
 
     mutating func add(_ seed: UInt64, _ result: SeedResult) {
         seeds += 1
         switch result {
-        case .passed(let milliseconds, let batches, let applied):
+        case .passed(let milliseconds, let batches, let applied, let reached):
             simulatedMilliseconds += milliseconds
             self.batches += batches
-            for (excuse, count) in applied {
-                let before = excuses[excuse] ?? (0, 0)
-                excuses[excuse] = (before.count + count, before.seeds + 1)
-            }
+            Self.add(applied, to: &excuses)
+            Self.add(reached, to: &milestones)
         case .failed(let text):
             failures += 1
             if failures > Self.toldFailures { return }
             print("\(command(seed))\n\(SeedResult.indented(text))")
             // Whoever reads a pipe sees it now, not when the buffer is full.
             fflush(nil)
+        }
+    }
+
+    private static func add<Key>(
+        _ counts: [Key: Int], to totals: inout [Key: (count: Int, seeds: Int)]
+    ) {
+        for (key, count) in counts {
+            let before = totals[key] ?? (0, 0)
+            totals[key] = (before.count + count, before.seeds + 1)
+        }
+    }
+
+    /// One line for each milestone that a seed has reached and passed.
+    var milestoneLines: [String] {
+        Milestone.allCases.compactMap { milestone in
+            milestones[milestone].map {
+                "reached \($0.count) in \($0.seeds) of \(seeds) seeds: \(milestone.label)"
+            }
         }
     }
 

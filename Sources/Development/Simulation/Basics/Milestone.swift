@@ -1,0 +1,31 @@
+/// Something that seeds are meant to reach. A run of seeds prints the count of each, so that it shows when
+/// they pass only because little happens.
+package enum Milestone: String, CaseIterable, Sendable {
+    // Where jobs run
+    case stores
+    case brokers
+    case clusters
+
+    // What they compute
+    case steps
+    case ownTopics
+    case windowResults
+    case joinedPairs
+    case unmatchedRecords
+    case timers
+    case lateRecords
+    case deadLetters
+
+    // What happens to them
+    case kills
+    case longPauses
+    case outages
+    case deployments
+    case rolledInstances
+    case waitsForAnotherShape
+
+    /// Its name in words.
+    package var label: String {
+        rawValue.map { $0.isUppercase ? " " + $0.lowercased() : "\($0)" }.joined()
+    }
+}

@@ -1,0 +1,117 @@
+internal import ApusPrimitives
+
+/// Computes the results of a `JobPlan` from its whole input: it sorts the records of each stage, and
+/// hands them to a `ModelPartition` for each partition number. It shares no code with ApusEvents.
+struct JobModel {
+    /// A record on its way through the stages.
+    struct Event {
+        var key: String
+        let value: JobValue
+        let time: Int64
+        /// The largest event time in its first partition, up to the record that has caused it.
+        let turn: Int64
+    }
+
+    private let records: [JobRecord]
+    private let reversesTies: Bool
+    private(set) var results: [JobResult] = []
+
+    /// - Parameter reversesTies: whether to do backwards whatever has no promised order.
+    private init(_ plan: JobPlan, _ records: [JobRecord], reversesTies: Bool) {
+        (self.records, self.reversesTies) = (records, reversesTies)
+        _ = run(plan.root)
+    }
+
+    /// nil if they depend on an order that is not promised, such as that of timers with equal times.
+    static func results(of plan: JobPlan, from writes: [JobWrite]) -> [JobResult]? {
+        let records = writes.filter { !$0.isAborted }.flatMap(\.records)
+        let both = [false, true].map { JobModel(plan, records, reversesTies: $0).results }
+        let counts = both.map { Dictionary($0.map { ($0, 1) }, uniquingKeysWith: +) }
+        return counts[0] == counts[1] ? both[0] : nil
+    }
+
+    /// Returns what each partition number has forwarded.
+    private mutating func run(_ stage: JobPlan.Stage) -> [[Event]] {
+        let declarations = stage.declarations.filter { $0.presence != .spare }
+        let count = stage.partitions
+        var partitions = (0..<count).map { _ in
+            ModelPartition(declarations, reversesTies: reversesTies)
+        }
+        let loop = stage.inputs.firstIndex {
+            if case .topic(let topic) = $0 { topic.name == JobPlan.loop } else { false }
+        }
+        var forwarded = [[Event]](repeating: [], count: count)
+        for (input, event) in sorted(stage, declarations) {
+            let number = Bytes(event.key).partition(among: count)
+            let events = partitions[number].handle(event, of: input)
+            guard let loop else {
+                forwarded[number] += events
+                continue
+            }
+            for event in events {
+                _ = partitions[Bytes(event.key).partition(among: count)].handle(event, of: loop)
+            }
+        }
+        results += partitions.flatMap(\.results)
+        return forwarded
+    }
+
+    /// By turn, tables first, then by the input's first mention, by partition and by offset.
+    private mutating func sorted(_ stage: JobPlan.Stage, _ declarations: [JobPlan.Declaration])
+        -> [(input: Int, event: Event)]
+    {
+        var (mentions, tables): ([Int], [Int]) = ([], [])
+        for declaration in declarations {
+            mentions.append(declaration.input)
+            if case .join(let right, _, _, _) = declaration.operation { mentions.append(right) }
+            if case .table = declaration.operation { tables.append(declaration.input) }
+        }
+        var (all, seen): ([(input: Int, event: Event)], Set<Int>) = ([], [])
+        for input in mentions.filter(tables.contains) + mentions where seen.insert(input).inserted {
+            all += events(of: stage.inputs[input]).joined().map { (input, $0) }
+        }
+        return all.indices.sorted { (all[$0].event.turn, $0) < (all[$1].event.turn, $1) }
+            .map { all[$0] }
+    }
+
+    /// By the partition that they come from.
+    private mutating func events(of input: JobPlan.Input) -> [[Event]] {
+        switch input {
+        case .topic(let topic), .sameKey(_, let topic): return events(in: topic)
+        case .stage(let stage): return run(stage)
+        case .newKey(_, let topic):
+            return events(in: topic).map { events in
+                events.compactMap { event in
+                    guard case .number(let value) = event.value else {
+                        results.append(
+                            JobResult(topic: .dead, key: event.key, value: event.value, time: nil))
+                        return nil
+                    }
+                    var event = event
+                    event.key = JobArithmetic.newKey(for: value)
+                    return event
+                }
+            }
+        }
+    }
+
+    private mutating func events(in topic: JobPlan.Topic) -> [[Event]] {
+        var partitions = [[Event]](repeating: [], count: topic.partitions)
+        for record in records where record.topic == topic.name {
+            var time = record.timestamp
+            if topic.hasTimeInValue, record.value == .undecodable {
+                // It has no time, so it moves nothing.
+                results.append(
+                    JobResult(topic: .dead, key: record.key, value: record.value, time: nil))
+                continue
+            }
+            if topic.hasTimeInValue, case .number(let value) = record.value {
+                time = JobArithmetic.eventTime(of: value)
+            }
+            let turn = max(time, partitions[record.partition].last?.turn ?? 0)
+            partitions[record.partition].append(
+                Event(key: record.key, value: record.value, time: time, turn: turn))
+        }
+        return partitions
+    }
+}

@@ -1,0 +1,149 @@
+internal import ApusEvents
+
+/// What goes wrong in a `JobSeed`.
+enum JobFault: PlannedFault {
+    /// An instance dies, or its machine loses power. On a store, the whole program does.
+    case kill
+    case cancel
+    /// All instances are down while a backlog builds up.
+    case stopAll
+    /// Often for longer than the session timeout.
+    case pause
+    /// A handler throws once, in a job that does not skip failed records.
+    case failHandler
+    case disconnect
+    /// An instance and the nodes do not reach each other for a while.
+    case separate
+    case killNode
+    case pauseNode
+
+    var usualWeight: Int {
+        switch self {
+        case .kill: 6
+        case .cancel, .pause, .disconnect: 2
+        case .stopAll, .failHandler, .separate, .killNode, .pauseNode: 1
+        }
+    }
+}
+
+/// All that a seed decides before it runs: a job, its input, its results, its machines, and what happens
+/// to them in which order.
+struct JobScript {
+    enum Step {
+        case write(JobWrite)
+        /// The instances start for the first time.
+        case start
+        case fault(JobFault)
+        /// Waits until the topic `JobPlan.extra` has been handled, so that it can be removed.
+        case awaitExtraInput
+        /// These instances stop, and then start with this version.
+        case deploy(JobPlan.Version, to: Range<Int>)
+    }
+
+    /// 0 for a store.
+    let nodes: Int
+    let instances: Int
+    let settings: JobInstance.Settings
+    /// The first, and that of each deployment.
+    let versions: [JobPlan.Version]
+    let plan: JobPlan
+    let steps: [Step]
+    let results: [JobResult]
+
+    init(_ random: inout SeededRandom) {
+        nodes = random.chance(2) ? 0 : random.chance(10) ? 3 : 1
+        instances = random.chance(2) ? 1 : 3
+        let hasLoop = instances == 1 && random.chance(6)
+        settings = JobInstance.Settings(
+            // Without a name, a killed instance may keep some partitions for a while.
+            isNamed: hasLoop || random.chance(2), hasStateDirectory: random.chance(2),
+            stopsAtEnd: random.chance(5), limits: Self.limits(&random))
+        versions = Self.versions(count: random.chance(2) ? 1 : 2 + random.below(2), &random)
+        let events = Self.events(versions, instances: instances, &random)
+        // Each round of a step sends a parcel to every partition, so tiny rounds cost much.
+        let hasTinyRounds = settings.limits.roundSteps < 10 || settings.limits.roundBytes < 1000
+        let count = 30 + random.below(hasTinyRounds ? 10 : nodes == 0 ? 120 : 40)
+        while true {
+            let plan = JobPlanner.plan(
+                seed: random.next(),
+                maximumSteps: hasLoop ? 0 : hasTinyRounds ? 1 : nodes == 0 ? 4 : 3,
+                hasVersions: versions.count > 1, hasLoop: hasLoop)
+            let all = Self.adding(count, writesFor: plan, to: events, versions, &random)
+            let writes = all.compactMap { if case .write(let write) = $0 { write } else { nil } }
+            // A job with few results would pass too easily.
+            guard let results = JobModel.results(of: plan, from: writes), results.count >= 20,
+                results.count < 15 * count
+            else { continue }
+            (self.plan, self.results, steps) = (plan, results, all)
+            return
+        }
+    }
+
+    private static func limits(_ random: inout SeededRandom) -> EventRuntime.JobLimits {
+        func shrink(_ value: inout Int, to choices: Int...) {
+            if random.chance(2) { value = choices[random.below(choices.count)] }
+        }
+        var limits = EventRuntime.JobLimits()
+        limits.trimMilliseconds = [1, 200, 1000][random.below(3)]
+        if random.chance(3) { return limits }
+        shrink(&limits.roundSteps, to: 1, 3, 10, 30)
+        shrink(&limits.roundBytes, to: 1, 1000, 5000)
+        shrink(&limits.cacheBytes, to: 1, 2000)
+        shrink(&limits.parcelBytes, to: 1, 200)
+        shrink(&limits.inboxBytes, to: 1, 2000)
+        limits.laneBytes = min(limits.laneBytes, limits.inboxBytes)
+        return limits
+    }
+
+    private static func versions(count: Int, _ random: inout SeededRandom) -> [JobPlan.Version] {
+        var versions = [
+            JobPlan.Version(readsExtraInput: random.chance(4), hasSpare: random.chance(2))
+        ]
+        while versions.count < count {
+            var next = versions[versions.count - 1]
+            let change = random.below(4)
+            if change != 0 { next.readsExtraInput.toggle() }
+            if change < 2 { next.hasSpare.toggle() }
+            versions.append(next)
+        }
+        return versions
+    }
+
+    /// The start, and then the deployments and faults.
+    private static func events(
+        _ versions: [JobPlan.Version], instances: Int, _ random: inout SeededRandom
+    ) -> [Step] {
+        var steps: [Step] = []
+        for (old, new) in zip(versions, versions.dropFirst()) {
+            if old.readsExtraInput, !new.readsExtraInput { steps.append(.awaitExtraInput) }
+            let ranges = random.chance(4) ? [0..<instances] : (0..<instances).map { $0..<$0 + 1 }
+            steps += ranges.map { .deploy(new, to: $0) }
+        }
+        let faults = FaultPlan<JobFault>(pace: 0...0, duration: 0, &random)
+        for _ in 0..<random.below(7) {
+            guard let fault = faults.next(&random) else { break }
+            steps.insert(.fault(fault), at: random.below(steps.count + 1))
+        }
+        return [.start] + steps
+    }
+
+    /// Puts the writes before the start, or between the events, or some in each place.
+    private static func adding(
+        _ count: Int, writesFor plan: JobPlan, to events: [Step], _ versions: [JobPlan.Version],
+        _ random: inout SeededRandom
+    ) -> [Step] {
+        let backlog = [0, 0, count / 2, count][random.below(4)]
+        var sizes = [backlog] + events.map { _ in 0 }
+        for _ in backlog..<count { sizes[1 + random.below(events.count)] += 1 }
+        var input = JobInput(for: plan, seed: random.next())
+        var usesExtra = versions.contains(where: \.readsExtraInput)
+        var steps: [Step] = []
+        for (index, size) in sizes.enumerated() {
+            for _ in 0..<size { steps.append(.write(input.next(mayUseExtra: usesExtra))) }
+            guard index < events.count else { break }
+            if case .awaitExtraInput = events[index] { usesExtra = false }
+            steps.append(events[index])
+        }
+        return steps
+    }
+}

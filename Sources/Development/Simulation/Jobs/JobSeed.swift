@@ -1,0 +1,258 @@
+internal import ApusPrimitives
+
+/// A run of a generated stream job on a store or a cluster, faults and all, from one number.
+///
+/// It follows a `JobScript`. Then all is well, and the job has to commit exactly the results of its
+/// model, trim the topics of its steps, and end when it is cancelled.
+package final class JobSeed {
+    private let script: JobScript
+    private let scene: ClusterScene
+    private let site: any JobSite
+    private let ledger: JobLedger
+    private let instances: [JobInstance]
+    private var random: SeededRandom
+    private var writer: JobOperator
+    /// For each instance, the writes that are to come before it starts again. nil before its first start.
+    private var downtimes: [Int?]
+    /// The longest pause after a write, in microseconds.
+    private let pace: Int
+    /// What the run has come across.
+    package private(set) var milestones: [Milestone: Int] = [:]
+
+    /// Milliseconds within which the job has to get on when nothing goes wrong any more.
+    private static let healing: Int64 = 60_000
+
+    /// - Parameter trace: gets a line for each thing that happens, with its time.
+    package init(
+        seed: UInt64, sabotage: Sabotage = .none, trace: (@Sendable (String) -> Void)? = nil
+    ) throws(Violation) {
+        var random = SeededRandom(seed: seed)
+        let script = JobScript(&random)
+        // The node of a store's scene stays down.
+        let nodes = max(script.nodes, 1)
+        let scene = try ClusterScene(
+            of: nodes, seed: random.next(), overrides: ClusterSite.overrides(for: nodes),
+            sabotage: sabotage, trace: trace)
+        site =
+            script.nodes == 0
+            ? try StoreSite(clock: scene.agenda.clock, seed: random.next())
+            : ClusterSite(scene.nodes)
+        ledger = JobLedger(expecting: script.results, judge: scene.judge)
+        instances = (1...script.instances).map {
+            JobInstance("instance\($0)", script.versions[0], script.settings, in: scene)
+        }
+        downtimes = instances.map { _ in nil }
+        pace = [1, 2000, 20_000, 60_000][random.below(4)]
+        writer = Self.makeOperator(scene, site, ledger, seed: random.next())
+        (self.script, self.scene, self.random) = (script, scene, random)
+        scene.trace?(.info, "\(script.nodes) nodes, \(script.settings), \(script.plan)")
+    }
+
+    private static func makeOperator(
+        _ scene: ClusterScene, _ site: any JobSite, _ ledger: JobLedger, seed: UInt64
+    ) -> JobOperator {
+        let process = ClientProcess(
+            "operator", on: scene.fabric, judge: scene.judge, trace: scene.trace, seed: seed)
+        return JobOperator(process, in: scene, site: site, ledger: ledger)
+    }
+
+    /// Throws the first thing that was illegal.
+    package func run() throws(Violation) -> BrokerSeed.Outcome {
+        let start = scene.agenda.now
+        defer {
+            for instance in instances { instance.kill(.processDeath) }
+            writer.process.discard()
+        }
+        scene.fabric.weather = .calm
+        try startNodes()
+        try writer.create(script.plan.topics)
+        writer.observe()
+        if random.chance(3) { scene.fabric.weather = Weather() }
+        for step in script.steps { try take(step) }
+        try finish()
+        countResults()
+        return BrokerSeed.Outcome(of: scene, since: start, batches: script.results.count)
+    }
+
+    // MARK: Phases
+
+    private func startNodes() throws(Violation) {
+        if script.nodes > 0 { try scene.heal(within: Self.healing) }
+    }
+
+    private func take(_ step: JobScript.Step) throws(Violation) {
+        switch step {
+        case .write(let write):
+            try writer.write(write)
+            downtimes = downtimes.map { $0.map { max($0 - 1, 0) } }
+            if downtimes[0] != nil { try pass(microseconds: random.below(pace)) }
+        case .start: downtimes = instances.map { _ in 0 }
+        case .fault(let fault):
+            try awaitBusyMoment()
+            try commit(fault)
+        case .awaitExtraInput:
+            try startInstances(all: true)
+            try scene.within(Self.healing, "the extra input is handled; \(diagnosis)") {
+                ledger.hasExtraInput
+            }
+        case .deploy(let version, let range):
+            try awaitBusyMoment()
+            scene.trace?(.info, "instances \(range) get \(version)")
+            for index in range {
+                try instances[index].stop()
+                (instances[index].version, downtimes[index]) = (version, 0)
+            }
+            milestones[
+                range.count < instances.count ? .rolledInstances : .deployments, default: 0] +=
+                1
+        }
+        try startInstances(all: false)
+    }
+
+    /// Starts those whose downtime is over, and often waits until they work or wait.
+    private func startInstances(all: Bool) throws(Violation) {
+        let due = instances.indices.filter {
+            instances[$0].process == nil && (all || downtimes[$0] == 0)
+        }
+        for instance in due.map({ instances[$0] }) {
+            let job = GeneratedJob(plan: script.plan, version: instance.version, ledger: ledger)
+            instance.start(job.make(), at: site, seed: random.next())
+        }
+        if due.isEmpty || random.chance(3) { return }
+        try scene.drive(until: scene.agenda.now.adding(milliseconds: 2500)) {
+            instances.allSatisfy(\.isSettled)
+        }
+        let running = instances.filter { $0.process != nil }
+        if script.nodes > 0, running.contains(where: \.isWaiting),
+            running.contains(where: { $0.version != running[0].version })
+        {
+            milestones[.waitsForAnotherShape, default: 0] += 1
+        }
+    }
+
+    private func finish() throws(Violation) {
+        ledger.failsOnce = false
+        try startNodes()
+        let runsBefore = instances[0].runs.begun
+        try startInstances(all: true)
+        if script.settings.stopsAtEnd, instances.count == 1 {
+            // A run that has begun after the last write returns only when it has committed everything.
+            try scene.within(Self.healing, "the job reaches the end; \(diagnosis)") {
+                instances[0].runs.ended > runsBefore
+            }
+        } else {
+            try scene.within(Self.healing, "the job commits all results; \(diagnosis)") {
+                ledger.isComplete
+            }
+        }
+        // A run with a stop point leaves the last parcels of its steps, which have no records.
+        if !script.settings.stopsAtEnd {
+            try writer.awaitTrimming(of: script.plan.stepTopics(in: instances[0].version))
+        }
+        for instance in instances { instance.process?.stop() }
+        for instance in instances { try instance.stop() }
+        try writer.audit()
+        try require(ledger.isComplete, "the job has returned, but \(ledger.shortfall)")
+    }
+
+    private var diagnosis: String {
+        ([ledger.shortfall] + instances.map(\.status)).joined(separator: "\n")
+    }
+
+    private func countResults() {
+        milestones[script.nodes == 0 ? .stores : script.nodes == 1 ? .brokers : .clusters] = 1
+        milestones[.steps] = script.plan.stepTopics(in: instances[0].version).count
+        milestones[.ownTopics] = script.plan.hasLoop ? 1 : 0
+        for result in script.results {
+            let milestone: Milestone? =
+                switch result.topic {
+                case .late: .lateRecords
+                case .dead: .deadLetters
+                case .results where result.key.hasSuffix("alone"): .unmatchedRecords
+                case .results where result.key.hasPrefix("join"): .joinedPairs
+                case .results where result.key.hasPrefix("windows"): .windowResults
+                case .results where result.key.hasPrefix("reminder"): .timers
+                case .results: nil
+                }
+            if let milestone { milestones[milestone, default: 0] += 1 }
+        }
+        milestones = milestones.filter { $0.value > 0 }
+    }
+
+    // MARK: Faults
+
+    private func pass(microseconds: Int) throws(Violation) {
+        try scene.drive(until: scene.agenda.now.adding(microseconds: Int64(microseconds)))
+    }
+
+    /// Lets time pass until shortly after a handler has run, if one runs soon.
+    private func awaitBusyMoment() throws(Violation) {
+        let (before, agenda) = (ledger.activity, scene.agenda)
+        let limit = agenda.now.adding(milliseconds: [0, 20, 300][random.below(3)])
+        try scene.drive(until: limit) { ledger.activity > before }
+        let last = agenda.stepCount + random.below(script.nodes == 0 ? 20 : 200)
+        try scene.drive(until: agenda.now.adding(milliseconds: 20)) { agenda.stepCount >= last }
+    }
+
+    private func commit(_ fault: JobFault) throws(Violation) {
+        let index = random.below(instances.count)
+        let time = Int64(random.below(random.chance(2) ? 300 : 3000))
+        let downtime = random.chance(2) ? 0 : random.below(20)
+        scene.trace?(.info, "fault: \(fault) (\(instances[index].name), \(time) ms)")
+        switch fault {
+        case .kill: try kill(index, for: downtime)
+        case .cancel:
+            try instances[index].stop()
+            downtimes[index] = downtime
+        case .stopAll:
+            for instance in instances { try instance.stop() }
+            downtimes = instances.map { _ in 10 + downtime }
+        case .pause:
+            instances[index].process?.pause(until: scene.agenda.now.adding(milliseconds: time))
+            instances[index].hasSeenOutage = script.nodes > 0
+            if script.nodes > 0, time > ClusterSite.sessionMilliseconds {
+                milestones[.longPauses, default: 0] += 1
+            }
+        case .failHandler:
+            ledger.failsOnce = !script.plan.skipsFailedRecords && !script.plan.hasLoop
+        case .disconnect, .separate, .killNode, .pauseNode:
+            if script.nodes > 0 { disturbCluster(with: fault, instances[index], for: time) }
+        }
+    }
+
+    private func kill(_ index: Int, for downtime: Int) throws(Violation) {
+        let survival: Survival = random.chance(3) ? .random(seed: random.next()) : .processDeath
+        for index in script.nodes == 0 ? instances.indices : index..<index + 1
+        where instances[index].process != nil {
+            instances[index].kill(survival)
+            downtimes[index] = downtime
+            milestones[.kills, default: 0] += 1
+        }
+        guard let store = site as? StoreSite else { return }
+        writer.process.discard()
+        try store.recover(from: survival, seed: random.next())
+        writer = Self.makeOperator(scene, site, ledger, seed: random.next())
+        writer.observe()
+    }
+
+    private func disturbCluster(with fault: JobFault, _ instance: JobInstance, for time: Int64) {
+        for instance in instances { instance.hasSeenOutage = true }
+        let (fabric, node) = (scene.fabric, scene.nodes[random.below(scene.nodes.count)])
+        switch fault {
+        case .killNode:
+            node.kill()
+            scene.agenda.after(milliseconds: time) { node.start() }
+        case .pauseNode: node.pause(milliseconds: time)
+        case .separate:
+            let host = instance.name
+            for node in scene.nodes {
+                fabric.close(from: host, to: node.host)
+                fabric.close(from: node.host, to: host)
+            }
+            scene.agenda.after(milliseconds: time) { fabric.openAll() }
+        default:
+            for _ in 0..<3 { fabric.cutOne(notices: [.both, .client, .server][random.below(3)]) }
+        }
+        milestones[.outages, default: 0] += 1
+    }
+}

@@ -1,0 +1,300 @@
+/// One partition number of one stage in a `JobModel`.
+struct ModelPartition {
+    /// A value of a state, a window, or a record that a join keeps.
+    private struct Entry {
+        let key: String
+        var value: Int64
+        /// A window's bounds. A record's time is `start`.
+        var start: Int64 = 0
+        var end: Int64 = 0
+        var isLeft = false
+        var hasMatched = false
+        /// When it expires or closes.
+        var due = Int64.max
+    }
+
+    /// All that a failure undoes. The dictionaries are by the name of the declaration.
+    private struct Effects {
+        var entries: [String: [Entry]] = [:]
+        var timers: [String: [Entry]] = [:]
+        var streamTimes: [String: Int64] = [:]
+        var results: [JobResult] = []
+        var forwarded: [JobModel.Event] = []
+        /// The topics that have a copy of the present record.
+        var copies: [JobResult.Topic] = []
+    }
+
+    private struct Failure: Error {}
+    private typealias Declaration = JobPlan.Declaration
+
+    private let declarations: [Declaration]
+    private let reversesTies: Bool
+    private var effects = Effects()
+    private(set) var results: [JobResult] = []
+    /// The time of timers and of expiries.
+    private var clock: Int64 = 0
+    private var event = JobModel.Event(key: "", value: .null, time: 0, turn: 0)
+
+    init(_ declarations: [JobPlan.Declaration], reversesTies: Bool) {
+        (self.declarations, self.reversesTies) = (declarations, reversesTies)
+    }
+
+    /// Returns the records that it forwards.
+    mutating func handle(_ event: JobModel.Event, of input: Int) -> [JobModel.Event] {
+        (self.event, clock) = (event, max(clock, event.time))
+        fireTimers()
+        attempt(event.key, event.value) { model in
+            for declaration in model.declarations { try model.apply(declaration, to: input) }
+        }
+        for declaration in tied(declarations) { close(declaration) }
+        fireTimers()
+        results += effects.results
+        defer { (effects.results, effects.forwarded, effects.copies) = ([], [], []) }
+        return effects.forwarded
+    }
+
+    /// If `body` throws, its only effect is a dead letter with this key and value.
+    private mutating func attempt(
+        _ key: String, _ value: JobValue, _ body: (inout Self) throws -> Void
+    ) {
+        let before = effects
+        do { try body(&self) } catch {
+            effects = before
+            effects.results.append(JobResult(topic: .dead, key: key, value: value, time: nil))
+        }
+    }
+
+    private func tied<Element>(_ list: [Element]) -> [Element] {
+        reversesTies ? list.reversed() : list
+    }
+
+    // MARK: Results and state
+
+    private mutating func report(_ value: Int64, _ label: String, at time: Int64, _ of: Declaration)
+    {
+        effects.results.append(
+            JobResult(
+                topic: .results, key: "\(of.name) \(label)", value: .number(value), time: time))
+    }
+
+    private mutating func give(
+        _ value: Int64, _ key: String, _ detail: String = "", at time: Int64, _ of: Declaration
+    ) throws {
+        report(value, key + detail, at: time, of)
+        if of.forwards {
+            let key = of.forwardsNewKey ? JobArithmetic.newKey(for: value) : key
+            effects.forwarded.append(
+                JobModel.Event(key: key, value: .number(value), time: time, turn: event.turn))
+        }
+        if of.fails(for: value) { throw Failure() }
+    }
+
+    private mutating func setAsideAsLate(_ declaration: Declaration) {
+        if declaration.copiesLateRecords { copyOnce(to: .late, at: event.time) }
+    }
+
+    private mutating func copyOnce(to topic: JobResult.Topic, at time: Int64?) {
+        if effects.copies.contains(topic) { return }
+        effects.copies.append(topic)
+        effects.results.append(
+            JobResult(topic: topic, key: event.key, value: event.value, time: time))
+    }
+
+    private func value(of key: String, in name: String?) -> Int64 {
+        name.flatMap { effects.entries[$0] }?.first { $0.key == key }?.value ?? 0
+    }
+
+    private mutating func set(_ value: Int64?, for key: String, in name: String, until: Int64?) {
+        effects.entries[name]?.removeAll { $0.key == key }
+        guard let value else { return }
+        effects.entries[name, default: []].append(Entry(key: key, value: value, due: until ?? .max))
+    }
+
+    private mutating func setTimer(at time: Int64?, for key: String, in name: String) {
+        effects.timers[name]?.removeAll { $0.key == key }
+        if let time {
+            effects.timers[name, default: []].append(Entry(key: key, value: 0, due: time))
+        }
+    }
+
+    /// Moves the stream time of windows or a join to the event, and returns it.
+    private mutating func advanceStreamTime(of name: String) -> Int64 {
+        let time = max(effects.streamTimes[name] ?? 0, event.time)
+        effects.streamTimes[name] = time
+        return time
+    }
+
+    // MARK: Handlers
+
+    private mutating func apply(_ declaration: Declaration, to input: Int) throws {
+        var reads = declaration.input == input
+        if case .join(input, _, _, _) = declaration.operation { reads = true }
+        guard reads else { return }
+        let (name, key, time) = (declaration.name, event.key, event.time)
+        if case .table = declaration.operation, event.value == .null {
+            return set(nil, for: key, in: name, until: nil)
+        }
+        guard case .number(let number) = event.value else {
+            return copyOnce(to: .dead, at: nil)
+        }
+        switch declaration.operation {
+        case .table: set(number, for: key, in: name, until: nil)
+        case .copy: try give(number, key, at: time, declaration)
+        case .fold(let table, let timeToLive):
+            let folded = JobArithmetic.mix(
+                value(of: key, in: name), number + value(of: key, in: table))
+            let kept = JobArithmetic.clears(folded) ? nil : folded
+            set(kept, for: key, in: name, until: timeToLive.map { time + $0 })
+            try give(folded, key, at: time, declaration)
+        case .reminder(let delay, let timeToLive):
+            let folded = JobArithmetic.mix(value(of: key, in: name), number)
+            set(folded, for: key, in: name, until: timeToLive.map { time + $0 })
+            setTimer(at: JobArithmetic.clears(number) ? nil : time + delay, for: key, in: name)
+            if declaration.fails(for: number) { throw Failure() }
+        case .windows(let shape, let grace, let hasUpdates):
+            let updates =
+                switch shape {
+                case .hopping(let size, let advance):
+                    addToWindows(number, size: size, advance: advance, grace: grace, declaration)
+                case .session(let gap): addToSession(number, gap: gap, grace: grace, declaration)
+                }
+            for update in updates where hasUpdates {
+                let label = "\(key) \(update.start)..<\(update.end) now"
+                report(update.value, label, at: time, declaration)
+            }
+            if declaration.fails(for: number) { throw Failure() }
+        case .join(_, let within, let grace, _):
+            try join(number, isLeft: input == declaration.input, within, grace, declaration)
+        case .tally:
+            set(value(of: key, in: name) + 1, for: key, in: name, until: nil)
+            report(value(of: key, in: name), key, at: 1, declaration)
+        }
+    }
+
+    /// Returns the windows that have changed.
+    private mutating func addToWindows(
+        _ value: Int64, size: Int64, advance: Int64, grace: Int64, _ declaration: Declaration
+    ) -> [Entry] {
+        let (now, key) = (advanceStreamTime(of: declaration.name), event.key)
+        var (windows, changed): ([Entry], [Entry]) = (effects.entries[declaration.name] ?? [], [])
+        let latest = event.time / advance * advance
+        for start in stride(from: latest, to: event.time - size, by: Int(-advance)) where start >= 0
+        {
+            var window = Entry(
+                key: key, value: value, start: start, end: start + size, due: start + size + grace)
+            if window.due <= now {
+                setAsideAsLate(declaration)
+                continue
+            }
+            if let index = windows.firstIndex(where: { $0.key == key && $0.start == start }) {
+                window.value = JobArithmetic.mix(windows.remove(at: index).value, value)
+            }
+            windows.append(window)
+            changed.append(window)
+        }
+        effects.entries[declaration.name] = windows
+        return changed
+    }
+
+    /// Returns the sessions that have changed. Those that are gone have the value -1.
+    private mutating func addToSession(
+        _ value: Int64, gap: Int64, grace: Int64, _ declaration: Declaration
+    ) -> [Entry] {
+        let (name, key, time) = (declaration.name, event.key, event.time)
+        guard time >= advanceStreamTime(of: name) - grace else {
+            setAsideAsLate(declaration)
+            return []
+        }
+        func meets(_ session: Entry) -> Bool {
+            session.key == key && session.start - gap <= time && time < session.end + gap
+        }
+        let met = effects.entries[name, default: []].filter(meets)
+        var merged = Entry(key: key, value: value, start: time, end: time + 1)
+        for session in met {
+            merged.value += session.value
+            (merged.start, merged.end) = (
+                min(merged.start, session.start), max(merged.end, session.end)
+            )
+        }
+        merged.due = merged.end + gap + grace
+        effects.entries[name] = effects.entries[name, default: []].filter { !meets($0) } + [merged]
+        let gone = met.filter { ($0.start, $0.end) != (merged.start, merged.end) }
+        return gone.map { Entry(key: key, value: -1, start: $0.start, end: $0.end) } + [merged]
+    }
+
+    private mutating func join(
+        _ value: Int64, isLeft: Bool, _ within: Int64, _ grace: Int64, _ declaration: Declaration
+    ) throws {
+        let (name, key, time) = (declaration.name, event.key, event.time)
+        guard time >= advanceStreamTime(of: name) - grace else {
+            return setAsideAsLate(declaration)
+        }
+        var kept = effects.entries[name] ?? []
+        var own = Entry(
+            key: key, value: value, start: time, isLeft: isLeft, due: time + within + grace + 1)
+        for (index, other) in tied(Array(kept.enumerated()))
+        where other.key == key && other.isLeft != isLeft && abs(other.start - time) <= within {
+            (own.hasMatched, kept[index].hasMatched) = (true, true)
+            let (left, right) = isLeft ? (value, other.value) : (other.value, value)
+            try give(JobArithmetic.mix(left, right), key, at: max(time, other.start), declaration)
+        }
+        effects.entries[name] = kept + [own]
+    }
+
+    // MARK: Time
+
+    /// Closes the windows, or drops the records of a join, whose time has come.
+    private mutating func close(_ declaration: Declaration) {
+        guard let now = effects.streamTimes[declaration.name] else { return }
+        let due = effects.entries[declaration.name, default: []].filter { $0.due <= now }
+        effects.entries[declaration.name]?.removeAll { $0.due <= now }
+        for entry in tied(due).sorted(by: { $0.due < $1.due }) {
+            attempt(entry.key, .number(entry.value)) { model in
+                switch declaration.operation {
+                case .windows:
+                    let bounds = " \(entry.start)..<\(entry.end)"
+                    try model.give(entry.value, entry.key, bounds, at: entry.end - 1, declaration)
+                case .join(_, _, _, isLeft: true) where entry.isLeft && !entry.hasMatched:
+                    let value = JobArithmetic.mix(entry.value, 0)
+                    try model.give(value, entry.key, " alone", at: entry.start, declaration)
+                default: break
+                }
+            }
+        }
+    }
+
+    /// Fires timers and expires values, earliest first.
+    private mutating func fireTimers() {
+        while true {
+            var due: [(declaration: Declaration, entry: Entry, isTimer: Bool)] = []
+            for declaration in declarations where effects.streamTimes[declaration.name] == nil {
+                for entry in effects.timers[declaration.name] ?? [] where entry.due <= clock {
+                    due.append((declaration, entry, true))
+                }
+                for entry in effects.entries[declaration.name] ?? [] where entry.due <= clock {
+                    due.append((declaration, entry, false))
+                }
+            }
+            guard let next = tied(due).min(by: { $0.entry.due < $1.entry.due }) else { return }
+            if next.isTimer {
+                remind(of: next.entry.key, at: next.entry.due, next.declaration)
+            } else {
+                set(nil, for: next.entry.key, in: next.declaration.name, until: nil)
+            }
+        }
+    }
+
+    private mutating func remind(of key: String, at time: Int64, _ declaration: Declaration) {
+        guard case .reminder(let delay, let timeToLive) = declaration.operation else { return }
+        let name = declaration.name
+        setTimer(at: nil, for: key, in: name)
+        attempt(key, .null) { model in
+            let value = JobArithmetic.mix(model.value(of: key, in: name), time)
+            model.set(value, for: key, in: name, until: timeToLive.map { time + $0 })
+            if JobArithmetic.repeats(value) {
+                model.setTimer(at: time + delay + 1, for: key, in: name)
+            }
+            try model.give(value, key, at: time, declaration)
+        }
+    }
+}
