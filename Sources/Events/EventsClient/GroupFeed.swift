@@ -59,6 +59,7 @@ struct GroupFeed: WorkFeed {
         settings.userData = gate?.userData
         // A partition that is resumed waits for the fetch that is under way.
         settings.fetchMaxWait = min(settings.fetchMaxWait, .milliseconds(100))
+        if request.claim != nil { limitReadAhead(in: &settings) }
         let codec = RecordCodec<KafkaBytes?>.bytes
         try await translating {
             try await session.kafka.consume(
@@ -73,6 +74,17 @@ struct GroupFeed: WorkFeed {
                     throw error
                 }
             }
+        }
+    }
+
+    /// A job with state is slower than its fetches, so a backlog would fill a plain consumer's 32 MiB.
+    /// What the program has set stays.
+    private static func limitReadAhead(in settings: inout ConsumerSettings) {
+        let plain = ConsumerSettings()
+        if settings.readAheadBytes == plain.readAheadBytes { settings.readAheadBytes = 4 << 20 }
+        if settings.fetchMaxBytes == plain.fetchMaxBytes { settings.fetchMaxBytes = 1 << 20 }
+        if settings.partitionFetchBytes == plain.partitionFetchBytes {
+            settings.partitionFetchBytes = 256 << 10
         }
     }
 

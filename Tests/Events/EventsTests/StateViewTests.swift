@@ -54,8 +54,7 @@ extension LogTests {
         #expect(try await view.all(prefix: "a") == ["a=11", "aa=7", "ab=2"])
         #expect(try await view.all(after: "aa", limit: 2) == ["ab=2", "b=4"])
 
-        try await rig.delete(numbers(summing.job.name + "-state"))
-        try await log.reset(summing.job.name, in: summing.input, to: .earliest)
+        try await log.reset(summing.job)
         try await eventually { try await view.all() == [] }
         try await summing.add(["a": -11, "e": 8], in: log)
         try await eventually { try await view.value(for: "e") == 8 }
