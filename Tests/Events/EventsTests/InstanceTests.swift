@@ -24,20 +24,27 @@ extension LogTests {
         let (old, new): ([Deployment.Part], [Deployment.Part]) = (
             [.input("b")], [.input("a"), .input("b")]
         )
+        var jobs = [site.job(old), site.job(old)]
+        // An instance that stops during a rebalance leaves a group whose shapes cannot be seen.
+        func settle() async throws {
+            try await eventually { jobs.allSatisfy { $0.status.partitions.count == 1 } }
+        }
         var runs = [
-            try await site.start(site.job(old), as: "one"),
-            try await site.start(site.job(old), as: "two"),
+            try await site.start(jobs[0], as: "one"), try await site.start(jobs[1], as: "two"),
         ]
         try await site.feed(1)
         try await site.wait(for: "sum 10")
+        try await settle()
         let began = ContinuousClock.now
+        jobs = [site.job(new), site.job(new)]
         await runs[0].stopRun()
-        runs[0] = try await site.start(site.job(new), as: "one", reaching: .waiting)
+        runs[0] = try await site.start(jobs[0], as: "one", reaching: .waiting)
         try await site.feed(2)
         try await site.wait(for: "sum 10 30")
         await runs[1].stopRun()
-        runs[1] = try await site.start(site.job(new), as: "two")
+        runs[1] = try await site.start(jobs[1], as: "two")
         try await site.wait(for: "sum 10 30 31 33")
+        try await settle()
         for run in runs { await run.stopRun() }
         try await site.feed(3)
         runs = [
