@@ -88,6 +88,28 @@ extension LogTests {
         #expect(try await site.results() == ["sum 1 3 1 3"])
     }
 
+    @Test("a reset is refused while the job's copies are open, and spares a program's directory")
+    func resetDirectories() async throws {
+        let (site, directory) = (try await Deployment(.client), Site())
+        let (job, files) = (site.job(.input("a")), PosixFileSystem())
+        var log = site.rig.log
+        log.stateDirectory = directory.root
+        let path = "\(directory.root)/\(site.name)"
+        try await site.feed(1)
+        try await log.run(job, until: .end)
+        // Such is an instance that has lost its place in the group, and is busy with a handler.
+        let open = try await LogStore.open(path)
+        await expect(.invalidArgument) { try await log.reset(job) }
+        #expect(await site.exists("job-state"))
+        try await open.close()
+
+        files.removeTree(path)
+        try files.createDirectory(path + "/partition-0")
+        try await log.reset(job)
+        #expect(try files.list(path) == ["partition-0"])
+        withExtendedLifetime(directory) {}
+    }
+
     @Test(
         "a reset spares topics that only have a job's names", arguments: [Backend.store, .client])
     func resetSpares(backend: Backend) async throws {

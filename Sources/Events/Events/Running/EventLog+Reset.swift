@@ -13,7 +13,8 @@ extension EventLog {
     /// been deleted yet.
     ///
     /// - Throws: `invalidArgument` while an instance runs. On a cluster, one that was killed or has
-    ///   another `instance` name counts as running until `session.timeout.ms` has passed.
+    ///   another `instance` name counts as running until `session.timeout.ms` has passed. One with
+    ///   this log's name that is busy for seconds shows only if it has this log's `stateDirectory` too.
     public func reset(_ job: StreamJob) async throws {
         for action in try await resetActions(for: job) {
             try Task.checkCancellation()

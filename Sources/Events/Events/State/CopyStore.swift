@@ -62,7 +62,7 @@ struct CopyStore: Sendable {
         }
         temporary = nil
         do { store = try Self.open(path, runtime) } catch let error as LogStoreError {
-            guard case .damaged = error, try Self.empty(path, runtime.world.files) else {
+            guard case .damaged = error, try Self.empty(path, runtime.world.files) == .done else {
                 throw error
             }
             store = try Self.open(path, runtime)
@@ -139,19 +139,26 @@ struct CopyStore: Sendable {
         try? await store.disk.run { temporary.remove() }
     }
 
-    /// Removes the copies of these stages and of their views, except those that are open.
+    /// Removes the copies of these stages, and those of their views that are not open.
+    ///
+    /// - Throws: `invalidArgument` if a stage's own copies are open. Its group may not show an instance
+    ///   that is busy with a handler or with its state.
     static func removeAll(of stages: [String], in log: EventLog) async throws {
         guard log.backend.store == nil, let parent = log.stateDirectory else { return }
         let runtime = log.backend.runtime
-        let remove: @Sendable () -> Void = {
+        let remove: @Sendable () throws -> Void = {
             let files = runtime.world.files
             for name in ((try? files.list(parent)) ?? []).sorted()
             where stages.contains(String(name.prefix { $0 != "@" })) {
                 // A copy that stays does no harm, because it names the id of a deleted topic.
-                _ = try? empty("\(parent)/\(name)", files)
+                guard (try? empty("\(parent)/\(name)", files)) == .inUse, stages.contains(name)
+                else { continue }
+                throw EventLogError(
+                    .invalidArgument, "\(name) is running in \(parent); stop it first")
             }
         }
-        if runtime.executor == nil { try await DiskQueue(width: 1).run(remove) } else { remove() }
+        guard runtime.executor == nil else { return try remove() }
+        try await DiskQueue(width: 1).run(remove)
     }
 
     private static func topic(of partition: Int) -> String { "\(topicPrefix)\(partition)" }
@@ -165,15 +172,20 @@ struct CopyStore: Sendable {
         return store
     }
 
-    /// Empties a store without opening it. Returns false if it is in use, or has logs that are not
-    /// copies, or has none that are.
-    private static func empty(_ path: String, _ files: any FileSystem) throws -> Bool {
-        guard let lock = try files.lock(path + "/.lock") else { return false }
+    private enum Emptying { case done, inUse, notOfCopies }
+
+    /// Empties a store without opening it, if it has logs and all of them are copies.
+    private static func empty(_ path: String, _ files: any FileSystem) throws -> Emptying {
+        // Every store has this file, and a directory of the program must not get one.
+        guard try files.attributes(path + "/.lock")?.kind == .file else { return .notOfCopies }
+        guard let lock = try files.lock(path + "/.lock") else { return .inUse }
         defer { withExtendedLifetime(lock) {} }
         let names = try files.list(path).filter { $0 != ".lock" }
         let logs = try names.filter { try files.attributes("\(path)/\($0)")?.kind == .directory }
-        guard !logs.isEmpty, logs.allSatisfy({ $0.hasPrefix(topicPrefix) }) else { return false }
+        guard !logs.isEmpty, logs.allSatisfy({ $0.hasPrefix(topicPrefix) }) else {
+            return .notOfCopies
+        }
         for name in names { files.removeEntry("\(path)/\(name)") }
-        return true
+        return .done
     }
 }
