@@ -62,6 +62,19 @@ import Testing
         #expect(try await log.rows(output) == [Row("k", 8, at: 5)])
     }
 
+    @Test(
+        "a job's own records keep their order if one has a later time", arguments: [1, Int.max])
+    func orderInOwnTopic(roundSteps: Int) async throws {
+        try await log.append([Row("k", 8, at: 6), Row("k", 9, at: 200)], to: input)
+        var job = StreamJob("job")
+        job.on(input) { [own] in
+            try $2.append($1, key: $0, to: own, timestamp: $1 == 7 ? 100 : nil)
+        }
+        job.addUp(own, into: output)
+        try await bench.rig.log { $0.roundSteps = roundSteps }.run(job, until: .end)
+        #expect(try await log.rowsInOrder(output).map(\.value) == [7, 15, 24])
+    }
+
     @Test("the end includes what a step appends to an input of its job")
     func endAfterStep() async throws {
         var job = StreamJob("job")

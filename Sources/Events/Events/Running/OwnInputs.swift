@@ -43,6 +43,8 @@ final class OwnInputs {
     private let hasAllPartitions: Bool
     /// The inputs whose handlers need offsets.
     private var notEarly: Set<Int> = []
+    /// By input, the time of the round's first record that is left to come back through it.
+    private var returning: [Int: Int64] = [:]
     private var watched: [Int]
     /// Records that another job, or this one before a reset, may have appended.
     private var foreign: Set<Fingerprint> = []
@@ -59,7 +61,12 @@ final class OwnInputs {
         watched = inputs.map { inputs.count > 1 && !$0.isOfStep ? 0 : Self.watchLimit }
     }
 
-    func beginRound() { (queue, roundEnd) = (Queue(), nil) }
+    func beginRound() { (queue, roundEnd, returning) = (Queue(), nil, [:]) }
+
+    /// Whether the job has appended the record, and has left it to come back.
+    func isOwn(_ record: LogRecord) -> Bool {
+        record.header(Self.header) == RecordBytes(stage.job.name)
+    }
 
     /// Notes a record that has come from an input. Throws if the job has appended the same one.
     func note(_ record: LogRecord, of input: Int, in share: JobShare) throws {
@@ -88,12 +95,18 @@ final class OwnInputs {
             effects.output.setHeader(writer, ofRecord: index, in: part)
             let (path, now) = (path(), max(context.share?.turn ?? 0, context.timestamp))
             // A record may return unchanged to the input that it came from, as from a topic for retries.
-            let mayReturn =
-                path.contains(input) || context.current.header(Self.header) == writer.value
-            if !mayReturn { try watch(new, of: input) }
+            if !path.contains(input), !isOwn(context.current) { try watch(new, of: input) }
             guard let time = new.timestamp, time <= now, roundEnd == nil, !path.contains(input),
                 let partition = earlyPartition(of: new, in: input)
-            else { continue }
+            else {
+                returning[input] = returning[input] ?? new.timestamp
+                continue
+            }
+            // The job's own records keep their order in a topic.
+            if let ahead = returning[input] {
+                roundEnd = max(ahead, time)
+                continue
+            }
             let record = LogRecord(
                 partition: partition, offset: -1, timestamp: time, key: new.key, value: new.value,
                 headers: new.headers)
@@ -112,11 +125,13 @@ final class OwnInputs {
 
     /// Leaves the records of the queue to come back through their topics.
     ///
-    /// - Parameter needsOffsets: whether the first one's handler has asked for its record.
-    func postpone(needsOffsets: Bool) {
+    /// - Parameters:
+    ///   - needsOffsets: whether the first one's handler has asked for its record.
+    ///   - ahead: the time of a record that the first one has to follow.
+    func postpone(needsOffsets: Bool, after ahead: Int64 = .min) {
         guard let first = queue.first else { return }
         if needsOffsets { notEarly.insert(first.input) }
-        (queue, roundEnd) = (Queue(), first.record.timestamp)
+        (queue, roundEnd) = (Queue(), max(first.record.timestamp, ahead))
     }
 
     private func earlyPartition(of record: NewRecord, in input: Int) -> Int? {

@@ -184,9 +184,11 @@ final class StageRounds {
         let input = merge.inputs.first { $0.number == first.input && $0.share === share }
         let topic = stage.job.inputs[first.input].topic
         let reader = stage.job.timeReaders[topic]
-        // It must not overtake a record that is in its partition already.
-        guard input?.first?.timestamp ?? .max > record.timestamp,
-            let time = try? (reader?(record) ?? record.timestamp).asEventTime
+        // It must not overtake an earlier record in its partition, or one of the job's own.
+        if let ahead = input?.first, ahead.timestamp <= record.timestamp || ownInputs.isOwn(ahead) {
+            return ownInputs.postpone(needsOffsets: false, after: ahead.timestamp)
+        }
+        guard let time = try? (reader?(record) ?? record.timestamp).asEventTime
         else { return ownInputs.postpone(needsOffsets: false) }
         guard advance(share, to: time > context.horizon ? .min : time, time: time) else { return }
         try share.ensureMark(of: stage.job.name, run.runtime)
