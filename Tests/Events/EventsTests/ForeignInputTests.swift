@@ -155,6 +155,28 @@ extension LogTests {
         #expect(bench.warnings(with: "job.rekey") == [])
     }
 
+    @Test("an input that has all its records in every partition meets a table and a join")
+    func broadcast() async throws {
+        let bench = try JobBench()
+        let orders = try await bench.rig.topic("orders", partitions: 4)
+        let prices = try await bench.rig.topic("prices", partitions: 4)
+        let output = try await bench.rig.topic("out")
+        var job = pricingJob("job", orders, prices, to: output)
+        job.join("both", prices, orders, within: .seconds(1), grace: .zero, late: nil) {
+            try $3.append($1 + $2, key: $0, to: output)
+        }
+        let rows = (0..<40 as Range<Int64>).map { Row("k\($0)", $0, at: 1) }
+        try await bench.log.append(rows, to: prices)
+        let sold = rows.map {
+            NewRecord([0, 0, 0, 0, 0, 0, 0, 0], key: RecordBytes($0.key), timestamp: 1)
+        }
+        for partition in try await #require(bench.rig.store).topic(orders.name).partitions {
+            try await partition.append(sold)
+        }
+        try await bench.log.run(job, until: .end)
+        #expect(try await bench.log.rows(output).filter { $0.value >= 0 } == (rows + rows).sorted())
+    }
+
     @Test("a record that was put into every partition gives only a warning")
     func strayRecord() async throws {
         let bench = try JobBench()

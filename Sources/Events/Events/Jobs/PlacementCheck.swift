@@ -48,6 +48,7 @@ struct PlacementSample {
 /// An input *follows* a partitioner if enough of its keys fit that one, and none does not. A key that is
 /// looked for in a table or a join *strays* if that input's partitioner would put it elsewhere. Programs
 /// do put single records elsewhere, for example to move time on, so a few strays only give a warning.
+/// So do the strays of an input that follows no partitioner, which may have each record in all partitions.
 final class PlacementCheck {
     private enum Partitioner: String {
         case murmur2
@@ -127,12 +128,15 @@ final class PlacementCheck {
         summarize(input)
     }
 
+    func followsPartitioner(_ input: Int) -> Bool { summaries[input].partitioner != nil }
+
     /// Notes that a key was looked for in `input`. Returns the refusal, if many stray.
     ///
     /// - Parameter reader: the input whose record has looked into a table.
-    func check(_ key: Bytes, in input: Int, for reader: Int?, partition: Int, wasFound: Bool)
-        -> EventLogError?
-    {
+    func check(
+        _ key: Bytes, in input: Int, for reader: Int?, partition: Int, wasFound: Bool,
+        mayRefuse: Bool
+    ) -> EventLogError? {
         guard !wasFound, strays(key, from: input, for: reader, partition: partition) else {
             // Enough of them outweigh all strays that are remembered.
             guard samples[partition][input].reached < 3 * PlacementSample.limit else { return nil }
@@ -152,7 +156,9 @@ final class PlacementCheck {
                 + "read the inputs that are not placed by murmur2 of this key through job.rekey, "
                 + "and start again with log.reset(job)"
         }
-        if sample.strays.count >= Self.straysToRefuse, sample.reached < 3 * sample.strays.count {
+        if mayRefuse, sample.strays.count >= Self.straysToRefuse,
+            sample.reached < 3 * sample.strays.count
+        {
             return EventLogError(.partitionsDiffer, message)
         }
         warnings.warn(.strayKey, message)
@@ -205,6 +211,7 @@ extension JobContext {
     func checkPlacement(of key: Bytes, in input: Int, for reader: Int?, wasFound: Bool) {
         guard let placement, let share, refusal == nil else { return }
         refusal = placement.check(
-            key, in: input, for: reader, partition: share.number, wasFound: wasFound)
+            key, in: input, for: reader, partition: share.number, wasFound: wasFound,
+            mayRefuse: self.input.map(placement.followsPartitioner) ?? false)
     }
 }
