@@ -264,6 +264,12 @@ extension LogTests {
         try await log.run(job, until: .end)
         await expect(.invalidArgument) { _ = try await log.rows(moved) }
         await expect(.invalidArgument) { _ = try await log.table(moved) }
+        await expect(.invalidArgument) {
+            try await log.process(moved, as: "a", until: .end) { _ in }
+        }
+        await expect(.invalidArgument) {
+            try await log.transform(moved, as: "b", until: .end) { _, _ in }
+        }
     }
 
     @Test("a state of another stage is refused, even if the handler catches that")

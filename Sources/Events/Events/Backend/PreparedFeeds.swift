@@ -11,11 +11,7 @@ extension EventBackend {
         _ request: ReadRequest, for codecs: Codecs<Key, Value>,
         _ body: nonisolated(nonsending) (any RecordFeed) async throws -> Void
     ) async throws {
-        if codecs.isOfStep {
-            throw EventLogError(
-                .invalidArgument,
-                "only its job can read the topic of the re-key step \(codecs.topic)")
-        }
+        try codecs.requireReadable()
         guard let preparation = codecs.preparation else { return try await read(request, body) }
         try await read(request) { feed in
             try await body(PreparedFeed(feed: feed, preparation: preparation, backend: self))
@@ -61,6 +57,15 @@ extension EventBackend {
                 return preparation.isReady(record.parts)
             }
         }
+    }
+}
+
+extension Codecs {
+    /// Throws if only a job can read the topic.
+    func requireReadable() throws {
+        guard isOfStep else { return }
+        throw EventLogError(
+            .invalidArgument, "only its job can read the topic of the re-key step \(topic)")
     }
 }
 

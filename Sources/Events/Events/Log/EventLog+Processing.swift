@@ -25,6 +25,7 @@ extension EventLog {
                 .invalidArgument, "concurrency must be 1 to 100000, and retries at least 0")
         }
         let name = try Self.checked(name)
+        try topic.codecs.requireReadable()
         if let deadLetters {
             let partitions = try await backend.describe(topic.name).partitions
             try await ensureSideTopic(deadLetters, partitions: partitions, sources: [topic.name])

@@ -20,6 +20,7 @@ extension EventLog {
             nonisolated(nonsending) (EventBatch<Key, Value>, inout EventOutput) async throws ->
             Void
     ) async throws {
+        try topic.codecs.requireReadable()
         _ = try await backend.describe(topic.name)
         let preparations = topic.codecs.preparation.map { [(topic: topic.name, step: $0)] } ?? []
         try await backend.work(
