@@ -53,25 +53,37 @@ extension JobContext {
 
     /// Makes the record a dead letter, or throws if the job has no topic for those.
     private func reject(_ reason: String) throws {
-        let _: Void? = try orDeadLetter {
-            throw EventLogError(.invalidArgument, "\(subject) \(reason)")
-        }
+        try makeDeadLetter(orThrow: EventLogError(.invalidArgument, "\(subject) \(reason)"))
     }
 
-    /// nil if the record has gone to the dead letters.
-    func decode<Key, Value>(_ record: LogRecord, with codecs: Codecs<Key, Value>) throws -> (
-        Key, Value
-    )? {
-        try orDeadLetter { (try codecs.key(of: record), try codecs.value(of: record)) }
+    /// Calls `body` unless the record has gone to the dead letters. It returns no tuple, because the
+    /// type of a generic one would be looked up for each record.
+    func decode<Key, Value>(
+        _ record: LogRecord, with codecs: Codecs<Key, Value>, _ body: (Key, Value) throws -> Void
+    ) throws {
+        let key: Key
+        let value: Value
+        do {
+            key = try codecs.key(of: record)
+            value = try codecs.value(of: record)
+        } catch {
+            return try makeDeadLetter(orThrow: error)
+        }
+        try body(key, value)
     }
 
     /// nil if `decode` has thrown, and the record has gone to the dead letters.
     func orDeadLetter<Success>(_ decode: () throws -> Success) throws -> Success? {
         do { return try decode() } catch {
-            guard (error as? EventLogError)?.codecRemedy == nil, makeDeadLetter(because: error)
-            else { throw error }
+            try makeDeadLetter(orThrow: error)
             return nil
         }
+    }
+
+    /// Throws the error if the job has no topic for dead letters, or if a codec was only not prepared.
+    func makeDeadLetter(orThrow error: any Error) throws {
+        guard (error as? EventLogError)?.codecRemedy == nil, makeDeadLetter(because: error)
+        else { throw error }
     }
 
     /// If `body` fails and the job skips failed records, undoes it and makes the record a dead letter.

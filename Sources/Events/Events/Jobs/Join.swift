@@ -98,10 +98,16 @@ private struct JoinRules: Sendable {
         _ encode: (Key) -> Bytes?, _ context: JobContext,
         matched: (Key, Value, _ other: Bytes?) throws -> Void
     ) throws {
-        let decoded = try context.orDeadLetter {
-            (try codecs.requiredKey(of: record), try codecs.value(of: record))
+        let key: Key
+        let rawKey: Bytes
+        let value: Value
+        do {
+            key = try codecs.key(of: record)
+            rawKey = try codecs.rawKey(of: record)
+            value = try codecs.value(of: record)
+        } catch {
+            return try context.makeDeadLetter(orThrow: error)
         }
-        guard let ((key, rawKey), value) = decoded else { return }
         let (state, timers) = (try context.state(), try context.timers(of: name))
         let (time, ownKey) = (context.timestamp, encode(key) ?? rawKey)
         context.samplePlacement(of: rawKey, encodedAs: ownKey, in: inputs[side])

@@ -76,11 +76,15 @@ struct JoinRecords: Sendable {
     func add(_ record: Record, of key: Bytes, side: Int, to state: PartitionState) throws -> Bytes {
         let number = bucket(of: record.time)
         let bucketKey = keys(.joinBucket, number, key)
-        var bucket = try Self.bucket(try state.get(bucketKey))
-        let stateKey = recordKey(key, bucket: number, side: side, number: bucket[side].upperBound)
+        var bucket = Bucket()
+        try state.update(bucketKey) { old in
+            bucket = try Self.bucket(old)
+            bucket[side] = bucket[side].lowerBound..<bucket[side].upperBound + 1
+            return bucket.stored
+        }
+        let stateKey = recordKey(
+            key, bucket: number, side: side, number: bucket[side].upperBound - 1)
         try state.insert(stateKey, record.stored)
-        bucket[side] = bucket[side].lowerBound..<bucket[side].upperBound + 1
-        try state.set(bucketKey, to: bucket.stored)
         return stateKey
     }
 
@@ -88,21 +92,27 @@ struct JoinRecords: Sendable {
     func remove(_ stateKey: Bytes, from state: PartitionState) throws
         -> (key: Bytes, side: Int, record: Record)?
     {
-        let stored = try state.get(stateKey)
-        try state.set(stateKey, to: nil)
+        var stored: Bytes?
+        try state.update(stateKey) { old in
+            stored = old
+            return nil
+        }
         let (first, rest) = try keys.parts(of: stateKey)
         guard keys.kind(of: stateKey) == .joinRecord else {
             try trimFormerNumbers(of: rest, side: Int(first & 1), in: state)
             return nil
         }
         var reader = ByteReader(rest)
-        let side = Int(try reader.readInt64() & 1)
+        let numberAndSide = try reader.readInt64()
+        let (number, side) = (numberAndSide >> 1, Int(numberAndSide & 1))
         let key = try reader.readBytes(count: reader.remaining)
-        var bucket = try Self.bucket(try state.get(keys(.joinBucket, first, key)))
+        let bucketKey = keys(.joinBucket, first, key)
+        var bucket = try Self.bucket(try state.get(bucketKey))
         bucket[side] = try bucket[side].drop {
-            try state.get(recordKey(key, bucket: first, side: side, number: $0)) == nil
+            try $0 == number
+                || state.get(recordKey(key, bucket: first, side: side, number: $0)) == nil
         }
-        try state.set(keys(.joinBucket, first, key), to: bucket.stored)
+        try state.set(bucketKey, to: bucket.stored)
         return try stored.map { (key, side, try Self.record($0)) }
     }
 

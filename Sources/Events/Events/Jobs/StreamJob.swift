@@ -100,8 +100,7 @@ public struct StreamJob: Sendable {
     ) {
         let codecs = topic.codecs
         read(topic) { record, context in
-            guard let (key, value) = try context.decode(record, with: codecs) else { return }
-            try handler(key, value, context)
+            try context.decode(record, with: codecs) { try handler($0, $1, context) }
         }
     }
 
@@ -201,13 +200,17 @@ enum StateLayout: Sendable {
 extension Codecs {
     /// For a record that is stored by its key.
     func requiredKey(of record: LogRecord) throws -> (decoded: Key, raw: Bytes) {
-        let decoded = try key(of: record)
+        (try key(of: record), try rawKey(of: record))
+    }
+
+    /// Throws if the record has no key.
+    func rawKey(of record: LogRecord) throws -> Bytes {
         guard let key = record.key else {
             throw EventLogError(
                 .decodingFailed,
                 "the record at offset \(record.offset) of \(topic)-\(record.partition) has no key")
         }
-        return (decoded, key.bytes)
+        return key.bytes
     }
 
     /// The key as this program encodes it, which another program may have done differently. nil if the

@@ -173,17 +173,26 @@ final class WindowRules<Key, Value>: Sendable {
             let due = start + shape.size + grace
             if due <= timers.now { return try context.setAside(in: late, by: timers) }
             let stateKey = keys(.window, start, rawKey)
-            var (isNew, sum) = (false, value)
+            var isNew = false
+            var sum = value
             try state.update(stateKey) { old in
                 isNew = old == nil
                 if !isNew { sum = try combine(codecs.value(stored: old), value) }
                 return try codecs.stored(sum)
             }
             if isNew { context.effects.schedule(stateKey, at: due, in: timers) }
-            try updated?(
-                WindowUpdate(key: key, value: sum, start: start, end: start + shape.size), context)
+            if updated != nil { try reportUpdate(key, sum, start: start, context) }
             start -= advance
         }
+    }
+
+    /// If it were inlined, `add` would look up the type `WindowUpdate` for each record.
+    @inline(never)
+    private func reportUpdate(_ key: Key, _ value: Value, start: Int64, _ context: JobContext)
+        throws
+    {
+        try updated?(
+            WindowUpdate(key: key, value: value, start: start, end: start + shape.size), context)
     }
 
     func expire(_ stateKey: Bytes, due: Int64, _ context: JobContext) throws {

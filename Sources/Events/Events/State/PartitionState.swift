@@ -7,7 +7,11 @@ final class StateUndoLog {
 
     var count: Int { entries.count }
 
-    func clear() { entries.removeAll(keepingCapacity: entries.capacity <= 1024) }
+    func clear() {
+        if entries.capacity > 1024 { entries = [] }
+        // For the few entries of one step this is much faster than `removeAll`.
+        while !entries.isEmpty { entries.removeLast() }
+    }
 
     /// Undoes changes, the newest first, until `count` are left.
     func undo(to count: Int) {
@@ -52,6 +56,7 @@ final class PartitionState {
     var cachedBytes: Int { cache.bytes }
 
     func get(_ key: Bytes) throws -> Bytes? {
+        if isComplete { return cachedValue(of: key) }
         // In a statement of its own, because it changes the cache.
         let number = try number(of: key)
         return cache.value(at: number)
@@ -158,7 +163,8 @@ final class PartitionState {
         if 4 * cache.liveBytes <= 3 * cache.bytes {
             cache = cache.compacted()
         } else {
-            (cache, isComplete) = (StateCache(), false)
+            cache = StateCache()
+            isComplete = false
         }
     }
 
@@ -167,6 +173,11 @@ final class PartitionState {
         if let number = cache.find(key, hash: hash) { return number }
         let value = try storedValue(of: key)
         return cache.add(key, hash: hash, value: value, .init(isStored: value != nil))
+    }
+
+    private func cachedValue(of key: Bytes) -> Bytes? {
+        guard let number = cache.find(key, hash: StateCache.hash(of: key)) else { return nil }
+        return cache.value(at: number)
     }
 
     private func storedValue(of key: Bytes) throws -> Bytes? {

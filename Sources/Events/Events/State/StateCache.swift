@@ -5,7 +5,7 @@ internal import ApusPrimitives
 ///
 /// Bytes in a block never change, so slices of it can be handed out. A new value is written after the
 /// others, and the old one stays as garbage until the owner replaces the cache.
-struct StateCache {
+struct StateCache: ~Copyable {
     /// Where a key or a value is.
     private struct Piece {
         static let none = Piece(block: -1, start: 0, count: 0)

@@ -48,6 +48,9 @@ public struct StopPoint: Sendable, Hashable {
 
 /// Encodes and decodes for one topic, with errors that say where. A class, so that an event holds
 /// one reference.
+///
+/// It calls the codecs' closures where it can. A method of a codec would look up its generic type
+/// at each call, which takes as long as decoding a short text.
 @usableFromInline final class Codecs<Key, Value>: Sendable {
     let topic: String
     let key: RecordCodec<Key>
@@ -60,13 +63,13 @@ public struct StopPoint: Sendable, Hashable {
     }
 
     func encode(key: Key) throws -> RecordBytes? {
-        do { return try self.key.recordBytes(of: key) } catch {
+        do { return try unsafe recordBytes(of: key, by: self.key.write) } catch {
             throw EventLogError(.encodingFailed, "a key for \(topic): \(error)", cause: error)
         }
     }
 
     func encode(value: Value) throws -> RecordBytes? {
-        do { return try self.value.recordBytes(of: value) } catch {
+        do { return try unsafe recordBytes(of: value, by: self.value.write) } catch {
             throw EventLogError(.encodingFailed, "a value for \(topic): \(error)", cause: error)
         }
     }
@@ -75,6 +78,7 @@ public struct StopPoint: Sendable, Hashable {
 
     func key(of record: LogRecord) throws -> Key {
         do {
+            if key.preparation == nil { return try key.read(record.key?.bytes) }
             return try key.read(record.key?.bytes, isKey: true, headers: record.codecHeaders)
         } catch {
             throw undecodable("key", of: record, error)
@@ -83,6 +87,7 @@ public struct StopPoint: Sendable, Hashable {
 
     func value(of record: LogRecord) throws -> Value {
         do {
+            if value.preparation == nil { return try value.read(record.value?.bytes) }
             return try value.read(record.value?.bytes, isKey: false, headers: record.codecHeaders)
         } catch {
             throw undecodable("value", of: record, error)
@@ -106,7 +111,7 @@ public struct StopPoint: Sendable, Hashable {
 
     /// Decodes a value that a job has stored.
     func value(stored bytes: RecordBytes?) throws -> Value {
-        do { return try value.value(of: bytes) } catch {
+        do { return try value.read(bytes?.bytes) } catch {
             throw EventLogError(
                 .of(decoding: error), "a value in the state \(topic): \(error)", cause: error)
         }
@@ -120,6 +125,15 @@ public struct StopPoint: Sendable, Hashable {
             "the \(part) at offset \(record.offset) of \(topic)-\(record.partition): \(error)",
             cause: error)
     }
+}
+
+/// It is safe: the bytes are copied while the codec lends them.
+private func recordBytes<Value>(
+    of value: Value, by write: (Value, RecordCodec<Value>.Borrower) throws -> Void
+) throws -> RecordBytes? {
+    var encoded: RecordBytes?
+    try unsafe write(value) { encoded = unsafe $0.map { unsafe RecordBytes(copying: $0) } }
+    return encoded
 }
 
 extension EventLogError.Kind {
