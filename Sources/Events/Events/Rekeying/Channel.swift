@@ -77,8 +77,8 @@ final class Channel {
         return nil
     }
 
-    /// - Parameter entry: what `peek` has returned.
-    func remove(_ entry: Parcel.Entry) { (cursor, isChanged) = (entry.end, true) }
+    /// - Parameter end: that of the entry that `peek` has returned.
+    func remove(upTo end: Int) { (cursor, isChanged) = (end, true) }
 
     /// Puts its changes into the state.
     func save() throws {

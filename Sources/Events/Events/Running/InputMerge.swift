@@ -26,7 +26,8 @@ final class InputMerge {
         let timestamp: Int64
         /// What reading its event time has thrown.
         let error: (any Error)?
-        fileprivate let entry: Parcel.Entry?
+        /// For a re-keyed record, where it ends in its parcel.
+        fileprivate let end: Int?
     }
 
     /// One partition of one input.
@@ -226,8 +227,8 @@ final class InputMerge {
 
     func remove(_ head: Head, from source: Source) {
         source.head = nil
-        guard let entry = head.entry else { return source.input.remove(head.record) }
-        source.channel?.remove(entry)
+        guard let end = head.end else { return source.input.remove(head.record) }
+        source.channel?.remove(upTo: end)
     }
 
     /// Puts the positions and the channels into the state.
@@ -286,7 +287,8 @@ final class InputMerge {
         // while the other inputs move stream time past those records.
         let turn = entry?.turn ?? (failure != nil || time > horizon ? .min : time)
         source.head = Head(
-            record: record, turn: turn, timestamp: time.asEventTime, error: failure, entry: entry)
+            record: record, turn: turn, timestamp: time.asEventTime, error: failure, end: entry?.end
+        )
         return source.head
     }
 
