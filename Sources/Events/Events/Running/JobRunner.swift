@@ -174,7 +174,8 @@ final class JobRunner: Worker, @unchecked Sendable {
         epoch?.rounds.failure = nil
     }
 
-    /// Returns false if the instance has some of a partition number's inputs and not the others.
+    /// Returns false if the instance has some of a partition number's inputs and not the others, or has
+    /// lost a partition meanwhile.
     private nonisolated(nonsending) func load(_ inbox: Inbox) async throws -> Bool {
         let numbers = Set(inbox.lanes.map(\.place.partition)).sorted()
         if logs != nil,
@@ -200,7 +201,8 @@ final class JobRunner: Worker, @unchecked Sendable {
         let rounds = try await onThread { [loaded] runner in
             Unsent(try runner.makeRounds(loaded, built.value, loader, former))
         }.value
-        try await loader.requireNothingLost(in: Set(rounds.shares.filter(\.isNew).map(\.number)))
+        let new = Set(rounds.shares.filter(\.isNew).map(\.number))
+        guard try await loader.requireNothingLost(in: new, of: logs) else { return false }
         epoch = Epoch(rounds: rounds, inbox: inbox, laneCount: lanes)
         stage.job.board.update(post) { $0.partitions = numbers.map { ($0, nil) } }
         publish(.running)

@@ -49,18 +49,28 @@ struct StageLoader: Sendable {
     /// Throws if the state has lost partitions that the job's positions were committed with.
     ///
     /// - Parameter numbers: the partitions whose state has nothing of the job.
-    func requireNothingLost(in numbers: Set<Int>) async throws {
-        if numbers.isEmpty { return }
+    /// - Returns: false if another instance has taken one of them over since it was loaded.
+    func requireNothingLost(in numbers: Set<Int>, of logs: StateLogs?) async throws -> Bool {
+        guard let logs, !numbers.isEmpty else { return true }
         let (backend, name) = (run.log.backend, stage.job.name)
         let begun = try await backend.begunPlaces(of: name, in: stage.ordinaryInputs)
             .filter { numbers.contains($0.partition) }
-        guard let place = begun.first else { return }
+        guard let place = begun.first else { return true }
+        // Only a state that is read after the positions must have what was committed with them.
+        for number in Set(begun.map(\.partition)).sorted() {
+            let (log, key) = (try await logs.load(number), RecordBytes(StateKey.job(.birth)))
+            let isBorn = try await log.topic.store.perform {
+                try log.newestValue(forKey: key) != nil
+            }
+            if isBorn { return false }
+        }
         let state = StateLogs.topic(of: name)
         guard try await backend.hasCommittedState(of: name, in: begun) else {
-            return run.warnings.warn(
+            run.warnings.warn(
                 .emptyState,
                 "the job \(name) goes on in the middle of \(place.topic), and its state \(state) is "
                     + "empty; if that topic was created again, start again with log.reset(job)")
+            return true
         }
         throw EventLogError(
             .unknownTopic,
