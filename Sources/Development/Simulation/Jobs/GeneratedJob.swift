@@ -132,7 +132,11 @@ struct GeneratedJob {
         _ job: inout StreamJob
     ) {
         job.on(topic) { key, value, context in
-            let found = try table.flatMap { try context.get(key, from: $0) } ?? 0
+            var found = try table.flatMap { try context.get(key, from: $0) } ?? 0
+            if outlet.declaration.scans {
+                found = try context.scan(state, after: key, limit: 2).map(\.value)
+                    .reduce(found, JobArithmetic.mix)
+            }
             let folded = JobArithmetic.mix(try context.get(key, from: state) ?? 0, value + found)
             try context.set(JobArithmetic.clears(folded) ? nil : folded, for: key, in: state)
             try outlet.give(folded, key, "", context)

@@ -87,6 +87,8 @@ struct JobPlan: Sendable {
         /// Its closures throw, after all of their effects, for multiples of this number.
         var failingDivisor: Int64?
         var copiesLateRecords = false
+        /// Whether a fold also takes in the values of the next two keys in its state.
+        var scans = false
         var presence = Presence.always
 
         func fails(for value: Int64) -> Bool { failingDivisor.map(value.isMultiple) ?? false }

@@ -104,7 +104,7 @@ struct JobPlanner {
             name: self.name(name), input: input, operation: operation,
             forwardsNewKey: random.chance(2),
             failingDivisor: skipsFailedRecords ? pick(nil, 5, 11, 23) : nil,
-            copiesLateRecords: !random.chance(4))
+            copiesLateRecords: !random.chance(4), scans: random.chance(3))
     }
 
     private mutating func operation(table: String?, partners: [Int]) -> (String, JobPlan.Operation)

@@ -71,7 +71,8 @@ struct JobScript {
             let all = Self.adding(count, writesFor: plan, to: events, versions, &random)
             let writes = all.compactMap { if case .write(let write) = $0 { write } else { nil } }
             // A job with few results would pass too easily.
-            guard let results = JobModel.results(of: plan, from: writes), results.count >= 20,
+            guard let results = JobModel.results(of: plan, from: writes),
+                results.count(where: { $0.topic == .results }) >= 20,
                 results.count < 15 * count
             else { continue }
             (self.plan, self.results, steps) = (plan, results, all)
@@ -89,6 +90,7 @@ struct JobScript {
         shrink(&limits.roundSteps, to: 1, 3, 10, 30)
         shrink(&limits.roundBytes, to: 1, 1000, 5000)
         shrink(&limits.cacheBytes, to: 1, 2000)
+        shrink(&limits.scanBytes, to: 1, 200)
         shrink(&limits.parcelBytes, to: 1, 200)
         shrink(&limits.inboxBytes, to: 1, 2000)
         limits.laneBytes = min(limits.laneBytes, limits.inboxBytes)

@@ -141,8 +141,10 @@ struct ModelPartition {
         case .table: set(number, for: key, in: name, until: nil)
         case .copy: try give(number, key, at: time, declaration)
         case .fold(let table, let timeToLive):
-            let folded = JobArithmetic.mix(
-                value(of: key, in: name), number + value(of: key, in: table))
+            let later = effects.entries[name, default: []].filter { $0.key > key }
+            let found = later.sorted { $0.key < $1.key }.prefix(declaration.scans ? 2 : 0)
+                .map(\.value).reduce(value(of: key, in: table), JobArithmetic.mix)
+            let folded = JobArithmetic.mix(value(of: key, in: name), number + found)
             let kept = JobArithmetic.clears(folded) ? nil : folded
             set(kept, for: key, in: name, until: timeToLive.map { time + $0 })
             try give(folded, key, at: time, declaration)
