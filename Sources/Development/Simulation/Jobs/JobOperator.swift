@@ -94,14 +94,19 @@ final class JobOperator {
     func awaitTrimming(of names: [String]) throws(Violation) {
         for name in names {
             try perform("\(name) is trimmed") { [process] log in
-                while try await log.read(Self.topic(name), until: .end, Self.hasRecord) {
+                while try await Self.hasRecord(name, in: log) {
                     try await process.sleep(milliseconds: 300)
                 }
             }
         }
     }
 
-    private static func hasRecord(_ events: EventReader<String?, JobValue>) async throws -> Bool {
-        try await events.contains { _ in true }
+    private static func hasRecord(_ name: String, in log: EventLog) async throws -> Bool {
+        do {
+            return try await log.read(topic(name), until: .end) { try await $0.contains { _ in true } }
+        } catch let error as EventLogError where error.kind == .offsetOutOfRange {
+            // It is being trimmed just now.
+            return true
+        }
     }
 }

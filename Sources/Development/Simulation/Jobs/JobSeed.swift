@@ -140,10 +140,10 @@ package final class JobSeed {
             try scene.within(Self.healing, "the job reaches the end; \(diagnosis)") {
                 instances[0].runs.ended > runsBefore
             }
-        } else {
-            try scene.within(Self.healing, "the job commits all results; \(diagnosis)") {
-                ledger.isComplete
-            }
+            try instances[0].stop()
+        }
+        try scene.within(Self.healing, "the job commits all results; \(diagnosis)") {
+            ledger.isComplete
         }
         // A run with a stop point leaves the last parcels of its steps, which have no records.
         if !script.settings.stopsAtEnd {
@@ -152,7 +152,6 @@ package final class JobSeed {
         for instance in instances { instance.process?.stop() }
         for instance in instances { try instance.stop() }
         try writer.audit()
-        try require(ledger.isComplete, "the job has returned, but \(ledger.shortfall)")
     }
 
     private var diagnosis: String {
