@@ -148,7 +148,8 @@ public struct StreamJob: Sendable {
         require(
             isOfStep == steps.contains { $0.name == topic },
             "\(topic) belongs to a re-key step, and only the job that declares it can read it, "
-                + "through what rekey returns")
+                + "through what rekey returns; for a second change of key, declare the first inside "
+                + "the closure of rekey(_:key:value:_:)")
         if let number = inputs.firstIndex(where: { $0.topic == topic }) { return number }
         inputs.append(Input(topic: topic, isOfStep: isOfStep))
         return inputs.count - 1
