@@ -103,7 +103,9 @@ final class JobOperator {
 
     private static func hasRecord(_ name: String, in log: EventLog) async throws -> Bool {
         do {
-            return try await log.read(topic(name), until: .end) { try await $0.contains { _ in true } }
+            return try await log.read(topic(name), until: .end) {
+                try await $0.contains { _ in true }
+            }
         } catch let error as EventLogError where error.kind == .offsetOutOfRange {
             // It is being trimmed just now.
             return true
