@@ -157,9 +157,9 @@ package struct KafkaBackend: EventBackend {
         try? client.get().partition(of: key.bytes, among: count)
     }
 
-    package func hasCommittedState(of name: String, in places: [Place]) async throws -> Bool {
+    package func placesWithState(of name: String) async throws -> [Place] {
         let metadata = try await translating { try await session.kafka.offsetMetadata(of: name) }
-        return StateMark.partitions(in: metadata).contains { places.contains($0.place) }
+        return StateMark.partitions(in: metadata).map(\.place)
     }
 
     package func offsets(of topic: String, at position: ReadPosition) async throws -> [Int64] {

@@ -36,8 +36,9 @@ package protocol EventBackend: Sendable {
     func positions(of name: String, in topic: String) async throws -> [Int: Int64]
     func setPositions(of name: String, in topic: String, to offsets: [Int64]) async throws
 
-    /// Whether the name's position in one of these partitions was committed together with state.
-    func hasCommittedState(of name: String, in places: [Place]) async throws -> Bool
+    /// The partitions in which the name's position was committed together with state. A store does
+    /// not know them.
+    func placesWithState(of name: String) async throws -> [Place]
 
     /// Throws `invalidArgument` if an instance runs one of the stages.
     ///

@@ -71,7 +71,7 @@ struct StoreBackend: EventBackend {
     }
 
     /// A cursor keeps nothing beside its offsets.
-    func hasCommittedState(of name: String, in places: [Place]) async throws -> Bool { false }
+    func placesWithState(of name: String) async throws -> [Place] { [] }
 
     func deletesRecords(_ name: String) async throws -> Bool {
         try await base.perform {

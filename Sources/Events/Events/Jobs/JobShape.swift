@@ -134,10 +134,7 @@ struct JobShape: Sendable, Equatable {
                 $0.kind == .input && $0.name == one.name && (former == nil || !$0.isRemoved)
             }
             guard let other else { continue }
-            throw EventLogError(
-                .invalidArgument,
-                "\(other.stage) has read \(one.name), and \(one.stage) would read the same records "
-                    + "and count them twice; go back, or \(Self.startAgain)")
+            throw Self.moveError(of: one.name, from: other.stage, to: one.stage)
         }
         var shape = self
         for var former in gone.prefix(Self.removedLimit) {
@@ -145,6 +142,14 @@ struct JobShape: Sendable, Equatable {
             shape.declarations.append(former)
         }
         return (shape, gone.filter { !$0.isRemoved && !$0.kind.isTopic }.map(\.name))
+    }
+
+    /// The refusal of an input that has moved to another stage.
+    static func moveError(of topic: String, from old: String, to new: String) -> EventLogError {
+        EventLogError(
+            .invalidArgument,
+            "\(old) has read \(topic), and \(new) would read the same records and count them twice; "
+                + "go back, or \(startAgain)")
     }
 
     private static func check(_ one: Declaration, after former: Declaration) throws {

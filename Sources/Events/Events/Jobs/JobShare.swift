@@ -10,8 +10,9 @@ final class JobShare {
     let timers: [Timers]
     /// Those of `timers` that follow the input.
     let inputTimers: [Timers]
-    /// Whether the state had been written by this release or a later one.
-    private(set) var isBorn: Bool
+    /// The stage's number of partitions when this one was first written by this release or a later
+    /// one; nil until then.
+    private(set) var partitionsAtBirth: Int?
     /// Whether the state had nothing of the job's inputs when it was loaded.
     let isNew: Bool
     /// The shape that the next `save` writes; nil if the stored one is right.
@@ -36,14 +37,19 @@ final class JobShare {
         }
         inputTimers = zip(job.clocked, timers).filter(\.0.followsInput).map(\.1)
         mark = try state.get(StateKey.job(.mark)).map { RecordBytes($0) }
-        isBorn = try state.get(StateKey.job(.birth)) != nil
+        partitionsAtBirth = try state.get(StateKey.job(.birth)).map { birth in
+            var reader = ByteReader(birth)
+            try reader.skip(8)
+            return Int(clamping: try reader.readInt64())
+        }
         isNew =
-            try !isBorn
+            try partitionsAtBirth == nil
             && job.inputs.allSatisfy {
                 try state.get(StateKey.job(.position, nil, Bytes($0.topic))) == nil
             }
     }
 
+    var isBorn: Bool { partitionsAtBirth != nil }
     var mayBeDue: Bool { timers.contains { $0.mayBeDue } }
 
     /// The offset up to which the state has an input's records. It outlasts the group's offsets, which
@@ -65,11 +71,11 @@ final class JobShare {
     ///
     /// - Parameter hasBegun: whether the partition is past offset 0 of an input. Until then, or until
     ///   it has another change, nothing is written: the topic may turn out to be the program's own.
-    func takeChanges(hasBegun: Bool, at now: Int64) throws -> [NewRecord] {
+    func takeChanges(hasBegun: Bool, among partitions: Int, at now: Int64) throws -> [NewRecord] {
         for one in timers { try one.save() }
-        if !isBorn, hasBegun || state.changedBytes > 0 {
-            try state.set(StateKey.job(.birth), to: Bytes(numbers: now))
-            isBorn = true
+        if partitionsAtBirth != partitions, hasBegun || state.changedBytes > 0 {
+            try state.set(StateKey.job(.birth), to: Bytes(numbers: now, Int64(partitions)))
+            partitionsAtBirth = partitions
         }
         if isBorn, let shape = unsavedShape.take() {
             try state.set(StateKey.job(.shape), to: shape)

@@ -21,6 +21,7 @@ struct JobStage: Sendable {
         (self.job, self.isStep) = (job, isStep)
         let stored = hasState ? try await storedPartitions(backend) : nil
         for topic in ordinaryInputs { facts[topic] = try await backend.describe(topic) }
+        if !hasState { try await requireInputsUnreadByFormerSteps(backend) }
         let counts = ordinaryInputs.compactMap { facts[$0]?.partitions }
         guard counts.allSatisfy({ $0 == counts[0] }) else {
             let each = zip(ordinaryInputs, counts).map { "\($0) has \($1)" }
@@ -46,7 +47,7 @@ struct JobStage: Sendable {
     var all: [JobStage] { [self] + steps.flatMap(\.all) }
 
     /// Nothing in its state belongs to a key, so its keys may move to other partitions.
-    private var mayGrow: Bool { isStep && job.states.isEmpty && steps.isEmpty }
+    var mayGrow: Bool { isStep && job.states.isEmpty && steps.isEmpty }
 
     /// The partitions of ordinary inputs whose records can reach this partition.
     func origins(of partition: Int) -> [Place] {
@@ -75,7 +76,9 @@ struct JobStage: Sendable {
             }
         }
         if let count = try await count() { return count }
-        guard try await !backend.begunPlaces(of: job.name, in: ordinaryInputs).isEmpty else {
+        if try await backend.begunPlaces(of: job.name, in: ordinaryInputs).isEmpty,
+            try await placesReadWithState(backend).isEmpty
+        {
             return nil
         }
         // Another instance may have created it just now, and one broker may not know that yet.
@@ -88,6 +91,39 @@ struct JobStage: Sendable {
             "the job \(job.name) has positions, but its state \(state) is missing; start again with "
                 + "log.reset(job), or if it never had a state, ensure that topic with .newestPerKey"
         )
+    }
+
+    /// The partitions whose records are known to have gone into its state, even if they are deleted.
+    func placesReadWithState(_ backend: any EventBackend) async throws -> [Place] {
+        let marked = try await backend.placesWithState(of: job.name)
+        var places: [Place] = []
+        for input in job.inputs {
+            let positions: [Int: Int64]
+            do { positions = try await backend.positions(of: job.name, in: input.topic) } catch let
+                error as EventLogError where error.kind == .unknownTopic
+            {
+                continue
+            }
+            places += positions.filter { $0.value > 0 }.keys.sorted().map { Place(input.topic, $0) }
+                .filter { input.isOfStep || marked.contains($0) }
+        }
+        return places
+    }
+
+    /// A job without state loads no shape, but its last step may have been removed.
+    private func requireInputsUnreadByFormerSteps(_ backend: any EventBackend) async throws {
+        if backend.store == nil, try await backend.placesWithState(of: job.name).isEmpty { return }
+        var new: [String] = []
+        for topic in ordinaryInputs
+        where try await backend.positions(of: job.name, in: topic).isEmpty { new.append(topic) }
+        if new.isEmpty || EventLogError(checking: StateLogs.topic(of: job.name)) != nil { return }
+        for step in try await JobBelongings(job, backend).stages.dropFirst() {
+            let topics = new.filter(step.topics.contains)
+            guard let place = try await backend.begunPlaces(of: step.name, in: topics).first else {
+                continue
+            }
+            throw JobShape.moveError(of: place.topic, from: step.name, to: job.name)
+        }
     }
 
     /// Creates the topics that it and its steps own, except those for their states.

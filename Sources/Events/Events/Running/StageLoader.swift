@@ -24,6 +24,12 @@ struct StageLoader: Sendable {
             log, undoLog: context.effects.undoLog, limit: limit.map { $0 - 32 } ?? .max, memory)
         let share = try JobShare(
             stage.job, number: number, log: log, state: state, now: run.runtime.now)
+        if let former = share.partitionsAtBirth, former < stage.partitions, !stage.mayGrow {
+            throw EventLogError(
+                .partitionsDiffer,
+                "the state of the job \(stage.job.name) was made for \(former) partitions, and now has "
+                    + "\(stage.partitions); \(StateLogs.afterGrowth)")
+        }
         try context.placement?.load(share)
         if stage.isStep {
             share.outbox = try Outbox(
@@ -53,8 +59,11 @@ struct StageLoader: Sendable {
     func requireNothingLost(in numbers: Set<Int>, of logs: StateLogs?) async throws -> Bool {
         guard let logs, !numbers.isEmpty else { return true }
         let (backend, name) = (run.log.backend, stage.job.name)
-        let begun = try await backend.begunPlaces(of: name, in: stage.ordinaryInputs)
+        let marked = try await stage.placesReadWithState(backend)
             .filter { numbers.contains($0.partition) }
+        let begun =
+            try await backend.begunPlaces(of: name, in: stage.ordinaryInputs)
+            .filter { numbers.contains($0.partition) } + marked
         guard let place = begun.first else { return true }
         // Only a state that is read after the positions must have what was committed with them.
         for number in Set(begun.map(\.partition)).sorted() {
@@ -65,7 +74,7 @@ struct StageLoader: Sendable {
             if isBorn { return false }
         }
         let state = StateLogs.topic(of: name)
-        guard try await backend.hasCommittedState(of: name, in: begun) else {
+        if marked.isEmpty {
             run.warnings.warn(
                 .emptyState,
                 "the job \(name) goes on in the middle of \(place.topic), and its state \(state) is "

@@ -281,7 +281,8 @@ final class StageRounds {
         for share in shares {
             try context.placement?.save(share)
             let changes = try share.takeChanges(
-                hasBegun: stage.isStaged || begun.contains(share.number), at: context.roundStart)
+                hasBegun: stage.isStaged || begun.contains(share.number), among: stage.partitions,
+                at: context.roundStart)
             if changes.isEmpty { continue }
             output.append(changes, to: Place(StateLogs.topic(of: stage.job.name), share.number))
         }

@@ -34,7 +34,7 @@ struct StateKey: Sendable {
         case deadline = 13
         /// Without a name: the `JobShape`.
         case shape = 14
-        /// Without a name: when the partition was first written.
+        /// Without a name: when the partition was first written, and how many the stage had.
         case birth = 15
         /// Without a name, and with an input's name as the key: its `PlacementSample`.
         case placement = 16
