@@ -1,6 +1,7 @@
 import ApusEventsNode
 import ApusPrimitives
 import ApusTestSupport
+import Foundation
 import Testing
 
 @testable import ApusEvents
@@ -94,5 +95,36 @@ extension LogTests {
         let reopened = try await LogStore.open(path)
         #expect(reopened.topics().map(\.name) == ["partition-0", "partition-1"])
         try await reopened.close()
+    }
+}
+
+extension SiteTests {
+    @Test("a copy that has records which the cluster has lost is read again")
+    func copyAheadOfCluster() async throws {
+        let (site, files) = (Site(), FileManager.default)
+        for range in [0..<20, 20..<40] as [Range<Int64>] {
+            if range.lowerBound > 0 {
+                try files.copyItem(atPath: site.data, toPath: site.data + "-old")
+            }
+            try await site.open(.client) { rig in
+                let counting = try await Counting(rig.log, "job")
+                try await counting.feed(range)
+                try await rig.log.run(counting.job, until: .end)
+            }
+        }
+        try files.removeItem(atPath: site.data)
+        try files.moveItem(atPath: site.data + "-old", toPath: site.data)
+        try await site.open(.client) { rig in
+            let counting = try await Counting(rig.log, "job")
+            // Another instance takes the state past the copy's offsets, with keys of its own.
+            var other = rig.log
+            other.stateDirectory = nil
+            try await other.append((0..<200).map { Row("x\($0)", 0, at: 19) }, to: counting.input)
+            try await other.run(counting.job, until: .end)
+            try await counting.feed(20..<40)
+            try await rig.log.run(counting.job, until: .end)
+            let counts = try await rig.log.rows(counting.output).filter { $0.key.hasPrefix("k") }
+            #expect(counts == (0..<40).map { Row("k\($0 % 7)", $0 / 7, at: $0) }.sorted())
+        }
     }
 }

@@ -80,6 +80,9 @@ final class JobShare {
         if isBorn, let shape = unsavedShape.take() {
             try state.set(StateKey.job(.shape), to: shape)
         }
-        return state.takeChanges()
+        var changes = state.takeChanges()
+        // A local copy is recognised by its last record, so the job has to know that one's time.
+        if !changes.isEmpty { changes[changes.count - 1].timestamp = now }
+        return changes
     }
 }

@@ -47,6 +47,8 @@ struct StateKey: Sendable {
         /// Without a name, with a parcel's number, an upstream partition and a step's name: the
         /// parcel's offset and its bytes.
         case parcel = 20
+        /// Without a name, in a local copy only: the offset of the last record that it has, and a checksum.
+        case lastCopied = 21
     }
 
     /// For what belongs to the job as a whole.

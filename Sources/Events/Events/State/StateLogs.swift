@@ -108,35 +108,86 @@ struct StateLogs: Sendable {
     ///
     /// - Parameter next: the offset after them in the state topic, if it is known.
     func didCommit(_ records: [NewRecord], to log: LogPartition, next: Int64?) async throws {
-        try await copies?.write(
-            records, next.map { Checkpoint(next: $0, completeAt: now) }, of: source, to: log)
+        guard let copies else { return }
+        guard let next, let last = records.last else {
+            return try await copies.write(records, nil, of: source, to: log)
+        }
+        try await copies.write(
+            records + [LastCopied(last, at: next - 1).record],
+            Checkpoint(next: next, completeAt: now),
+            of: source, to: log)
     }
 
+    /// Throws `offsetOutOfRange` if the topic does not have the copy's last record.
     private func catchUp(_ partition: Int, in copies: CopyStore, keepsCopy: Bool) async throws
         -> LogPartition
     {
         let began = now
-        let (log, checkpoint) = try await store.perform { () -> (LogPartition, Checkpoint?) in
-            if keepsCopy, let (log, checkpoint) = copies.usable(partition, of: source) {
-                return (log, checkpoint)
+        let (log, kept) = try await store.perform { () -> (LogPartition, (LastCopied, Int64)?) in
+            if keepsCopy, let (log, checkpoint) = copies.usable(partition, of: source),
+                let last = LastCopied(in: log)
+            {
+                return (log, (last, checkpoint.completeAt))
             }
             return (try copies.begin(partition), nil)
         }
+        var expected = kept?.0
+        let diverged = EventLogError(.offsetOutOfRange, "\(topic) differs from its local copy")
         let request = ReadRequest(
-            topic: topic, start: .state(partition: partition, from: checkpoint?.next), stop: .end)
+            topic: topic, start: .state(partition: partition, from: expected?.offset), stop: .end)
         try await backend.read(request) { feed in
-            while let records = try await feed.next(limit: 10_000) {
+            while var records = try await feed.next(limit: 10_000) {
+                if !records.isEmpty, let expected = expected.take() {
+                    guard LastCopied(records.removeFirst()) == expected else { throw diverged }
+                }
                 guard let last = records.last else { continue }
                 try await copies.write(
-                    records.filter { $0.key != nil }.map { NewRecord($0.value, key: $0.key) },
-                    Checkpoint(next: last.offset + 1, completeAt: checkpoint?.completeAt ?? began),
-                    of: source, to: log)
+                    records.filter { $0.key != nil }.map { NewRecord($0.value, key: $0.key) }
+                        + [LastCopied(last).record],
+                    Checkpoint(next: last.offset + 1, completeAt: kept?.1 ?? began), of: source,
+                    to: log)
             }
+            if expected != nil { throw diverged }
             // The copy of an empty partition stays empty, which spares the job its lookups.
             guard let next = feed.positions[partition], next > 0 else { return }
             try await copies.write(
                 [], Checkpoint(next: next, completeAt: began), of: source, to: log)
         }
         return log
+    }
+}
+
+/// The last record of the state topic that a copy has. A cluster that has lost records, as after an
+/// unclean election, has another at that offset. One that compaction has removed costs a new copy.
+private struct LastCopied: Equatable {
+    private static let key = RecordBytes(StateKey.job(.lastCopied))
+
+    let offset: Int64
+    private let checksum: UInt32
+
+    init(_ record: NewRecord, at offset: Int64) {
+        let parts = [Bytes(numbers: record.timestamp ?? 0), record.key?.bytes, record.value?.bytes]
+        self.offset = offset
+        checksum = parts.reduce(0) { CRC32C.checksum($1 ?? .empty, continuing: $0) }
+    }
+
+    init(_ record: LogRecord) {
+        self.init(
+            NewRecord(record.value, key: record.key, timestamp: record.timestamp), at: record.offset
+        )
+    }
+
+    /// Blocks.
+    init?(in copy: LogPartition) {
+        guard let stored = try? copy.newestValue(forKey: Self.key)?.bytes, stored.count == 16 else {
+            return nil
+        }
+        (offset, checksum) = (
+            stored.load(at: 0, as: Int64.self), stored.load(at: 12, as: UInt32.self)
+        )
+    }
+
+    var record: NewRecord {
+        NewRecord(RecordBytes(Bytes(numbers: offset, Int64(checksum))), key: Self.key)
     }
 }
