@@ -67,11 +67,7 @@ struct StageLoader: Sendable {
         guard let place = begun.first else { return true }
         // Only a state that is read after the positions must have what was committed with them.
         for number in Set(begun.map(\.partition)).sorted() {
-            let (log, key) = (try await logs.load(number), RecordBytes(StateKey.job(.birth)))
-            let isBorn = try await log.topic.store.perform {
-                try log.newestValue(forKey: key) != nil
-            }
-            if isBorn { return false }
+            if try await hasBirth(partition: number, of: logs.topic) { return false }
         }
         let state = StateLogs.topic(of: name)
         if marked.isEmpty {
@@ -86,5 +82,19 @@ struct StageLoader: Sendable {
             "the job \(name) has positions, but its state \(state) has been created again; start again "
                 + "with log.reset(job), or to go on with an empty state, reset the job's name in each input"
         )
+    }
+
+    /// It reads the topic itself. Loading the partition again could replace the copy that is in use.
+    private func hasBirth(partition: Int, of topic: String) async throws -> Bool {
+        var isFound = false
+        let key = RecordBytes(StateKey.job(.birth))
+        let request = ReadRequest(
+            topic: topic, start: .state(partition: partition, from: nil), stop: .end)
+        try await run.log.backend.read(request) { feed in
+            while !isFound, let records = try await feed.next(limit: nil) {
+                isFound = records.contains { $0.key == key }
+            }
+        }
+        return isFound
     }
 }
