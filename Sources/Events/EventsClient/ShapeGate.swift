@@ -69,6 +69,7 @@ struct ShapeGate: Sendable {
     private func isFree() async throws -> Bool {
         var committed: [Bytes] = []
         var own: [String] = []
+        var ownShapes: [Bytes] = []
         let isFree = try await attempt(ifForbidden: true) {
             guard let group = try await session.kafka.describe(group: request.name) else {
                 return true
@@ -82,15 +83,23 @@ struct ShapeGate: Sendable {
             }
             let topics = request.topics + StateMark.partitions(in: marks).map(\.topic)
             own = suspects.compactMap { $0.id(ofInstance: request.instance, reading: topics) }
+            ownShapes = suspects.filter { $0.instanceID.map(own.contains) == true }
+                .compactMap(Self.shape)
             if group.isRebalancing, own.isEmpty, mayJoinRebalance(of: group, marks) { return true }
             wait(for: group.isRebalancing || own.count == suspects.count ? [] : suspects)
             return false
         }
         for shape in committed { try claim.admit(shape) }
-        guard !own.isEmpty else { return isFree ?? false }
+        guard let instance = request.instance, !own.isEmpty else { return isFree ?? false }
+        let steps = try ownShapes.flatMap(claim.steps)
         // The instance's predecessor has stopped. Taking its place would give this instance the
-        // predecessor's partitions, without a rebalance.
+        // predecessor's partitions, without a rebalance. Its partitions of the steps would hold up
+        // the other instances, because this one starts its steps only after they have stopped.
         return try await attempt(ifForbidden: true) {
+            for step in steps {
+                let id = GroupMember.id(ofInstance: instance, reading: step.topics)
+                try await session.kafka.remove(instances: [id], from: step.name)
+            }
             try await session.kafka.remove(instances: own, from: request.name)
             return false
         } ?? false

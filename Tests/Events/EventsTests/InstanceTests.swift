@@ -56,6 +56,31 @@ extension LogTests {
         for run in runs { await run.stopRun() }
     }
 
+    @Test("a named instance that waits has given up its predecessor's partitions of the steps")
+    func deployNamedWithStep() async throws {
+        let site = try await Deployment(.client)
+        let (step, admin) = (Deployment.Part.step("x", of: "a"), try #require(site.rig.kafka).admin)
+        func membersOfStep() async throws -> Int {
+            try await admin.describeGroup("\(site.name)-rekey-x").members.count
+        }
+        let jobs = [site.job(step), site.job(step)]
+        let runs = [
+            try await site.start(jobs[0], as: "one"), try await site.start(jobs[1], as: "two"),
+        ]
+        try await site.feed(1)
+        try await site.wait(for: "x 1")
+        try await eventually {
+            try await membersOfStep() == 2 && jobs.allSatisfy { $0.status.partitions.count == 1 }
+        }
+        await runs[0].stopRun()
+        let began = ContinuousClock.now
+        let new = try await site.start(site.job(step, .input("b")), as: "one", reaching: .waiting)
+        try await site.feed(2)
+        try await site.wait(for: "x 1 3")
+        #expect(.now - began < .seconds(40))
+        for run in [new, runs[1]] { await run.stopRun() }
+    }
+
     @Test("a named instance that was refused does not hold up the old version")
     func deployNamedRefused() async throws {
         let site = try await Deployment(.client)

@@ -118,6 +118,16 @@ struct JobShape: Sendable, Equatable {
     /// The names of all steps, also of those that were removed.
     var stepNames: [String] { declarations.filter { $0.kind == .step }.map(\.name) }
 
+    /// The steps that are in use, with their inputs.
+    var steps: [StageInputs] {
+        let inputs = declarations.filter { $0.kind.isTopic && !$0.isRemoved }
+        return inputs.filter { $0.kind == .step }.map { step in
+            StageInputs(
+                name: step.name, stateTopic: StateLogs.topic(of: step.name),
+                topics: inputs.filter { $0.stage == step.name }.map(\.name))
+        }
+    }
+
     /// The shape to store when this one takes over from `old`, and the names of the states that it drops.
     ///
     /// - Throws: `invalidArgument`, with the way forward, if the results would be wrong.

@@ -134,6 +134,8 @@ final class JobRun: Sendable {
         request.claim = runner.logs.map { logs in
             WorkRequest.StateClaim(stateTopic: logs.topic, shape: shape.stored) { [shape] running in
                 _ = try shape.following(try JobShape(stored: running))
+            } steps: { [isStep = runner.stage.isStep] running in
+                isStep ? [] : try JobShape(stored: running).steps
             } formerInputs: { [log] in
                 try await JobBelongings(stage, log.backend).stages[0].topics
             } onWait: { reason in
