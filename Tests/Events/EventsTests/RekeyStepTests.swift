@@ -256,6 +256,17 @@ extension LogTests {
         }
     }
 
+    @Test("a step between too many partitions is refused")
+    func tooManyChannels() async throws {
+        let wide = numbers("wide")
+        try await log.ensure(wide, partitions: 257, keeping: .forever)
+        var job = StreamJob("job")
+        job.addUp(job.rekey("same", wide), into: output)
+        _ = job.table(wide)
+        let error = await expect(.invalidArgument) { try await log.run(job, until: .end) }
+        #expect(error?.message.contains("at most 65536") == true)
+    }
+
     @Test("a program cannot read a step's topic")
     func readingFromOutside() async throws {
         var job = StreamJob("job")

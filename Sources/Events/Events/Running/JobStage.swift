@@ -6,6 +6,9 @@ struct JobStage: Sendable {
     /// Thrown when a run has to look at its topics again.
     struct Outdated: Error {}
 
+    /// Each partition of a step has a `Channel` to each partition of its reader.
+    private static let channelLimit = 1 << 16
+
     let job: StreamJob
     let isStep: Bool
     /// The stages that write its re-keyed inputs.
@@ -34,7 +37,15 @@ struct JobStage: Sendable {
         for step in job.inheritingSteps {
             steps.append(try await JobStage(step, isStep: true, backend))
         }
-        partitions = counts.first ?? stored ?? steps.map(\.partitions).max() ?? 1
+        let widest = steps.map(\.partitions).max() ?? 1
+        partitions = counts.first ?? stored ?? min(widest, max(Self.channelLimit / widest, 1))
+        if let step = steps.first(where: { $0.partitions * partitions > Self.channelLimit }) {
+            throw EventLogError(
+                .invalidArgument,
+                "the re-key step \(step.job.name) has \(step.partitions) partitions and its reader "
+                    + "\(partitions), and their product may be at most \(Self.channelLimit); read all "
+                    + "inputs of \(job.name) through job.rekey, which gives it fewer")
+        }
         for step in steps { facts.merge(step.facts) { own, _ in own } }
     }
 
