@@ -127,4 +127,27 @@ extension SiteTests {
             #expect(counts == (0..<40).map { Row("k\($0 % 7)", $0 / 7, at: $0) }.sorted())
         }
     }
+
+    @Test("a view does not answer with records which the cluster has lost")
+    func viewAheadOfCluster() async throws {
+        let (site, files, input) = (Site(), FileManager.default, numbers("in"))
+        func value(after rows: [Row], is expected: Int64) async throws {
+            try await site.open(.client) { rig in
+                var job = StreamJob("job")
+                let newest = job.table(input)
+                try await rig.log.ensure(input, partitions: 1, keeping: .forever)
+                try await rig.log.append(rows, to: input)
+                try await rig.log.run(job, until: .end)
+                let view = try await rig.log.view(of: newest, in: job)
+                #expect(try await view.value(for: "k") == expected)
+                await view.close()
+            }
+        }
+        try await value(after: [Row("k", 1, at: 1)], is: 1)
+        try files.copyItem(atPath: site.data, toPath: site.data + "-old")
+        try await value(after: [Row("k", 2, at: 2)], is: 2)
+        try files.removeItem(atPath: site.data)
+        try files.moveItem(atPath: site.data + "-old", toPath: site.data)
+        try await value(after: (0..<50).map { Row("x\($0)", 0, at: 2) }, is: 1)
+    }
 }

@@ -32,15 +32,23 @@ final class StateFollower: Sendable {
         let starts = try await backend.offsets(of: topic, at: .earliest)
         let ends = try await backend.ends(of: topic, partitions: starts.count, includingOpen: true)
         let source = facts.id.isEmpty ? Bytes.empty : Bytes(facts.id + "/" + (prefix.text ?? ""))
+        let lasts: [LastCopied?] = try await copies.store.perform {
+            starts.indices.map { number in
+                guard keepsCopies, let (log, checkpoint) = copies.usable(number, of: source),
+                    let last = LastCopied(in: log), last.offset >= starts[number],
+                    checkpoint.next <= ends[number]
+                else { return nil }
+                return last
+            }
+        }
+        let agreeing = try await Self.partitions(of: topic, having: lasts, starts: starts, backend)
         let opened = try await copies.store.perform {
             for number in copies.partitions where number >= starts.count {
                 try copies.discard(number)
             }
             return try starts.indices.map { number -> (LogPartition, CopyStore.Checkpoint) in
-                if keepsCopies, let (log, checkpoint) = copies.usable(number, of: source),
-                    checkpoint.next >= starts[number], checkpoint.next <= ends[number]
-                {
-                    return (log, checkpoint)
+                if agreeing.contains(number), let kept = copies.usable(number, of: source) {
+                    return kept
                 }
                 return (try copies.begin(number), .init(next: starts[number], completeAt: began))
             }
@@ -73,6 +81,26 @@ final class StateFollower: Sendable {
         _ = await task.result
     }
 
+    /// The partitions in which the topic has the last record of the copy.
+    private static func partitions(
+        of topic: String, having lasts: [LastCopied?], starts: [Int64], _ backend: any EventBackend
+    ) async throws -> Set<Int> {
+        var (unseen, agreeing) = (Set(lasts.indices.filter { lasts[$0] != nil }), Set<Int>())
+        if unseen.isEmpty { return [] }
+        let offsets = zip(lasts, starts).map { $0?.offset ?? $1 }
+        try await backend.read(ReadRequest(topic: topic, start: .offsets(offsets), stop: .end)) {
+            feed in
+            while !unseen.isEmpty, let records = try await feed.next(limit: 10_000) {
+                for record in records where unseen.remove(record.partition) != nil {
+                    if LastCopied(record) == lasts[record.partition] {
+                        agreeing.insert(record.partition)
+                    }
+                }
+            }
+        }
+        return agreeing
+    }
+
     private static func follow(
         _ topic: String, _ prefix: Bytes, _ backend: any EventBackend,
         _ progress: Watched<Progress>,
@@ -90,7 +118,11 @@ final class StateFollower: Sendable {
                     let changed = changes[number] ?? []
                     let next = max(reached[number] ?? 0, (changed.last?.offset ?? -1) + 1)
                     guard next > positions[number] else { continue }
-                    try await write(number, changed.map { NewRecord($0.value, key: $0.key) }, next)
+                    var copied = changed.map { NewRecord($0.value, key: $0.key) }
+                    if let last = records.last(where: { $0.partition == number }) {
+                        copied.append(LastCopied(last).record)
+                    }
+                    try await write(number, copied, next)
                     positions[number] = next
                     progress.update { $0.positions[number] = next }
                 }

@@ -159,7 +159,7 @@ struct StateLogs: Sendable {
 
 /// The last record of the state topic that a copy has. A cluster that has lost records, as after an
 /// unclean election, has another at that offset. One that compaction has removed costs a new copy.
-private struct LastCopied: Equatable {
+struct LastCopied: Equatable {
     private static let key = RecordBytes(StateKey.job(.lastCopied))
 
     let offset: Int64
