@@ -58,8 +58,14 @@ struct JobScript {
             // Without a name, a killed instance may keep some partitions for a while.
             isNamed: hasLoop || random.chance(2), hasStateDirectory: random.chance(2),
             stopsAtEnd: random.chance(5), limits: Self.limits(&random))
-        versions = Self.versions(count: random.chance(2) ? 1 : 2 + random.below(2), &random)
+        // Only instances that share partitions can get in each other's way during a deployment.
+        let isShared = nodes > 0 && instances > 1
+        versions = Self.versions(
+            count: random.chance(isShared ? 5 : 2) ? 1 : 2 + random.below(2), &random)
         let events = Self.events(versions, instances: instances, &random)
+        let overlaps = events.indices.filter {
+            if case .deploy(_, 0..<1) = events[$0] { isShared } else { false }
+        }
         // Each round of a step sends a parcel to every partition, so tiny rounds cost much.
         let hasTinyRounds = settings.limits.roundSteps < 10 || settings.limits.roundBytes < 1000
         let count = 30 + random.below(hasTinyRounds ? 10 : nodes == 0 ? 120 : 40)
@@ -68,7 +74,9 @@ struct JobScript {
                 seed: random.next(),
                 maximumSteps: hasLoop ? 0 : hasTinyRounds ? 1 : nodes == 0 ? 4 : 3,
                 hasVersions: versions.count > 1, hasLoop: hasLoop)
-            let all = Self.adding(count, writesFor: plan, to: events, versions, &random)
+            let all = Self.adding(
+                Self.spread(count, among: events.count, favouring: overlaps, &random),
+                writesFor: plan, to: events, versions, &random)
             let writes = all.compactMap { if case .write(let write) = $0 { write } else { nil } }
             // A job with few results would pass too easily.
             guard let results = JobModel.results(of: plan, from: writes),
@@ -129,14 +137,27 @@ struct JobScript {
         return [.start] + steps
     }
 
-    /// Puts the writes before the start, or between the events, or some in each place.
+    /// The number of writes before the first event, and after each.
+    ///
+    /// - Parameter favoured: events after which half of the writes come that are not a backlog.
+    private static func spread(
+        _ count: Int, among events: Int, favouring favoured: [Int], _ random: inout SeededRandom
+    ) -> [Int] {
+        let backlog = [0, 0, count / 2, count][random.below(4)]
+        var sizes = [backlog] + Array(repeating: 0, count: events)
+        for _ in backlog..<count {
+            let isFavoured = !favoured.isEmpty && random.chance(2)
+            sizes[
+                1 + (isFavoured ? favoured[random.below(favoured.count)] : random.below(events))] +=
+                1
+        }
+        return sizes
+    }
+
     private static func adding(
-        _ count: Int, writesFor plan: JobPlan, to events: [Step], _ versions: [JobPlan.Version],
+        _ sizes: [Int], writesFor plan: JobPlan, to events: [Step], _ versions: [JobPlan.Version],
         _ random: inout SeededRandom
     ) -> [Step] {
-        let backlog = [0, 0, count / 2, count][random.below(4)]
-        var sizes = [backlog] + events.map { _ in 0 }
-        for _ in backlog..<count { sizes[1 + random.below(events.count)] += 1 }
         var input = JobInput(for: plan, seed: random.next())
         var usesExtra = versions.contains(where: \.readsExtraInput)
         var steps: [Step] = []

@@ -118,14 +118,13 @@ package final class JobSeed {
             let job = GeneratedJob(plan: script.plan, version: instance.version, ledger: ledger)
             instance.start(job.make(), at: site, seed: random.next())
         }
-        if due.isEmpty || random.chance(3) { return }
+        let running = instances.filter { $0.process != nil }
+        let isMixed = script.nodes > 0 && running.contains { $0.version != running[0].version }
+        if due.isEmpty || random.chance(isMixed ? 10 : 3) { return }
         try scene.drive(until: scene.agenda.now.adding(milliseconds: 2500)) {
             instances.allSatisfy(\.isSettled)
         }
-        let running = instances.filter { $0.process != nil }
-        if script.nodes > 0, running.contains(where: \.isWaiting),
-            running.contains(where: { $0.version != running[0].version })
-        {
+        if isMixed, running.contains(where: \.isWaiting) {
             milestones[.waitsForAnotherShape, default: 0] += 1
         }
     }
