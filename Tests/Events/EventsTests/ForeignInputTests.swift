@@ -81,6 +81,36 @@ extension LogTests {
     }
 
     @Test(
+        "an order waits for the open transaction of its price, and the status says so",
+        arguments: [false, true])
+    func openPrice(isRekeyed: Bool) async throws {
+        let (rig, clock) = (try Rig(.client), SkippingClock())
+        let (orders, prices) = (try await rig.topic("orders"), try await rig.topic("prices"))
+        let output = try await rig.topic("out")
+        let job = pricingJob(rig.name("job"), orders, prices, to: output, rekeysPrices: isRekeyed)
+        // Another client, as another process would be.
+        let servers = try #require(rig.kafka).settings.servers
+        try await rig.log(with: clock).running(job) {
+            try await withKafka(servers) { kafka in
+                try await eventually { job.status.commits > (isRekeyed ? 1 : 0) }
+                try await kafka.transaction(id: rig.name("writer")) { transaction in
+                    let topic = KafkaTopic(
+                        prices.name, key: prices.keyCodec, value: prices.valueCodec)
+                    try await transaction.send(7, key: "tea", to: topic, timestamp: 1)
+                    try await kafka.log.append(0, key: "tea", to: orders, timestamp: 2)
+                    try await eventually {
+                        clock.skip(milliseconds: 1000)
+                        return job.status.phase == .waiting || job.status.handledRecords > 0
+                    }
+                    #expect(job.status.reason?.contains("prices") == true)
+                }
+            }
+            try await eventually { try await !rig.log.rows(output).isEmpty }
+        }
+        #expect(try await rig.log.rows(output) == [Row("tea", 7, at: 2)])
+    }
+
+    @Test(
         "a running job whose input grows stops before it commits a wrong total",
         arguments: [Backend.store, .client])
     func inputGrowsUnderJob(backend: Backend) async throws {
