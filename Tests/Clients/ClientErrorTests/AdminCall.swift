@@ -70,6 +70,10 @@ struct AdminCall: Sendable {
         AdminCall(.offsetCommit) {
             try check(await $0.setOffsets(of: "g", to: [partition: .zero]).values)
         },
+        AdminCall(.offsetDelete, answers: [.groupIdNotFound, .unknownTopicOrPartition]) {
+            try await Kafka($0.cluster, settings: KafkaSettings("")).deleteOffsets(
+                of: "g", in: [KafkaPartition("t", 0)])
+        },
         AdminCall(.describeShareGroupOffsets) { _ = try await $0.shareOffsets(of: "g") },
         AdminCall(.alterShareGroupOffsets) {
             try check(await $0.setShareOffsets(of: "g", to: [partition: .zero]).values)

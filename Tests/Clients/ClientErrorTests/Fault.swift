@@ -82,7 +82,7 @@ enum Release: CaseIterable {
         .txnOffsetCommit: 2, .describeAcls: 1, .createAcls: 1, .deleteAcls: 1, .describeConfigs: 2,
         .describeLogDirs: 1, .saslAuthenticate: 1, .createPartitions: 1, .deleteGroups: 2,
         .electLeaders: 2, .incrementalAlterConfigs: 1, .alterPartitionReassignments: 0,
-        .listPartitionReassignments: 0,
+        .listPartitionReassignments: 0, .offsetDelete: 0,
     ]
 }
 

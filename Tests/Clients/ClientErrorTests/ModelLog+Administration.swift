@@ -100,6 +100,11 @@ extension ModelLog {
         case .deleteGroups:
             return make { $0.results = [make { ($0.groupId, $0.errorCode) = ("g", codes.part) }] }
                 as DeleteGroupsResponse
+        case .offsetDelete:
+            var response: OffsetDeleteResponse = make { $0.errorCode = codes.whole }
+            response.topics = [make { $0.name = "t" }]
+            response.topics[0].partitions = [make { $0.errorCode = codes.part }]
+            return response
         case .describeShareGroupOffsets:
             var response = DescribeShareGroupOffsetsResponse()
             response.groups = [make { ($0.groupId, $0.errorCode) = ("g", codes.part) }]

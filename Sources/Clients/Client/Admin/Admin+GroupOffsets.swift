@@ -101,6 +101,8 @@ extension Admin {
             for code in [response.errorCode] + codes where !gone.contains(code) {
                 if let error = ClientError(group: group, code) { throw error }
             }
+            guard response.errorCode == 0 else { return }
+            try Self.expect(partitions.count, in: codes, about: "group \"\(group)\"")
         }
     }
 
