@@ -115,9 +115,6 @@ struct JobShape: Sendable, Equatable {
         return writer.finish()
     }
 
-    /// The names of all steps, also of those that were removed.
-    var stepNames: [String] { declarations.filter { $0.kind == .step }.map(\.name) }
-
     /// The steps that are in use, with their inputs.
     var steps: [StageInputs] {
         let inputs = declarations.filter { $0.kind.isTopic && !$0.isRemoved }

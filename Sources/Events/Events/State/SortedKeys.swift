@@ -43,7 +43,7 @@ struct SortedKeys: Sendable {
 
     /// Takes note of what has been appended to the log, for an owner who does not write it.
     mutating func followLog() throws {
-        // Until all is read there is no range, so that a throw leaves no wrong one.
+        // The range is cleared while the log is read, so that a throw cannot leave a wrong one.
         guard let first = start.take() else { return }
         nextOffset = try readLog(at: nextOffset, from: first)
         start = first

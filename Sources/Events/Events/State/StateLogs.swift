@@ -58,15 +58,6 @@ struct StateLogs: Sendable {
 
     static func topic(of job: String) -> String { "\(job)-state" }
 
-    /// Throws if the program uses the state's topic for something else.
-    static func requireAbsent(of job: String, from topics: [String]) throws {
-        guard topics.contains(topic(of: job)) else { return }
-        throw EventLogError(
-            .invalidArgument,
-            "the job \(job) keeps its state in \(topic(of: job)), so it cannot read or write that "
-                + "topic; give the job another name")
-    }
-
     private var now: Int64 { backend.runtime.wallTime }
     private var source: Bytes { Bytes(topicID) }
 
