@@ -84,6 +84,8 @@ final class SimulatedNode: @unchecked Sendable {
     private var isDiskFailed = false
     private var isDiskHanging = false
     private var isStalled = false
+    /// Ends the pauses that come again and again.
+    private var stutterEnd: Flag?
     /// Called when its process says that it cannot go on.
     var whenGivenUp: @Sendable () -> Void = {}
     /// These observe the disk of each process that starts from now on.
@@ -347,6 +349,13 @@ final class SimulatedNode: @unchecked Sendable {
         if let run { trouble(run) }
     }
 
+    /// Each sync of a file or directory takes so long until `repair`, also after a restart.
+    func slowDisk(syncMilliseconds: Int64) {
+        slowSyncs = syncMilliseconds...syncMilliseconds
+        if let run { trouble(run) }
+        trace?(.info, "has syncs of \(syncMilliseconds) ms")
+    }
+
     /// The disk of one of its log directories says that it has no room, until the process ends. Writes succeed.
     func reportNoRoom(in directory: String) { run?.disk.faults.directoryWithoutRoom = directory }
 
@@ -410,6 +419,7 @@ final class SimulatedNode: @unchecked Sendable {
             for loop in run?.network.allLoops ?? [] { loop.resume() }
             run?.background.resume()
         }
+        stutterEnd.take()?.set()
         setOutOfDescriptors(false)
         (isDiskFailed, isDiskHanging, failingReads) = (false, false, nil)
         trouble(spare: nil, slowSyncs: nil)
@@ -457,6 +467,21 @@ final class SimulatedNode: @unchecked Sendable {
     func pause(milliseconds: Int64) {
         setPause(until: agenda.now.adding(milliseconds: milliseconds))
         trace?(.info, "pauses for \(milliseconds) ms")
+    }
+
+    /// Pauses for so many milliseconds at the start of every `period`, until `repair`.
+    func pause(milliseconds: Int64, every period: Int64) {
+        let end = Flag()
+        exchange(&stutterEnd, with: end)?.set()
+        stutter(milliseconds, every: period, until: end)
+    }
+
+    private func stutter(_ milliseconds: Int64, every period: Int64, until end: Flag) {
+        if end.isSet { return }
+        pause(milliseconds: milliseconds)
+        agenda.after(milliseconds: period) { [weak self] in
+            self?.stutter(milliseconds, every: period, until: end)
+        }
     }
 
     /// Pauses for half a second from now. A paused thread sleeps until the end that it saw, so a pause of unknown
