@@ -15,6 +15,22 @@ extension [TaggedField] {
         }
     }
 
+    /// nil if the field is absent or malformed.
+    fileprivate var apusNumber: Int64? {
+        get {
+            guard let field = apusField else { return nil }
+            var reader = ByteReader(field)
+            return try? reader.readInt64()
+        }
+        set {
+            apusField = newValue.map { number in
+                var writer = ByteWriter()
+                writer.write(number)
+                return writer.finish()
+            }
+        }
+    }
+
     /// Empty if the field is absent or malformed.
     fileprivate var apusStrings: [String] {
         get {
@@ -74,6 +90,22 @@ extension ElectLeadersResponse {
     }
 }
 
+extension BrokerRegistrationResponse {
+    /// The incarnation that this registration has ended; nil if there was none, or the controller does not say.
+    package var predecessor: UUID128? {
+        get { unknownTaggedFields.apusStrings.first.flatMap { UUID128($0) } }
+        set { unknownTaggedFields.apusStrings = newValue.map { [$0.description] } ?? [] }
+    }
+}
+
+extension ListOffsetsResponse.ListOffsetsPartitionResponse {
+    /// The replica's high watermark, if it has kept on disk every record that it ever confirmed.
+    package var syncedHighWatermark: Offset? {
+        get { unknownTaggedFields.apusNumber.map { Offset($0) } }
+        set { unknownTaggedFields.apusNumber = newValue?.rawValue }
+    }
+}
+
 extension DescribeLogDirsResponse.DescribeLogDirsResult {
     /// The directories in this log directory that hold committed records which a replica truncated.
     package var truncatedTails: [String] {
@@ -85,18 +117,8 @@ extension DescribeLogDirsResponse.DescribeLogDirsResult {
 extension DescribeLogDirsResponse.DescribeLogDirsPartition {
     /// The bytes of the archive, and of the replica's records after it; nil unless the partition has archived records.
     package var sizeWithArchive: Int64? {
-        get {
-            guard let field = unknownTaggedFields.apusField else { return nil }
-            var reader = ByteReader(field)
-            return try? reader.readInt64()
-        }
-        set {
-            unknownTaggedFields.apusField = newValue.map { size in
-                var writer = ByteWriter()
-                writer.write(size)
-                return writer.finish()
-            }
-        }
+        get { unknownTaggedFields.apusNumber }
+        set { unknownTaggedFields.apusNumber = newValue }
     }
 }
 

@@ -40,6 +40,8 @@ package struct LogEndQuery: Sendable {
 
     /// Partitions for which the broker responded with an error are missing.
     package private(set) var ends: [TopicPartition: ReplicaLogEnd] = [:]
+    /// Of the replicas that have kept on disk every record that they ever confirmed.
+    package private(set) var syncedHighWatermarks: [TopicPartition: Offset] = [:]
     private let epochs: [TopicPartition: LeaderEpoch]
     private var unasked: ArraySlice<TopicPartition>
     /// End offsets whose last epoch takes the second request.
@@ -84,6 +86,7 @@ package struct LogEndQuery: Sendable {
                 let id = TopicPartition(topic: topic.name, partition: index)
                 guard asked.contains(id) else { continue }
                 let (epoch, end) = (LeaderEpoch(result.leaderEpoch), Offset(result.offset))
+                syncedHighWatermarks[id] = result.syncedHighWatermark
                 if let offset = offsets[id] {
                     ends[id] = ReplicaLogEnd(lastEpoch: epoch, offset: offset)
                 } else if end == .zero {
