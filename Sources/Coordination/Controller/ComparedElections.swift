@@ -5,7 +5,8 @@ internal import ApusWireProtocol
 
 /// Runs the elections outside the in-sync and eligible sets. Each compares the replicas' logs first.
 ///
-/// - One that nobody asked for waits until every replica has responded, however long that takes.
+/// - One that nobody asked for waits until every replica has responded, however long that takes. It goes
+///   on without those that are down only if a live one is certain to have all records (`LogComparison`).
 /// - An unclean one, by command or by setting, waits `patience` for the live replicas. Then it takes
 ///   the best of those that responded.
 ///
@@ -50,21 +51,31 @@ final class ComparedElections {
                 return endCheck(retrying: controller?.isActive == true)
             }
             report(waiting: pending.waiting)
-            if pending.ready.isEmpty { return endCheck(retrying: false) }
-            survey.run(pending.ready) { [self] in electBest(after: $0) }
+            let all = pending.ready + pending.partial
+            if all.isEmpty { return endCheck(retrying: false) }
+            survey.run(all) { [self] in electBest(after: $0, ready: pending.ready.map(\.id)) }
         }
     }
 
-    private func electBest(after comparisons: [LogComparison]) {
+    /// - Parameter ready: the partitions whose replicas are all live.
+    private func electBest(after comparisons: [LogComparison], ready: [TopicPartition]) {
         decide {
             $0.electBest(after: comparisons)
         } then: { [self] result in
-            let elected = (try? result.get()) ?? []
-            if !elected.isEmpty {
+            let elected = Set((try? result.get()) ?? [])
+            let certain = Set(comparisons.filter { $0.withAllRecords != nil }.map(\.id))
+            let (clean, unclean) = (elected.intersection(certain), elected.subtracting(certain))
+            if !clean.isEmpty {
+                log(
+                    .info,
+                    "a replica that has every acknowledged record on disk leads: "
+                        + clean.sorted().firstFew)
+            }
+            if !unclean.isEmpty {
                 log(
                     .warn,
                     "no replica was known to have all records, so the one with the best log leads: "
-                        + elected.firstFew)
+                        + unclean.sorted().firstFew)
             }
             let silent = comparisons.filter { !$0.isComplete }.map(\.id)
             // Once, just before the delay stops growing.
@@ -73,7 +84,8 @@ final class ComparedElections {
             if !silent.isEmpty, next.isAtLimit, !backoff.isAtLimit {
                 warn("a live replica does not report where its log ends", silent)
             }
-            endCheck(retrying: elected.count < comparisons.count)
+            // Live replicas that have responded without certainty would say the same again.
+            endCheck(retrying: !elected.isSuperset(of: ready + silent + certain))
         }
     }
 

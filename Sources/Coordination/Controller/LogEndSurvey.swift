@@ -10,8 +10,6 @@ internal import ApusWireProtocol
 /// Each survey opens its own connections and closes them, since elections that need one are rare.
 /// Everything runs on the first loop of `network`, which is the quorum's.
 struct LogEndSurvey: Sendable {
-    private typealias Ends = [TopicPartition: ReplicaLogEnd]
-
     private static let requestMilliseconds: Int64 = 10_000
     /// The first version that can ask for the largest timestamp.
     private static let versions = 7...ListOffsetsRequest.versions.upperBound
@@ -33,9 +31,12 @@ struct LogEndSurvey: Sendable {
         var (results, open) = (comparisons, brokers.count)
         for (id, broker) in brokers.sorted(by: { $0.key < $1.key }) {
             let routes = network.routes(to: broker)
-            ask(LogEndQuery(epochs[id] ?? [:]), over: routes[...]) { ends in
+            ask(LogEndQuery(epochs[id] ?? [:]), over: routes[...]) { query in
                 for place in results.indices {
-                    if let end = ends[results[place].id] { results[place].ends[id] = end }
+                    let partition = results[place].id
+                    guard let end = query.ends[partition] else { continue }
+                    results[place].ends[id] = end
+                    results[place].syncedHighWatermarks[id] = query.syncedHighWatermarks[partition]
                 }
                 open -= 1
                 if open == 0 { done(results) }
@@ -46,22 +47,28 @@ struct LogEndSurvey: Sendable {
     /// Tries one route after another until the broker reports an end.
     private func ask(
         _ query: LogEndQuery, over routes: ArraySlice<PeerNetwork.Route>,
-        _ done: @escaping (Ends) -> Void
+        _ done: @escaping (LogEndQuery) -> Void
     ) {
-        guard let route = routes.first else { return done([:]) }
+        guard let route = routes.first else { return done(query) }
         let link = PeerLink(
             to: route.endpoint, network: route.network,
             clientID: "apus-controller")
-        ask(query, link) { ends in
+        ask(query, link) { answered in
             link.close()
-            if ends.isEmpty { ask(query, over: routes.dropFirst(), done) } else { done(ends) }
+            if answered.ends.isEmpty {
+                ask(query, over: routes.dropFirst(), done)
+            } else {
+                done(answered)
+            }
         }
     }
 
-    private func ask(_ query: LogEndQuery, _ link: PeerLink, _ done: @escaping (Ends) -> Void) {
-        guard let request = query.nextRequest else { return done(query.ends) }
+    private func ask(
+        _ query: LogEndQuery, _ link: PeerLink, _ done: @escaping (LogEndQuery) -> Void
+    ) {
+        guard let request = query.nextRequest else { return done(query) }
         link.call(request, within: Self.requestMilliseconds, in: Self.versions) { result in
-            guard case .success(let response) = result else { return done(query.ends) }
+            guard case .success(let response) = result else { return done(query) }
             var query = query
             query.receive(response)
             ask(query, link, done)

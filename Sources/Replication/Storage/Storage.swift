@@ -21,6 +21,8 @@ package final class Storage: Sendable {
     package let incarnation: UUID128
     private let isLossNoted = Atomic(false)
     private let withheld = Guarded<[TopicID: Set<PartitionIndex>]>([:])
+    /// Of each directory, in the same order.
+    let syncedLogs: [SyncedLogs]
 
     package init(
         world: World, clusterID: String, directories: [LogDirectory], directoryIDs: [UUID128],
@@ -33,7 +35,9 @@ package final class Storage: Sendable {
         self.directoryIDs = directoryIDs
         self.newDirectories = newDirectories
         self.unusableDirectories = unusableDirectories
-        incarnation = .random(world.random)
+        let incarnation = UUID128.random(world.random)
+        self.incarnation = incarnation
+        syncedLogs = directories.map { SyncedLogs(of: $0, incarnation: incarnation) }
         for directory in directories { directory.begin(incarnation) }
     }
 
@@ -103,6 +107,7 @@ package final class Storage: Sendable {
             try? view.partition(id.topic, id.partition.rawValue)
         }
         acceptSoleLosses(view.image)
+        for logs in syncedLogs { logs.store() }
         for directory in directories where !directory.isOffline {
             let trimmed = directory.housekeeping(now: now ?? world.clock.wall()) {
                 now != nil && led($0) != nil

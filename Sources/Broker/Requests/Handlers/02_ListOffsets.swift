@@ -15,7 +15,8 @@ internal import ApusWireProtocol
 /// - Brokers with a replica are told the end of the log. Clients hear OFFSET_NOT_AVAILABLE while a new leader does not
 ///   know what was committed (KIP-207).
 /// - With a `replica_id` of -2 every replica responds, as in Kafka. One that does not lead reports its log end
-///   with the epoch of its last record, which elections compare (`LogEndQuery`).
+///   with the epoch of its last record, which elections compare (`LogEndQuery`). A tagged field says whether a power
+///   cut can have taken confirmed records from it.
 /// - A partition that is named again is passed over; Kafka answers INVALID_REQUEST for it.
 /// - Version 0 (KIP-896 dropped it in Kafka 4, old clients still send it) gives a list of one
 ///   offset.
@@ -23,6 +24,7 @@ struct ListOffsetsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...11
 
     let view: CurrentView
+    let storage: Storage
     let background: any BackgroundWork
 
     func handle(_ request: ListOffsetsRequest, _ call: Call<ListOffsetsResponse>) {
@@ -80,6 +82,9 @@ struct ListOffsetsHandler: RequestHandler {
                                 partition: partition, asked: asked, local: found))
                     } else {
                         part.report(found, to: asked)
+                    }
+                    if isForAnyReplica, asked.timestamp == -1 {
+                        part.syncedHighWatermark = storage.syncedHighWatermark(of: partition)
                     }
                 } catch {
                     part.errorCode = error.code.rawValue

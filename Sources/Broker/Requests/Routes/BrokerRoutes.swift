@@ -50,7 +50,7 @@ package enum BrokerRoutes {
                 hot: ShareFetchHandler(
                     shares: shares, longPolls: longPolls, maxBytes: configuration.fetchMaxBytes)),
             Route(ShareAcknowledgeHandler(shares: shares)),
-            Route(ListOffsetsHandler(view: view, background: world.background)),
+            Route(ListOffsetsHandler(view: view, storage: storage, background: world.background)),
             Route(
                 MetadataHandler(
                     view: view, topicCreation: topicCreation,

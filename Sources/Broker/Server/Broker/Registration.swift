@@ -85,6 +85,7 @@ struct Registration: Sendable {
                 if let feature = SupportedFeatures.unsupported(in: member.feed.image) {
                     storage.world.log(.warn, SupportedFeatures.refusal(of: feature))
                 }
+                storage.inheritSyncedLogs(from: response.predecessor)
                 next(BrokerEpoch(response.brokerEpoch))
             case .unsupportedVersion:
                 let reason =

@@ -102,7 +102,9 @@ struct ReplicaSurvey {
         for topic in image.topicsByName {
             for partition in topic.partitions
             where partition.replicas.count > 1 && partition.replicas.contains(node) {
-                let electable = partition.isr + partition.eligibleLeaderReplicas
+                let electable =
+                    partition.isr + partition.eligibleLeaderReplicas
+                    + partition.lastKnownEligibleLeaderReplicas
                 if isFinal, !electable.contains(node) { continue }
                 let id = TopicPartition(topic: topic.name, partition: partition.index)
                 let own = storage.places(of: id, topic.id).compactMap {

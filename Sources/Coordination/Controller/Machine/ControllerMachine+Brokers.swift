@@ -37,6 +37,7 @@ extension ControllerMachine {
             record.inControlledShutdown = existing.isInControlledShutdown
         } else {
             record.fenced = true
+            response.predecessor = image.broker(id)?.incarnationID
             let isClean = image.broker(id)?.epoch.rawValue == request.previousBrokerEpoch
             records =
                 if !isClean {

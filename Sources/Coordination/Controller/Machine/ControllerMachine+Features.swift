@@ -91,7 +91,9 @@ extension ControllerMachine {
         image.topics.values.flatMap { topic in
             topic.partitions.filter(\.isr.isEmpty).compactMap { partition -> MetadataRecord? in
                 let eligible = partition.eligibleLeaderReplicas
-                let last = eligible.isEmpty ? partition.lastKnownEligibleLeaderReplicas : eligible
+                let last =
+                    eligible.isEmpty
+                    ? Array(partition.lastKnownEligibleLeaderReplicas.prefix(1)) : eligible
                 if last.isEmpty { return nil }
                 var record = PartitionChangeRecord()
                 (record.topicId, record.partitionId) = (topic.id, partition.index.rawValue)

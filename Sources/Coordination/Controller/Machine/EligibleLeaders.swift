@@ -24,11 +24,14 @@ extension ControllerMachine {
         }
         return topics.flatMap { topic in
             topic.partitions.filter { partition in
-                partition.leader != .none && !partition.eligibleLeaderReplicas.isEmpty
+                let known =
+                    partition.eligibleLeaderReplicas + partition.lastKnownEligibleLeaderReplicas
+                return partition.leader != .none && !known.isEmpty
             }.map { partition -> MetadataRecord in
                 var record = PartitionChangeRecord()
                 (record.topicId, record.partitionId) = (topic.id, partition.index.rawValue)
                 record.eligibleLeaderReplicas = []
+                if !partition.lastKnownEligibleLeaderReplicas.isEmpty { record.lastKnownElr = [] }
                 return .partitionChange(record)
             }
         }

@@ -3,25 +3,63 @@ package import ApusPrimitives
 package import ApusWireProtocol
 
 /// The logs of a leaderless partition's live replicas, compared for an election outside the in-sync
-/// and eligible sets. The controller creates it, and the caller fills in `ends`.
+/// and eligible sets. The controller creates it, and the caller fills in what the replicas report.
+///
+/// A replica that is down may have the most records, so an election that nobody asked for waits for it. The exception
+/// is `withAllRecords`: a live replica that is certain to have every record that was acknowledged with acks=all.
+///
+/// 1. Nothing was committed without a *last known eligible* replica (`PartitionChange`). So each such record was
+///    confirmed by that replica, as the leader or as a follower.
+/// 2. A *synced* replica has on disk all that it ever confirmed (`SyncedLogs`). Its broker says so only if its own
+///    `acknowledge.after.flush` has been on since a flush of the whole log, in every incarnation that the controller
+///    has registered since, and if recovery found no loss. The settings of other brokers do not matter. An emptied disk
+///    or a copy from an earlier incarnation does not say so, and neither does Kafka or an earlier Apus.
+/// 3. A replica that is both has every such record. So has a synced one whose log ends later in the same leader epoch,
+///    because it continues that log. A log with a later epoch may have diverged instead, and then the election waits.
+/// 4. Two faults look like a power cut to the replica itself: a disk that is put back to a copy from its last
+///    incarnation, and damage after the checkpointed recovery point. So a second synced replica must agree: both reach
+///    every high watermark that was reported, and no live replica has a better log than the one that is elected.
+///
+/// As in any failover, a record that was acknowledged with acks=1 is lost if only the absent replica has it.
 package struct LogComparison: Sendable {
     package let partition: LeaderlessPartition
     package let id: TopicPartition
     /// The live replicas, in assignment order.
     package let brokers: [BrokerImage]
+    let lastKnownEligible: [BrokerID]
     package var ends: [BrokerID: ReplicaLogEnd] = [:]
+    /// Of the synced replicas.
+    package var syncedHighWatermarks: [BrokerID: Offset] = [:]
 
     package var leaderEpoch: LeaderEpoch { partition.epoch }
     package var isComplete: Bool { brokers.allSatisfy { ends[$0.id] != nil } }
     package var best: BrokerID? { ReplicaLogEnd.best(of: brokers.map(\.id), ends) }
+
+    /// The best replica, if it is certain to have every acknowledged record.
+    var withAllRecords: BrokerID? {
+        guard isComplete, let greatest = ends.values.max(),
+            let committed = syncedHighWatermarks.values.max()
+        else { return nil }
+        let agreeing = brokers.map(\.id).filter {
+            syncedHighWatermarks[$0] != nil && ends[$0]?.offset ?? .none >= committed
+        }
+        guard agreeing.count >= 2,
+            agreeing.contains(where: {
+                lastKnownEligible.contains($0) && ends[$0]?.lastEpoch == greatest.lastEpoch
+            })
+        else { return nil }
+        return agreeing.first { ends[$0] == greatest }
+    }
 }
 
-/// Partitions that have no leader, no replica in sync and no eligible one, as after all replicas lost
-/// their power. Any replica may have the most records, so the election needs all of them.
+/// Partitions that have no leader, no replica in sync and no live eligible one, as after all replicas lost
+/// their power.
 package struct PendingElections: Sendable {
     /// All replicas are live.
     package var ready: [LogComparison] = []
-    /// Some replicas are live, and wait for the others.
+    /// Some replicas are down, but those that are live may show that they have all records.
+    package var partial: [LogComparison] = []
+    /// No replica is eligible. Some are live, and wait for the others.
     package var waiting: [TopicPartition] = []
 }
 
@@ -30,13 +68,18 @@ extension ControllerMachine {
         var pending = PendingElections()
         for topic in image.topics.values {
             for partition in topic.partitions where partition.isr.isEmpty {
-                guard partition.eligibleLeaderReplicas.isEmpty,
-                    let comparison = comparison(of: partition, in: topic)
-                else { continue }
-                if partition.replicas.contains(where: { isAwaited($0, by: partition) }) {
+                guard let comparison = comparison(of: partition, in: topic) else { continue }
+                if partition.eligibleLeaderReplicas.isEmpty {
+                    guard partition.replicas.contains(where: { isAwaited($0, by: partition) })
+                    else {
+                        pending.ready.append(comparison)
+                        continue
+                    }
                     pending.waiting.append(comparison.id)
-                } else {
-                    pending.ready.append(comparison)
+                }
+                let live = comparison.brokers.map(\.id)
+                if live.count > 1, live.contains(where: comparison.lastKnownEligible.contains) {
+                    pending.partial.append(comparison)
                 }
             }
         }
@@ -47,14 +90,16 @@ extension ControllerMachine {
     private func isAwaited(_ replica: BrokerID, by partition: PartitionImage) -> Bool {
         if image.isAble(replica, for: partition) { return false }
         return image.broker(replica) != nil
-            || partition.lastKnownEligibleLeaderReplicas.contains(replica)
+            || partition.lastKnownEligibleLeaderReplicas.first == replica
     }
 
-    /// Elects the best replica for pending elections whose replicas have all responded. Returns the
-    /// partitions that got a leader.
+    /// Elects the best replica for pending elections whose replicas have all responded, and where some are down,
+    /// one that has all records. Returns the partitions that got a leader.
     package func electBest(after comparisons: [LogComparison]) -> Decision<[TopicPartition]> {
-        let current = pendingElections.ready.updated(from: comparisons)
-        return elect(current.filter(\.isComplete))
+        let pending = pendingElections
+        return elect(
+            pending.ready.updated(from: comparisons).filter(\.isComplete)
+                + pending.partial.updated(from: comparisons).filter { $0.withAllRecords != nil })
     }
 
     /// For those of the partitions that are still in the same leader epoch and have a live replica.
@@ -93,7 +138,8 @@ extension ControllerMachine {
             partition: LeaderlessPartition(
                 topic: topic.id, index: partition.index, epoch: partition.leaderEpoch),
             id: TopicPartition(topic: topic.name, partition: partition.index),
-            brokers: live.compactMap { image.broker($0) })
+            brokers: live.compactMap { image.broker($0) },
+            lastKnownEligible: partition.lastKnownEligibleLeaderReplicas)
     }
 
     func elect(_ comparisons: [LogComparison]) -> Decision<[TopicPartition]> {
@@ -104,7 +150,7 @@ extension ControllerMachine {
                 continue
             }
             var change = PartitionChange(partition)
-            change.election = .unclean(best)
+            change.election = comparison.withAllRecords.map { .complete($0) } ?? .unclean(best)
             guard let record = change.record(of: comparison.partition.topic, in: image) else {
                 continue
             }
@@ -126,6 +172,7 @@ extension [LogComparison] {
             for broker in comparison.brokers
             where old.brokers.contains(where: { $0.id == broker.id && $0.epoch == broker.epoch }) {
                 updated.ends[broker.id] = old.ends[broker.id]
+                updated.syncedHighWatermarks[broker.id] = old.syncedHighWatermarks[broker.id]
             }
             return updated
         }

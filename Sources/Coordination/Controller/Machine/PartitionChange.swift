@@ -9,8 +9,10 @@ internal import ApusWireProtocol
 /// 2. keeps the eligible leader replicas (KIP-966): who has left an in-sync set that is smaller than acks=all asks for still
 ///    has all that is committed, unless it restarted uncleanly. Without that feature the last member of the in-sync set stays;
 /// 3. chooses the leader, the first that there is: the first replica, where that is preferred; the present leader; the first
-///    replica in sync; if none is left, the first one eligible; the replica that an unclean election names; the last
-///    leader, if there is no other replica to compare it with; nobody.
+///    replica in sync; if none is left, the first one eligible; the replica that a comparison of logs names; the last
+///    leader, if there is no other replica to compare it with; nobody;
+/// 4. keeps the last known eligible replicas: those that would be eligible had they not restarted uncleanly. While nobody
+///    leads, the last leader is the first of them. Nothing has been committed without any of them.
 ///
 /// The record names a leader, and so begins a leader epoch, exactly when the leader changes or is lost
 /// and when a replica leaves the assignment.
@@ -22,6 +24,8 @@ struct PartitionChange {
         case preferred
         /// This replica leads if no in-sync or eligible one can. See `LogComparison`.
         case unclean(BrokerID)
+        /// The same for a replica that is known to have every acknowledged record.
+        case complete(BrokerID)
     }
 
     private let before: PartitionImage
@@ -41,7 +45,7 @@ struct PartitionChange {
         let minimum = image.minimumInSync(of: topic).map { min($0, after.originalReplicaCount) }
         keepEligible(minimum, passing)
         chooseLeader(in: image, passing)
-        noteLeadership(minimum)
+        noteLeadership(minimum, passing)
         if after == before { return nil }
         var record = PartitionChangeRecord()
         record.topicId = topic
@@ -99,13 +103,28 @@ struct PartitionChange {
     }
 
     /// Once as many are in sync as acks=all asks for, records are committed that others do not have.
-    private mutating func noteLeadership(_ minimum: Int?) {
+    private mutating func noteLeadership(_ minimum: Int?, _ passing: PassingBroker?) {
         if after.isr.count >= minimum ?? 1 { after.eligibleLeaderReplicas = [] }
-        if after.leader != .none {
-            after.lastKnownEligibleLeaderReplicas = []
-        } else if before.leader != .none, minimum != nil {
-            after.lastKnownEligibleLeaderReplicas = [before.leader]
+        guard let minimum else {
+            if after.leader != .none { after.lastKnownEligibleLeaderReplicas = [] }
+            return
         }
+        let (eligible, known) = (
+            before.isr + before.eligibleLeaderReplicas, before.lastKnownEligibleLeaderReplicas
+        )
+        var restarted: [BrokerID] = []
+        // A leader from outside these sets may have another log than they had.
+        if after.isr.count < minimum, after.isr.allSatisfy(eligible.contains) {
+            let earlier = before.isr.count < minimum ? known : []
+            restarted = after.replicas.filter {
+                eligible.contains($0) ? passing.isLost($0) : earlier.contains($0)
+            }
+        }
+        if after.leader == .none {
+            guard let last = before.leader == .none ? known.first : before.leader else { return }
+            restarted = [last] + restarted.filter { $0 != last }
+        }
+        after.lastKnownEligibleLeaderReplicas = restarted
     }
 
     private mutating func chooseLeader(in image: MetadataImage, _ passing: PassingBroker?) {
@@ -119,7 +138,10 @@ struct PartitionChange {
             return
         } else if let next = clean.first {
             after.leader = next
-        } else if after.isr.isEmpty, let next = able.first(where: isEligible) {
+        } else if after.isr.isEmpty,
+            let next = able.first(where: isEligible)
+                ?? able.first(where: { election == .complete($0) })
+        {
             (after.leader, after.isr) = (next, [next])
             after.eligibleLeaderReplicas.removeAll { $0 == next }
         } else if let next = able.first(where: {
@@ -141,7 +163,7 @@ struct PartitionChange {
     /// broker is registered.
     private func isLastKnownAndAlone(_ broker: BrokerID, in image: MetadataImage) -> Bool {
         after.isr.isEmpty && after.eligibleLeaderReplicas.isEmpty
-            && before.lastKnownEligibleLeaderReplicas == [broker]
+            && before.lastKnownEligibleLeaderReplicas.first == broker
             && after.replicas.allSatisfy { $0 == broker || image.broker($0) == nil }
     }
 }

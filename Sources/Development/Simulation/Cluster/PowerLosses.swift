@@ -49,7 +49,7 @@ struct PowerLosses {
         // Who led last does so again when the eligible ones come back without power, too.
         let able =
             standing.isr + standing.eligibleLeaderReplicas
-            + standing.lastKnownEligibleLeaderReplicas
+            + standing.lastKnownEligibleLeaderReplicas.prefix(standing.leader == .none ? 1 : 0)
         let found = able.compactMap { inDoubt[$0] }
         let rest = inDoubt.filter { id, doubt in
             !standing.isr.contains(id) || image.broker(id)?.epoch ?? .none == doubt.life

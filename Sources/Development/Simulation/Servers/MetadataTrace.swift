@@ -26,7 +26,7 @@ struct MetadataTrace {
         }
         let others = [
             ("eligible", partition.eligibleLeaderReplicas),
-            ("led last", partition.lastKnownEligibleLeaderReplicas),
+            ("last known eligible", partition.lastKnownEligibleLeaderReplicas),
             ("coming", partition.addingReplicas), ("going", partition.removingReplicas),
         ]
         return "leader \(partition.leader.rawValue) in epoch \(partition.leaderEpoch), in sync "

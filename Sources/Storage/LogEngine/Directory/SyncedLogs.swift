@@ -1,0 +1,184 @@
+package import ApusPrimitives
+
+/// The logs of one directory that have on disk every record that their broker ever confirmed: to a producer as the
+/// leader, or to the leader as a follower. A power cut takes no such record from them.
+///
+/// A log is *unlisted*; *added*, once its broker confirms only what is on disk; or *listed*, once its earlier records
+/// are on disk too. The file names the listed logs, and the incarnation that wrote it. The next incarnation takes
+/// them over only if no other has come between, because that one may have confirmed records without a flush.
+///
+/// Invariant: the file names no log for which this is untrue. So a withdrawal removes the file at once, and
+/// `store` writes it later. Callable from any thread.
+package final class SyncedLogs: Sendable {
+    private struct Entry: Equatable {
+        let topicID: TopicID
+        /// Tells one addition from the next; nil once the log is listed.
+        var addition: Int?
+    }
+
+    private struct State {
+        var entries: [TopicPartition: Entry] = [:]
+        var additionCount = 0
+        /// Withdrawals that have yet to remove the file.
+        var removalCount = 0
+        /// `store` has something to do.
+        var isDue = false
+        /// What the file said at the start, until `inherit`.
+        var found: [(incarnation: UUID128, id: TopicPartition, topicID: TopicID)] = []
+    }
+
+    package static let fileName = "apus-synced"
+
+    private let directory: LogDirectory
+    private let incarnation: UUID128
+    private let state = Guarded(State())
+    /// Held while the file is written or removed.
+    private let file = Guarded((), rank: .checkpoint)
+
+    private var context: DirectoryContext { directory.context }
+    private var path: String { directory.path + "/" + Self.fileName }
+
+    /// Reads the file. One that cannot be read lists nothing.
+    package init(of directory: LogDirectory, incarnation: UUID128) {
+        (self.directory, self.incarnation) = (directory, incarnation)
+        guard let content = try? context.readSmallFile(path) else { return }
+        let lines = (try? CheckpointText.decode(content, fields: 4, file: path)) ?? []
+        let report = directory.report
+        let damaged = Set(report.findings.filter { !$0.isTornEnd }.map(\.partition))
+        var found = State().found
+        for fields in lines where report.keptJournal == nil {
+            guard let index = Int32(fields[1]), let topicID = TopicID(fields[2]),
+                let writer = UUID128(fields[3])
+            else { continue }
+            let id = TopicPartition(topic: String(fields[0]), partition: PartitionIndex(index))
+            if !damaged.contains(id), isWhole(id, of: topicID) {
+                found.append((writer, id, topicID))
+            }
+        }
+        state.withLock { [found] in $0.found = found }
+        // This start may end before it registers, and the next one would not find the loss again.
+        if found.count < lines.count { removeFile() }
+    }
+
+    /// Takes over the logs that were listed at the start, if `predecessor` listed them. Call it before any addition.
+    ///
+    /// - Parameter predecessor: the incarnation that the controller had registered before this one.
+    package func inherit(from predecessor: UUID128?) {
+        let kept = state.withLock { exchange(&$0.found, with: []) }.filter {
+            $0.incarnation == predecessor && isWhole($0.id, of: $0.topicID)
+        }
+        state.withLock { state in
+            for one in kept { state.entries[one.id] = Entry(topicID: one.topicID) }
+            state.isDue = !kept.isEmpty
+        }
+    }
+
+    /// Whether `withdraw` has nothing to do.
+    package var isEmpty: Bool { state.withLock { $0.entries.isEmpty && $0.removalCount == 0 } }
+    package var isDue: Bool { state.withLock { $0.isDue } }
+
+    /// Whether the log is listed, and nothing is known to be missing from it.
+    package func contains(_ log: Log) -> Bool {
+        let id = log.topicPartition
+        return state.withLock { $0.entries[id] } == Entry(topicID: log.topicID)
+            && directory.log(id) === log && isWhole(id, of: log.topicID)
+    }
+
+    /// The caller promises that the log has all committed records, and that nothing is confirmed before it is on
+    /// disk until `withdraw` has returned. A log of another directory is ignored.
+    package func add(_ log: Log) {
+        guard directory.log(log.topicPartition) === log else { return }
+        state.withLock { state in
+            if state.entries[log.topicPartition]?.topicID == log.topicID { return }
+            state.additionCount += 1
+            state.entries[log.topicPartition] = Entry(
+                topicID: log.topicID, addition: state.additionCount)
+            state.isDue = true
+        }
+    }
+
+    /// When it returns, no later start finds these logs listed, or else the directory is offline. Blocks if
+    /// the file may name one of them.
+    package func withdraw(_ ids: [TopicPartition]) {
+        let mayBeInFile = state.withLock { state in
+            let removed = ids.compactMap { state.entries.removeValue(forKey: $0) }
+            guard removed.contains(where: { $0.addition == nil }) || state.removalCount > 0 else {
+                return false
+            }
+            state.removalCount += 1
+            return true
+        }
+        guard mayBeInFile else { return }
+        removeFile()
+        state.withLock { ($0.removalCount, $0.isDue) = ($0.removalCount - 1, true) }
+    }
+
+    /// Flushes the logs that were added, and writes the file. What fails stays due. Blocks.
+    package func store() {
+        guard state.withLock({ exchange(&$0.isDue, with: false) }) else { return }
+        let entries = state.withLock { $0.entries }.sorted { $0.key < $1.key }
+        let gone = entries.filter { directory.log($0.key)?.topicID != $0.value.topicID }
+        let added = entries.filter { $0.value.addition != nil }.compactMap { id, entry in
+            directory.log(id).flatMap { $0.topicID == entry.topicID ? ($0, entry) : nil }
+        }
+        let failed = Set(Log.flush(added.map(\.0)).map(\.log.topicPartition))
+        state.withLock { state in
+            for (log, entry) in added where !failed.contains(log.topicPartition) {
+                let id = log.topicPartition
+                if state.entries[id] == entry { state.entries[id]?.addition = nil }
+            }
+        }
+        let isWritten = write(without: Dictionary(uniqueKeysWithValues: gone))
+        if !isWritten || !failed.isEmpty { state.withLock { $0.isDue = true } }
+    }
+
+    /// - Parameter gone: deleted logs. They are forgotten only once the file no longer names them, so that a
+    ///   withdrawal cannot overlook them.
+    private func write(without gone: [TopicPartition: Entry]) -> Bool {
+        file.withLock { _ in
+            let listed = state.withLock { $0.entries }.filter {
+                $0.value.addition == nil && gone[$0.key] != $0.value
+            }
+            let lines = listed.sorted { $0.key < $1.key }.map {
+                "\($0.key.topic) \($0.key.partition) \($0.value.topicID) \(incarnation)"
+            }
+            do throws(LogError) {
+                try context.requireOnline()
+                guard directory.isLocked else { return true }
+                try context.writing { () throws(FileError) in
+                    try context.files.replaceDurably(
+                        path, with: CheckpointText.encode(lines), directory: directory.path)
+                }
+            } catch {
+                return false
+            }
+            state.withLock { $0.entries = $0.entries.filter { gone[$0.key] != $0.value } }
+            return true
+        }
+    }
+
+    private func removeFile() {
+        file.withLock { _ in
+            // A failure is logged, and takes the directory offline. It confirms nothing afterwards.
+            try? context.committing { () throws(FileError) in
+                try context.files.removeIfPresent([path])
+                try context.files.synchronizeDirectory(directory.path)
+            }
+        }
+    }
+
+    private func isWhole(_ id: TopicPartition, of topicID: TopicID) -> Bool {
+        guard let log = directory.log(id) else { return false }
+        return log.topicID == topicID && log.loss == nil && !log.isDamaged
+    }
+}
+
+extension RecoveryReport.Finding {
+    /// Whether it concerns only records that were not known to be on disk.
+    fileprivate var isTornEnd: Bool {
+        switch kind {
+        case .cut, .removedSegment: true
+        case .endsBelowRecoveryPoint, .missing, .damaged, .unchecked: false
+        }
+    }
+}
