@@ -67,6 +67,9 @@ extension ConfigurationKey {
             Apus only.
             """),
         .init(
+            "internal.self.healing.enable", .boolean, default: "true", .low, isInternal: true,
+            "For tests: with false, a broker neither watches nor repairs itself."),
+        .init(
             "replica.lag.time.max.ms", .long, default: "30000", limit: .atLeast(1), .high,
             """
             Milliseconds after which a follower that has not caught up with its leader is removed \
