@@ -61,6 +61,9 @@ package final class SimulatedDisk: FileSystem {
     /// What is on the disk now.
     package var state: DiskState { core.withLock { $0.state } }
 
+    /// Changes what is on the disk without the knowledge of the process that uses it.
+    func edit(_ body: (inout DiskState) -> Void) { core.withLock { body(&$0.state) } }
+
     /// Bytes in files that have a name.
     package var usedBytes: Int { core.withLock { $0.state.usedBytes } }
 

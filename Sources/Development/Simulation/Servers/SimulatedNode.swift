@@ -280,8 +280,9 @@ final class SimulatedNode: @unchecked Sendable {
         trace?(.info, "loses its power: \(survival)")
     }
 
-    /// Changes what is on the disk of a node that is down.
+    /// Changes what is on the disk, as an operator does by hand. The node may be running.
     func change(_ body: (inout DiskState) -> Void) {
+        run?.disk.edit(body)
         guard case .down(var content) = state else { return }
         body(&content)
         state = .down(content)
@@ -431,6 +432,9 @@ final class SimulatedNode: @unchecked Sendable {
 
     /// Its process has met a disk that was full, slow or broken.
     var hadDiskTrouble: Bool { run.map { $0.hadTrouble.isSet || $0.hadSlowDisk.isSet } ?? false }
+
+    /// A write of its process has found no room.
+    var hasRunOutOfRoom: Bool { run?.disk.refusedForRoom ?? 0 > 0 }
 
     /// Allows its process to give up, and calls `body` when it does.
     func expectToGiveUp(_ body: @escaping @Sendable () -> Void) {
