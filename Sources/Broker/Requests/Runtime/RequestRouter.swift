@@ -311,11 +311,21 @@ final class AnonymousSession: ConnectionHandler {
     private let router: RequestRouter
     private var memo = ConnectionMemo()
     private let principal = Principal.anonymous
+    private var isIdentified = false
 
     init(_ router: RequestRouter) { self.router = router }
 
     func received(frame: Bytes, on connection: any Connection) {
+        guard isIdentified || identify(connection, by: frame) else { return }
         router.serve(frame, on: connection, as: principal, &memo)
+    }
+
+    /// Returns false if that has closed the connection.
+    @inline(never) private func identify(_ connection: any Connection, by frame: Bytes) -> Bool {
+        isIdentified = true
+        router.identify(
+            connection, as: principal, hasClientIDOfNode: RequestRouter.hasClientIDOfNode(frame))
+        return !connection.isClosed
     }
 
     func receivingPaused(on _: any Connection) { memo.finishDeferred() }

@@ -46,6 +46,7 @@ final class ClientSession: ConnectionHandler {
     /// Questions what is served, before the login. A client that asks in a version of the future asks again.
     private var questions = 0
     private var hasSpoken = false
+    private var hasClientIDOfNode = false
     private var lastLogin: MonotonicTime?
     /// The offset of the metadata in which the user was last found.
     private var userChecked = Offset.none
@@ -81,7 +82,7 @@ final class ClientSession: ConnectionHandler {
     func receivingPaused(on _: any Connection) { memo.finishDeferred() }
 
     func received(frame: Bytes, on connection: any Connection) {
-        hasSpoken = true
+        if !hasSpoken { greet(connection, frame) }
         // Not every frame reaches the router.
         defer { if memo.deferred != nil, !connection.hasMoreInput { memo.finishDeferred() } }
         switch state {
@@ -93,7 +94,7 @@ final class ClientSession: ConnectionHandler {
                 }
                 let principal = name.map { Principal(user: $0) } ?? .anonymous
                 admit(Identity(principal: principal, mechanism: "", end: nil), on: connection)
-                router.serve(frame, on: connection, as: principal)
+                if !connection.isClosed { router.serve(frame, on: connection, as: principal) }
             } catch { refuse(connection, "\(error)") }
         case .loggingIn(var login, let mechanism, isBare: true):
             step(&login, mechanism, frame, on: connection) { answer in
@@ -110,6 +111,13 @@ final class ClientSession: ConnectionHandler {
                 router.reject(connection, "a malformed request: \(error)")
             }
         }
+    }
+
+    /// A client that is beyond the limits is disconnected before it logs in.
+    @inline(never) private func greet(_ connection: any Connection, _ frame: Bytes) {
+        (hasSpoken, hasClientIDOfNode) = (true, RequestRouter.hasClientIDOfNode(frame))
+        if !hasClientIDOfNode { connection.identify(asNode: false) }
+        if connection.isClosed { state = .refused }
     }
 
     private func take(_ frame: Bytes, on connection: any Connection) throws(DecodeError) {
@@ -249,7 +257,10 @@ final class ClientSession: ConnectionHandler {
     }
 
     private func admit(_ new: Identity, on connection: any Connection) {
-        if identity == nil { strangers.remove(connection) }
+        if identity == nil {
+            strangers.remove(connection)
+            router.identify(connection, as: new.principal, hasClientIDOfNode: hasClientIDOfNode)
+        }
         loginTimeout.cancel()
         (identity, state) = (new, .known)
         connection.limitFrames(to: router.frameLimit(for: new.principal, on: connection))

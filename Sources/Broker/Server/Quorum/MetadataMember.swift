@@ -218,6 +218,9 @@ extension Network {
             options.isForNodes =
                 options.isUnlimited
                 || configuration.controllerListeners.contains { $0.name == listener.name }
+            options.keepsPlacesForNodes =
+                configuration.canHavePeers
+                && (options.isForNodes || listener.name == configuration.interBrokerListenerName)
             options.leavesIPv6 =
                 listener.port != 0
                 && (configuration.listeners + configuration.controllerListeners).contains {

@@ -265,7 +265,7 @@ protocol ReadinessSource: AnyObject {
         }
         makeRoom()
         if !kept.isShort { return }
-        let greediest = connections.filter { !$0.mayWrite && !$0.isOfCluster }.max {
+        let greediest = connections.filter { !$0.mayWrite && $0.frameMemory != nil }.max {
             $0.keptBytes < $1.keptBytes
         }
         if let greediest, greediest.keptBytes > KeptMemory.modest {

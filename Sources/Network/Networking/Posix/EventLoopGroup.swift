@@ -69,17 +69,20 @@ package final class EventLoopGroup: Network {
     ) throws(NetworkError) -> any Listener {
         let (descriptor, address) = try Self.bindSocket(to: endpoint, options)
         let home = listeners.withLock { epollLoops[$0.count % epollLoops.count] }
+        let descriptors = DescriptorBudget(
+            limit: world.files.descriptorLimit, isForNodes: options.isForNodes)
+        let places =
+            options.keepsPlacesForNodes
+            ? NodePlaces(descriptors, frameBytes: frameMemory.limit) : nil
         let listener = SocketListener(
             name: name, endpoint: Endpoint(host: endpoint.host, port: address.endpoint.port),
-            descriptor: descriptor, loop: home, limits: limits,
-            isUnlimited: options.isUnlimited, backlog: options.backlog,
-            descriptors: DescriptorBudget(
-                limit: world.files.descriptorLimit, isForNodes: options.isForNodes),
+            descriptor: descriptor, loop: home, limits: limits, options: options,
+            descriptors: descriptors,
             makeRoom: { [epollLoops] in
                 for loop in epollLoops { loop.execute { loop.closeIdlest(of: name) } }
             },
-            accepted: { [weak self] descriptor, peer, makeHandler in
-                self?.adopt(descriptor, peer, name, options, makeHandler)
+            accepted: { [weak self] descriptor, peer, trial, makeHandler in
+                self?.adopt(descriptor, peer, name, options, places, trial, makeHandler)
                     ?? System.close(descriptor)
             })
         listeners.withLock { $0.append(listener) }
@@ -101,16 +104,17 @@ package final class EventLoopGroup: Network {
     /// Gives an accepted socket to the next loop in turn.
     private func adopt(
         _ descriptor: CInt, _ peer: Endpoint, _ listenerName: String, _ options: ListenerOptions,
-        _ makeHandler: @escaping HandlerFactory
+        _ places: NodePlaces?, _ trial: String?, _ makeHandler: @escaping HandlerFactory
     ) {
         let id = nextConnectionID.add(1, ordering: .relaxed).oldValue
         let loop = epollLoops[Int(id % UInt64(epollLoops.count))]
         let (limits, memory) = (limits, options.isUnlimited ? nil : frameMemory)
         loop.execute {
-            SocketConnection(
+            let connection = SocketConnection(
                 id: id, descriptor: descriptor, peer: peer, listenerName: listenerName, loop: loop,
-                options: options.connection, limits: limits, frameMemory: memory
-            ).start(makeHandler)
+                options: options.connection, limits: limits, frameMemory: memory, places: places)
+            connection.start(makeHandler)
+            if let trial { connection.beginTrial(refusal: trial) }
         }
     }
 

@@ -52,6 +52,8 @@ final class FrameMemory: Sendable {
 
     private let state: Mutex<State>
 
+    var limit: Int { state.withLock { $0.limit } }
+
     /// - Parameter limit: bytes.
     init(limit: Int) { state = Mutex(State(limit: limit)) }
 
@@ -70,12 +72,12 @@ final class FrameMemory: Sendable {
     }
 
     /// Gives back what was reserved for the connection's frame.
-    func release(_ bytes: Int, of connection: SocketConnection) {
+    func release(of connection: SocketConnection) {
         let waiting = state.withLock { state in
-            guard state.frames.removeValue(forKey: connection.id) != nil else {
+            guard let frame = state.frames.removeValue(forKey: connection.id) else {
                 return [SocketConnection]()
             }
-            state.reserve(-bytes)
+            state.reserve(-frame.bytes)
             defer { state.waiting = [] }
             return state.waiting
         }

@@ -124,10 +124,9 @@ extension SocketConnection {
             if tls == nil, count < body.count + next.count, !peerEnded { mayRead = false }
             let ofBody = min(count, body.count)
             let chunk = count > ofBody ? home.readStorage.claim(count - ofBody) : nil
-            let reserved = frames.reservedBytes
             if ofBody > 0, let frame = frames.received(ofBody) {
                 deliver(frame)
-                frameMemory?.release(reserved, of: self)
+                frameMemory?.release(of: self)
             }
             // A copy, because whoever keeps a slice keeps the whole storage.
             if let chunk { parse(isCrowded ? Bytes(chunk.array) : chunk) }
@@ -180,7 +179,7 @@ extension SocketConnection {
             case .frame(let frame):
                 hasMoreInput = cursor < chunk.count
                 deliver(frame)
-                if reserved > 0 { frameMemory?.release(reserved, of: self) }
+                if reserved > 0 { frameMemory?.release(of: self) }
                 if isOpen, cursor < chunk.count, hasHadItsTime() {
                     unparsed = chunk.slice(cursor..<chunk.count)
                     wantsNextTurn = true
@@ -205,7 +204,7 @@ extension SocketConnection {
     func dropFrameUnderWay() {
         let reserved = frames.reservedBytes
         frames = FrameAssembler(options.framing)
-        if reserved > 0 { frameMemory?.release(reserved, of: self) }
+        if reserved > 0 { frameMemory?.release(of: self) }
     }
 
     /// Returns false where the frame has to wait for memory.

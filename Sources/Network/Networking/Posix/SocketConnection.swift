@@ -33,8 +33,12 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
     /// nil for plain text.
     private(set) var tls: TLSSession?
     private let limits: ConnectionLimits?
-    /// nil for a connection of the cluster's own, which gets what it needs.
-    let frameMemory: FrameMemory?
+    /// nil if it gets what it needs.
+    var frameMemory: FrameMemory?
+    /// Whether it is known to be between nodes, so that it does not wait while clients crowd the loop.
+    var isOfCluster: Bool
+    let places: NodePlaces?
+    var standing = Standing.client
     private var registration: UInt64 = 0
     private var idleTimer: TimerToken?
     private var lingerTimer: TimerToken?
@@ -92,7 +96,7 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
     init(
         id: UInt64, descriptor: CInt, peer: Endpoint, listenerName: String, loop: EpollLoop,
         options: ConnectionOptions, limits: ConnectionLimits?, frameMemory: FrameMemory?,
-        host: String = ""
+        places: NodePlaces? = nil, host: String = ""
     ) {
         self.id = id
         self.descriptor = descriptor
@@ -104,6 +108,8 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
         self.options = options
         self.limits = limits
         self.frameMemory = frameMemory
+        self.places = places
+        isOfCluster = frameMemory == nil
         takesLong = frameMemory != nil
         frames = FrameAssembler(options.framing)
         frameLimit = options.maximumFrameBytes
@@ -121,8 +127,6 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
         if case .closed = phase { return true }
         return false
     }
-
-    var isOfCluster: Bool { frameMemory == nil }
 
     var keptBytes: Int { memoryUse.kept }
 
@@ -262,6 +266,7 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
         for timer in [idleTimer, lingerTimer, memoryTimer] {
             if let timer { home.cancel(timer) }
         }
+        giveUpStanding()
         home.unregister(registration)
         tls.take()?.close()
         System.close(descriptor)

@@ -3,7 +3,8 @@ internal import CApusPlatform
 internal import Glibc
 internal import Synchronization
 
-/// A listening socket on one loop. Connections within the limits are passed on; others are closed.
+/// A listening socket on one loop. Connections within the limits are passed on; others are closed,
+/// or passed on for a trial (`NodePlaces`).
 /// Before `listen` the system refuses connections. From then until `accept` it keeps as many as its
 /// backlog holds.
 ///
@@ -31,10 +32,11 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
     private let home: EpollLoop
     private let limits: ConnectionLimits
     private let isUnlimited: Bool
+    private let holdsTrials: Bool
     private let descriptors: DescriptorBudget
     private let makeRoom: @Sendable () -> Void
     private var nextRoomMaking = MonotonicTime(nanoseconds: .min)
-    private let accepted: @Sendable (CInt, Endpoint, @escaping HandlerFactory) -> Void
+    private let accepted: @Sendable (CInt, Endpoint, String?, @escaping HandlerFactory) -> Void
     /// The backlog to listen with; nil once the socket listens or is closed.
     private let pendingBacklog: Mutex<Int?>
     private var state = State.bound
@@ -46,20 +48,20 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
     /// - Parameters:
     ///   - descriptor: a bound, non-blocking socket, owned from here on.
     ///   - makeRoom: closes some idle connections of this listener.
-    ///   - accepted: takes over a connected socket that is counted in `limits`.
+    ///   - accepted: takes over a connected socket that is counted in `limits`. One that is on trial comes with the reason.
     init(
         name: String, endpoint: Endpoint, descriptor: CInt, loop: EpollLoop,
-        limits: ConnectionLimits, isUnlimited: Bool, backlog: Int, descriptors: DescriptorBudget,
+        limits: ConnectionLimits, options: ListenerOptions, descriptors: DescriptorBudget,
         makeRoom: @escaping @Sendable () -> Void,
-        accepted: @escaping @Sendable (CInt, Endpoint, @escaping HandlerFactory) -> Void
+        accepted: @escaping @Sendable (CInt, Endpoint, String?, @escaping HandlerFactory) -> Void
     ) {
         self.name = name
         self.endpoint = endpoint
         self.descriptor = descriptor
         home = loop
         self.limits = limits
-        self.isUnlimited = isUnlimited
-        pendingBacklog = Mutex(backlog)
+        (isUnlimited, holdsTrials) = (options.isUnlimited, options.keepsPlacesForNodes)
+        pendingBacklog = Mutex(options.backlog)
         self.descriptors = descriptors
         self.makeRoom = makeRoom
         self.accepted = accepted
@@ -187,23 +189,38 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
             nextRoomMaking = home.now.adding(milliseconds: Self.pauseMilliseconds)
             makeRoom()
         }
+        var trial: String?
         if socket >= descriptors.full {
-            home.peerLog.write(
-                .warn, at: home.now,
-                "refused the connection of \(peer) to \(name): the node needs the remaining file descriptors "
-                    + "itself (ulimit -n)")
-            return System.close(socket)
+            let reason = "the node needs the remaining file descriptors itself (ulimit -n)"
+            guard holdsTrials, socket < descriptors.exhausted else {
+                logRefusal(of: peer, reason)
+                return System.close(socket)
+            }
+            trial = reason
         }
-        if let refusal = limits.acquire(peer.host, on: name, at: home.now, beyondTotal: isUnlimited)
-        {
-            home.peerLog.write(
-                .warn, at: home.now, "refused the connection of \(peer) to \(name): \(refusal)")
+        var refusal = acquire(peer, isOnTrial: trial != nil)
+        if holdsTrials, let first = refusal, first.isForLackOfRoom {
+            (trial, refusal) = ("\(first)", acquire(peer, isOnTrial: true))
+        }
+        if let refusal {
+            logRefusal(of: peer, "\(refusal)")
             if case .rate(_, _, let delay) = refusal, held.count < Self.heldLimit {
                 return hold(socket, milliseconds: delay)
             }
             return System.close(socket)
         }
-        if let makeHandler { accepted(socket, peer, makeHandler) }
+        if let makeHandler { accepted(socket, peer, trial, makeHandler) }
+    }
+
+    private func acquire(_ peer: Endpoint, isOnTrial: Bool) -> ConnectionLimits.Refusal? {
+        limits.acquire(
+            peer.host, on: name, at: home.now, beyondTotal: isUnlimited || isOnTrial,
+            beyondListener: isOnTrial)
+    }
+
+    private func logRefusal(of peer: Endpoint, _ reason: String) {
+        home.peerLog.write(
+            .warn, at: home.now, "refused the connection of \(peer) to \(name): \(reason)")
     }
 
     /// Closes a socket later, so that its client does not try again at once.

@@ -84,6 +84,10 @@ package protocol Connection: AnyObject, Sendable {
     /// From the next frame on a longer one closes the connection; nil for what its options say. On the loop.
     func limitFrames(to bytes: Int?)
 
+    /// Says whether the peer is another node. If it is not, and was accepted beyond the limits, the connection is closed
+    /// (`ListenerOptions.keepsPlacesForNodes`). On the loop.
+    func identify(asNode isNode: Bool)
+
     /// Takes the next place in the order of replies. It counts as the reply to the frame that the
     /// handler is just being given, if it is: reading stops while too much of what was received has
     /// no reply yet.
@@ -205,6 +209,7 @@ extension Connection {
     package var peerCertificateName: String? { nil }
     package var hasMoreInput: Bool { false }
     package func limitFrames(to _: Int?) {}
+    package func identify(asNode _: Bool) {}
     package func startTLS(_: TLSContext, host _: String) -> Bool { false }
     package func complete(_ slot: ReplySlot, withFrame frame: Bytes) {
         complete(slot, with: [.bytes(frame)])

@@ -61,6 +61,9 @@ package struct ListenerOptions: Sendable {
     package var isUnlimited = false
     /// Other nodes connect here, and clients elsewhere. It may use more of the descriptors (`DescriptorBudget`).
     package var isForNodes = false
+    /// Other nodes connect here, perhaps beside clients. They are admitted when the limits are reached, and their requests
+    /// have memory of their own. The handler must call `Connection.identify`.
+    package var keepsPlacesForNodes = false
     /// Whether `0.0.0.0` leaves IPv6 to another listener with the same port.
     package var leavesIPv6 = false
 

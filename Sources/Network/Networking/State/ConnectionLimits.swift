@@ -77,16 +77,19 @@ package final class ConnectionLimits: Sendable {
 
     /// Counts one more connection from `address`, or says why there may be none.
     ///
-    /// - Parameter beyondTotal: exempt from the total number and rate, but not from those of its address
-    ///   and its listener.
+    /// - Parameters:
+    ///   - beyondTotal: exempt from the total number and rate, but not from those of its address and its listener.
+    ///   - beyondListener: exempt from its listener's number.
     func acquire(
         _ address: String, on listener: String = "", at now: MonotonicTime,
-        beyondTotal: Bool = false
+        beyondTotal: Bool = false, beyondListener: Bool = false
     ) -> Refusal? {
         state.withLock { state in
             if !beyondTotal, state.total >= state.maximum { return .total(limit: state.maximum) }
             let own = state.listeners[listener]
-            if let limit = own?.maximum, state.byListener[listener, default: 0] >= limit {
+            if !beyondListener, let limit = own?.maximum,
+                state.byListener[listener, default: 0] >= limit
+            {
                 return .listener(listener, limit: limit)
             }
             let perAddress = state.overrides[address] ?? state.maximumPerAddress
@@ -120,6 +123,14 @@ package final class ConnectionLimits: Sendable {
         case listener(String, limit: Int)
         case address(String, limit: Int)
         case rate(String, limit: Int, holdMilliseconds: Int64)
+
+        /// Whether the connections of other addresses can be the reason.
+        var isForLackOfRoom: Bool {
+            switch self {
+            case .total, .listener: true
+            case .address, .rate: false
+            }
+        }
 
         var description: String {
             switch self {

@@ -1,0 +1,36 @@
+internal import Synchronization
+
+/// What a listener keeps for other nodes, so that clients cannot lock them out. Callable from any loop.
+///
+/// Nobody knows who has connected before the first request. So a connection that the limits refuse is accepted *on trial*,
+/// until its handler says who it is (`Connection.identify`). A client is then disconnected, and a node takes a *place*.
+/// Nodes within the limits take places too, because those come with memory of their own.
+///
+/// Both kinds are bounded. The oldest trial makes room for a new one, and a node without a place counts as a client.
+final class NodePlaces: Sendable {
+    /// How long a trial may last.
+    static let trialMilliseconds: Int64 = 10_000
+
+    let trials: NewestConnections
+    /// For the partly received requests of nodes.
+    let memory: FrameMemory
+    private let free: Mutex<Int>
+
+    /// - Parameter frameBytes: what the partly received requests of clients may take.
+    init(_ descriptors: DescriptorBudget, frameBytes: Int) {
+        trials = NewestConnections(limit: descriptors.trials)
+        memory = FrameMemory(limit: frameBytes / 8)
+        free = Mutex(descriptors.places)
+    }
+
+    /// Returns false if all places are taken.
+    func take() -> Bool {
+        free.withLock { free in
+            if free == 0 { return false }
+            free -= 1
+            return true
+        }
+    }
+
+    func release() { free.withLock { $0 += 1 } }
+}
