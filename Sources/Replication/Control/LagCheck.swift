@@ -7,30 +7,41 @@ internal import ApusWireProtocol
 /// Keeps followers from holding up the partitions that this broker leads.
 ///
 /// - One that lags for `replica.lag.time.max.ms` leaves the in-sync set.
-/// - One that sends no Fetch at all is *silent*, much sooner. If a commit waits for it, it leaves the in-sync set,
-///   provided that acks=all can do without it.
-/// - If several followers are in sync and all are silent, the fault is more likely this broker's. It asks the controller
-///   to let one of them lead. Where that is refused, they leave as above.
+/// - One that sends no Fetch at all is *silent*, much sooner (`FollowerHistory`). If a commit waits for it, it leaves the
+///   in-sync set, provided that acks=all can do without it.
+/// - If several are silent, the fault is more likely this broker's. It asks the controller to let another replica
+///   lead (`Handovers`).
 ///
 /// Silence is counted in ticks, so that a paused process does not blame its followers. The checks take partitions'
 /// locks, so they run on a client loop and not on the control loop.
 package final class LagCheck: Sendable {
+    /// A partition that this broker leads, and its other replicas that are in sync or could join.
+    private struct Led {
+        let partition: Partition
+        let image: PartitionImage
+        let followers: [BrokerID]
+    }
+
+    private typealias Offer = (led: Led, witnesses: [BrokerID])
+
     private final class State {
-        /// The partitions that this broker leads with followers in sync, as of the metadata at `offset`.
-        var led: [(partition: Partition, image: PartitionImage)] = []
+        /// As of the metadata at `offset`, like the two sets.
+        var led: [Led] = []
         var followers: Set<BrokerID> = []
+        var inSync: Set<BrokerID> = []
         var offset = Offset.none
-        var isHandingOver = false
+        var history: FollowerHistory
+        var handovers = Handovers()
+        var requestsInFlight = 0
+
+        init(silenceTicks: Int) { history = FollowerHistory(silenceTicks: silenceTicks) }
     }
 
     private static let tickMilliseconds: Int64 = 1000
-    /// Ticks for which the controller may take up a handover.
-    private static let handoverTicks = 3
     /// Partitions in one request.
     private static let limit = 2000
 
     private let partitions: PartitionSet
-    private let silenceTicks: Int
     private let scope: Scope
     private let bound: LoopBound<State>
 
@@ -38,16 +49,16 @@ package final class LagCheck: Sendable {
 
     package init(_ partitions: PartitionSet, silenceSeconds: Int, loop: any EventLoop) {
         self.partitions = partitions
-        silenceTicks = silenceSeconds
         scope = Scope(on: loop)
-        bound = LoopBound(State(), on: loop)
+        bound = LoopBound(State(silenceTicks: silenceSeconds), on: loop)
     }
 
     /// - Parameter milliseconds: between two checks for lag.
     package func start(every milliseconds: Int64) {
+        let heals = partitions.view.now.settings.layers.values.bool("internal.self.healing.enable")
         scope.execute { [self] in
             repeatedly(after: max(milliseconds, 1), partitions.checkLag)
-            repeatedly(after: Self.tickMilliseconds, checkSilence)
+            if heals { repeatedly(after: Self.tickMilliseconds, checkSilence) }
         }
     }
 
@@ -66,26 +77,20 @@ package final class LagCheck: Sendable {
     }
 
     private func checkSilence() {
-        let view = partitions.view.now
-        if state.offset != view.image.provenance.offset { findFollowers(in: view) }
-        let ticks = partitions.view.liveness.tick(expecting: state.followers)
-        let silent = Set(ticks.filter { $0.value >= silenceTicks }.keys)
+        tick()
+        let silent = state.history.silent
         if silent.isEmpty { return }
-        let (node, minimum) = (view.settings.nodeID, view.settings.topicDefaults.minInSyncReplicas)
-        var handovers: [(topic: TopicID, partition: PartitionImage)] = []
+        var offers: [Offer] = []
         var shrinking: [TopicPartition] = []
-        for (partition, image) in state.led where image.isr.contains(where: silent.contains) {
-            let followers = image.isr.filter { $0 != node }
-            let shortest = followers.map { ticks[$0] ?? 0 }.min() ?? 0
-            // Followers that lose their links together are found silent a tick apart.
-            if followers.count > 1, shortest >= silenceTicks - 1, partition.hasUncommitted,
-                view.image.mayWithdraw(
-                    node, from: image, of: partition.topicID, brokerMinimum: minimum)
-            {
-                handovers.append((partition.topicID, image))
-                if shortest < silenceTicks + Self.handoverTicks { continue }
+        for led in state.led where led.followers.contains(where: silent.contains) {
+            guard let situation = situation(of: led) else { continue }
+            let verdict = state.handovers.judge(
+                led.partition.id, situation, silent: silent, fading: state.history.fading,
+                canOffer: state.requestsInFlight == 0)
+            if !verdict.witnesses.isEmpty { offers.append((led, verdict.witnesses)) }
+            if verdict.removesSilent, led.partition.remove(silent) {
+                shrinking.append(led.partition.id)
             }
-            if partition.remove(silent) { shrinking.append(partition.id) }
         }
         let names = silent.sorted().map { "\($0)" }.joined(separator: ", ")
         if !shrinking.isEmpty {
@@ -93,25 +98,69 @@ package final class LagCheck: Sendable {
                 "followers do not fetch (\(names)), and are to leave the in-sync replicas of \(shrinking.firstFew)"
             )
         }
-        if handovers.isEmpty || state.isHandingOver { return }
+        if offers.isEmpty { return }
         partitions.context.warn(
             "no follower fetches (\(names)): this broker offers them its partitions")
-        state.isHandingOver = true
+        for start in stride(from: 0, to: offers.count, by: Self.limit) {
+            send(offers[start...].prefix(Self.limit))
+        }
+    }
+
+    private func tick() {
+        let (view, liveness) = (partitions.view.now, partitions.view.liveness)
+        if state.offset != view.image.provenance.offset { findFollowers(in: view) }
+        state.handovers.tick()
+        state.history.tick(liveness.tick(expecting: state.followers), inSync: state.inSync)
+        for id in liveness.putOnProbation(state.history.onProbation).sorted() {
+            partitions.context.warn(
+                "broker \(id) fetches on and off: until it is steady, it joins only the in-sync replicas that need it"
+            )
+        }
+    }
+
+    /// nil if nobody has used the partition in this leader epoch.
+    private func situation(of led: Led) -> Handovers.Situation? {
+        led.partition.commits.map { commits in
+            Handovers.Situation(
+                inSync: led.followers.filter(led.image.isr.contains),
+                outOfSync: led.followers.filter { !led.image.isr.contains($0) },
+                hasEligible: led.image.eligibleLeaderReplicas.contains(
+                    where: led.followers.contains),
+                commits: commits)
+        }
+    }
+
+    /// The outcome arrives with the metadata.
+    private func send(_ offers: ArraySlice<Offer>) {
+        var request = AlterPartitionRequest()
+        for (led, witnesses) in offers {
+            var data = AlterPartitionRequest.PartitionData(withdrawingFrom: led.image)
+            data.silentFollowers = witnesses
+            let topic = led.partition.topicID
+            if request.topics.last?.topicId != topic {
+                request.topics.append(.with { $0.topicId = topic })
+            }
+            request.topics[request.topics.count - 1].partitions.append(data)
+        }
+        state.requestsInFlight += 1
         partitions.context.alterPartition(
-            AlterPartitionRequest(withdrawingFrom: handovers.prefix(Self.limit)),
-            scope.callback { [self] _ in state.isHandingOver = false })
+            request, scope.callback { [self] _ in state.requestsInFlight -= 1 })
     }
 
     private func findFollowers(in view: ClusterView) {
+        let node = view.settings.nodeID
         state.led = view.image.topicsByName.flatMap { topic in
             zip(view.ledPartitions(of: topic.name), topic.partitions).compactMap {
-                partition, image in
-                image.isr.count > 1 ? partition.map { ($0, image) } : nil
+                partition, image -> Led? in
+                guard let partition, image.replicas.count > 1 else { return nil }
+                let followers = image.replicas.filter {
+                    $0 != node && (image.isr.contains($0) || view.image.isAble($0, for: image))
+                }
+                return Led(partition: partition, image: image, followers: followers)
             }
         }
-        state.followers = Set(state.led.lazy.flatMap(\.image.isr)).subtracting([
-            view.settings.nodeID
-        ])
+        state.followers = Set(state.led.lazy.flatMap(\.followers))
+        state.inSync = Set(state.led.lazy.flatMap(\.image.isr))
         state.offset = view.image.provenance.offset
     }
 }

@@ -13,6 +13,9 @@ internal import ApusWireProtocol
 /// While a broker is unreachable, it joins no in-sync set here that can do without it. So no election gives it a
 /// partition that its followers could not fetch.
 ///
+/// While the fetcher has nothing to ask for, as on a full disk, the probe is an empty Fetch at each tick. Otherwise the
+/// leader would take this broker for one that cannot reach it (`Handovers`).
+///
 /// For its fetcher's loop only.
 final class LeaderReach {
     private static let tickMilliseconds: Int64 = 1000
@@ -39,13 +42,18 @@ final class LeaderReach {
 
     /// Watches for as long as `isFollowed`, or the broker is doubted.
     ///
-    /// - Parameter recovered: called when a probe finds an unreachable broker again.
-    func watch(while isFollowed: @escaping () -> Bool, recovered: @escaping () -> Void) {
+    /// - Parameters:
+    ///   - idleFetch: the empty Fetch, if one is due.
+    ///   - recovered: called when a probe finds an unreachable broker again.
+    func watch(
+        while isFollowed: @escaping () -> Bool, idleFetch: @escaping () -> FetchRequest?,
+        recovered: @escaping () -> Void
+    ) {
         if timer.isSet { return }
         timer.set(after: Self.tickMilliseconds) { [self] in
             guard isFollowed() || silentTicks >= Self.doubtTicks else { return noteResponse() }
-            tick(recovered)
-            watch(while: isFollowed, recovered: recovered)
+            tick(idleFetch, recovered)
+            watch(while: isFollowed, idleFetch: idleFetch, recovered: recovered)
         }
     }
 
@@ -56,18 +64,24 @@ final class LeaderReach {
 
     func stop() { probes.close() }
 
-    private func tick(_ recovered: @escaping () -> Void) {
+    private func tick(_ idleFetch: () -> FetchRequest?, _ recovered: @escaping () -> Void) {
         guard view.now.image.broker(leader)?.isFenced == false else { return noteResponse() }
         silentTicks += 1
         if silentTicks == Self.unreachableTicks {
             view.liveness.note(leader, isReached: false)
             log(.warn, "cannot reach broker \(leader), although it is not fenced")
         }
-        guard silentTicks >= Self.doubtTicks, !isProbing, let link = probes.link(to: leader) else {
-            return
+        if let request = idleFetch() {
+            probe(with: request, recovered)
+        } else if silentTicks >= Self.doubtTicks {
+            probe(with: ApiVersionsRequest.ofThisNode, recovered)
         }
+    }
+
+    private func probe(with request: some RequestMessage, _ recovered: @escaping () -> Void) {
+        guard !isProbing, let link = probes.link(to: leader) else { return }
         isProbing = true
-        link.call(ApiVersionsRequest.ofThisNode, within: Self.probeMilliseconds) { [self] result in
+        link.call(request, within: Self.probeMilliseconds) { [self] result in
             isProbing = false
             guard case .success = result, timer.isSet else { return }
             let wasUnreachable = isUnreachable

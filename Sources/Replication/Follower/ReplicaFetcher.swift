@@ -140,6 +140,8 @@ final class ReplicaFetcher {
         if new.isEmpty { return }
         reach.watch { [self] in
             !followed.isEmpty
+        } idleFetch: { [self] in
+            idleFetch()
         } recovered: { [peers] in
             // The connection may take long to notice that the link is back.
             peers.close()
@@ -185,9 +187,7 @@ final class ReplicaFetcher {
         guard let link = currentLink() else { return retryLink() }
         let next = session.nextRequest(all: followed.keys) { [self] in position(of: $0) }
         guard let number = next?.number, var request = next?.request else { return }
-        request.replicaId = own.id.rawValue
-        (request.replicaState.replicaId, request.replicaState.replicaEpoch) =
-            (own.id.rawValue, own.brokerEpoch.rawValue)
+        request.setSender(own)
         (request.minBytes, request.maxBytes) = (1, Self.maxBytes)
         // The first response has the session's id, so the leader must not hold it.
         request.maxWaitMs = request.sessionEpoch == 0 ? 0 : Self.maxWait
@@ -206,6 +206,17 @@ final class ReplicaFetcher {
                 // The leader may hold the other request, and records would wait for its end.
                 if requestsInFlight == 0 || isFetchOwed { fetchSoon() }
             })
+    }
+
+    /// nil while a request is under way, or a commit may wait for this broker: then its silence must show.
+    private func idleFetch() -> FetchRequest? {
+        guard requestsInFlight == 0, !followed.isEmpty, case let image = view.now.image,
+            followed.keys.allSatisfy({ image.partition($0)?.isr.contains(own.id) != true })
+        else { return nil }
+        var request = FetchRequest()
+        request.setSender(own)
+        request.sessionEpoch = -1
+        return request
     }
 
     /// nil if the partition is not to be fetched now. It must not touch the session, which is calling.
@@ -531,6 +542,14 @@ final class ReplicaFetcher {
     private func fetchSoon(at time: MonotonicTime) {
         if let due = nextFetch.deadline, due <= time { return }
         nextFetch.set(at: time) { [self] in fetchSoon() }
+    }
+}
+
+extension FetchRequest {
+    fileprivate mutating func setSender(_ follower: FetchingFollower) {
+        replicaId = follower.id.rawValue
+        (replicaState.replicaId, replicaState.replicaEpoch) =
+            (follower.id.rawValue, follower.brokerEpoch.rawValue)
     }
 }
 

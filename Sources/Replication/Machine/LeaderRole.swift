@@ -66,6 +66,22 @@ package struct LeaderRole: Sendable {
         package let partitionEpoch: PartitionEpoch
     }
 
+    /// How commits stand, for the decision on a handover.
+    package struct Commits: Sendable {
+        /// As many replicas must be in sync for acks=all.
+        package var minimum: Int
+        /// Records wait for a follower, or acks=all is refused.
+        package var areHeldUp: Bool
+        /// This broker has taken records while too few replicas were in sync, or may have before it was elected.
+        package var hasGrownBelowMinimum: Bool
+    }
+
+    private static let never = MonotonicTime(nanoseconds: .min)
+    /// After a handover, the replicas that are welcome have so long to join first.
+    private static let headStartMilliseconds: Int64 = 1000
+    /// A member that has lagged for so long is not relied on.
+    private static let doubtMilliseconds: Int64 = 2000
+
     package let leader: BrokerID
     package let epoch: LeaderEpoch
     /// Where this leader's first record is, or will be.
@@ -80,15 +96,20 @@ package struct LeaderRole: Sendable {
     private var followers = Followers()
     /// Sent to the controller, and not answered yet.
     private var pending: Proposal?
+    private let started: MonotonicTime
+    /// The log's end when the in-sync set became too small for acks=all.
+    private var endAtMinimum: Offset
 
     /// - Parameters:
     ///   - logEnd: the leader's log end at the start of its leader epoch.
     ///   - highWatermark: the last one known from before; what is above it waits for the followers.
     ///   - minimum: replicas that must be in sync for acks=all.
     ///   - maxLag: `replica.lag.time.max.ms`
+    ///   - hasTakenOver: it followed another leader until this epoch.
     package init(
         leader: BrokerID, epoch: LeaderEpoch, assignment: Assignment, logEnd: Offset,
-        highWatermark: Offset, minimum: Int, maxLag: Int64 = 30_000, at now: MonotonicTime
+        highWatermark: Offset, minimum: Int, maxLag: Int64 = 30_000, hasTakenOver: Bool = false,
+        at now: MonotonicTime
     ) {
         self.maxLag = maxLag
         self.leader = leader
@@ -98,6 +119,8 @@ package struct LeaderRole: Sendable {
         self.minimum = minimum
         epochStart = logEnd
         self.highWatermark = min(highWatermark, logEnd)
+        started = now
+        endAtMinimum = hasTakenOver ? logEnd : min(highWatermark, logEnd)
         for replica in assignment.inSync where replica != leader {
             // Nothing is known of it yet; it gets the time to fetch.
             followers[replica] = Follower(
@@ -121,6 +144,12 @@ package struct LeaderRole: Sendable {
 
     /// Whether records wait for a follower.
     package var hasUncommitted: Bool { highWatermark < logEnd }
+
+    package var commits: Commits {
+        Commits(
+            minimum: minimum, areHeldUp: hasUncommitted || !hasMinimum,
+            hasGrownBelowMinimum: !hasMinimum && logEnd > endAtMinimum)
+    }
 
     /// Whether the logs of all replicas that live begin at the offset or after it.
     package func allBegin(at start: Offset, mayJoin: MayJoin) -> Bool {
@@ -172,7 +201,7 @@ package struct LeaderRole: Sendable {
     ) -> Bool {
         guard replica != leader, assignment.replicas.contains(replica) else { return false }
         let before = followers[replica]
-        var caughtUp = before?.caughtUp ?? MonotonicTime(nanoseconds: .min)
+        var caughtUp = before?.caughtUp ?? Self.never
         if progress.logEnd >= logEnd {
             caughtUp = max(caughtUp, now)
         } else if let last = before?.lastFetch, progress.logEnd >= last.leaderEnd {
@@ -188,6 +217,7 @@ package struct LeaderRole: Sendable {
     package mutating func use(
         _ new: Assignment, minimum: Int, at now: MonotonicTime, mayJoin: MayJoin
     ) -> Bool {
+        if hasMinimum { endAtMinimum = logEnd }
         self.minimum = minimum
         if new.partitionEpoch >= assignment.partitionEpoch {
             // A replica that is removed without lagging has left by itself, or was fenced. The high
@@ -211,6 +241,14 @@ package struct LeaderRole: Sendable {
         return advance(at: now, mayJoin)
     }
 
+    /// The high watermark stops waiting for those of these followers that were only about to join.
+    package mutating func stopAwaiting(_ silent: Set<BrokerID>) {
+        for replica in assignment.replicas
+        where silent.contains(replica) && !assignment.inSync.contains(replica) {
+            followers[replica]?.caughtUp = Self.never
+        }
+    }
+
     /// The controller has refused the proposal for certain.
     package mutating func proposalRefused() { pending = nil }
 
@@ -218,14 +256,20 @@ package struct LeaderRole: Sendable {
 
     /// A follower that has everything joins. nil while another proposal is under way.
     ///
-    /// - Parameter isReached: if not, it could not lead, so it joins only if acks=all needs it.
+    /// - Parameter isWelcome: if not, it joins only if acks=all needs it, and no commit waits for it until then.
     package mutating func proposeJoining(
-        _ replica: BrokerID, mayJoin: MayJoin, isReached: @autoclosure () -> Bool = true
+        _ replica: BrokerID, mayJoin: MayJoin, isWelcome: @autoclosure () -> Bool = true
     ) -> Proposal? {
-        guard pending == nil, !assignment.inSync.contains(replica),
-            let progress = followers[replica]?.progress, progress.logEnd >= highWatermark,
-            progress.logEnd >= epochStart, mayJoin(replica, progress.brokerEpoch),
-            !hasMinimum || isReached()
+        guard !assignment.inSync.contains(replica), let follower = followers[replica] else {
+            return nil
+        }
+        guard isWelcome() || needsAnyReplica(at: follower.lastFetch.time) else {
+            followers[replica]?.caughtUp = Self.never
+            return nil
+        }
+        let progress = follower.progress
+        guard pending == nil, progress.logEnd >= highWatermark, progress.logEnd >= epochStart,
+            mayJoin(replica, progress.brokerEpoch)
         else { return nil }
         return propose(assignment.inSync + [replica])
     }
@@ -252,6 +296,14 @@ package struct LeaderRole: Sendable {
         return propose(staying)
     }
 
+    /// Whether too few members keep up for acks=all.
+    private func needsAnyReplica(at now: MonotonicTime) -> Bool {
+        let reliable = assignment.inSync.count {
+            $0 == leader || isCaughtUp($0, at: now, within: Self.doubtMilliseconds)
+        }
+        return reliable < minimum && now >= started.adding(milliseconds: Self.headStartMilliseconds)
+    }
+
     private mutating func propose(_ inSync: [BrokerID]) -> Proposal {
         let proposal = Proposal(
             leaderEpoch: epoch,
@@ -264,10 +316,12 @@ package struct LeaderRole: Sendable {
 
     // MARK: The high watermark
 
-    private func isCaughtUp(_ replica: BrokerID, at now: MonotonicTime) -> Bool {
+    private func isCaughtUp(_ replica: BrokerID, at now: MonotonicTime, within lag: Int64? = nil)
+        -> Bool
+    {
         guard let follower = followers[replica] else { return false }
         return follower.progress.logEnd == logEnd
-            || now <= follower.caughtUp.adding(milliseconds: maxLag)
+            || now <= follower.caughtUp.adding(milliseconds: lag ?? maxLag)
     }
 
     private mutating func advance(at now: MonotonicTime, _ mayJoin: MayJoin) -> Bool {

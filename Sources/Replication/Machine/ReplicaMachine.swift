@@ -60,6 +60,8 @@ package struct ReplicaMachine: Sendable {
     private let maxLag: Int64
     private var minInSyncReplicas: Int
     private var moveCount: Int32 = 0
+    /// Another broker led in the epoch before this one.
+    private var hasFollowed = false
     package private(set) var phase = Phase.idle
     package private(set) var leadership: Leadership
     /// nil until the leader epoch is first used, because starting it opens the log's files. It is stored
@@ -114,17 +116,17 @@ package struct ReplicaMachine: Sendable {
 
     /// A follower has fetched, and its log matches the leader's up to its end.
     ///
-    /// - Parameter isReached: this broker could fetch from that one in turn.
+    /// - Parameter isWelcome: as `Liveness.welcomes`.
     package mutating func fetched(
         by follower: BrokerID, _ progress: LeaderRole.Progress, at now: MonotonicTime,
-        mayJoin: LeaderRole.MayJoin, isReached: @autoclosure () -> Bool = true
+        mayJoin: LeaderRole.MayJoin, isWelcome: @autoclosure () -> Bool = true
     ) -> Effects {
         precondition(isLeading, "only a leader counts the progress of followers")
         var effects: Effects = []
         if role?.fetched(by: follower, progress, at: now, mayJoin: mayJoin) == true {
             effects.insert(.highWatermarkMoved)
         }
-        if role?.proposeJoining(follower, mayJoin: mayJoin, isReached: isReached()) != nil {
+        if role?.proposeJoining(follower, mayJoin: mayJoin, isWelcome: isWelcome()) != nil {
             effects.insert(.propose)
         }
         return effects
@@ -148,13 +150,16 @@ package struct ReplicaMachine: Sendable {
             role = LeaderRole(
                 leader: node, epoch: leadership.epoch, assignment: leadership.assignment,
                 logEnd: logEnd, highWatermark: highWatermark, minimum: requiredInSync,
-                maxLag: maxLag, at: now)
+                maxLag: maxLag, hasTakenOver: hasFollowed, at: now)
         case .lagCheckDue:
             guard isLeading else { break }
             if role?.proposeLeaving(at: now) != nil { effects.insert(.propose) }
             advanceHighWatermark(at: now, mayJoin)
         case .followersSilent(let silent):
-            if isLeading, role?.proposeLeaving(silent: silent) != nil { effects.insert(.propose) }
+            guard isLeading else { break }
+            if role?.proposeLeaving(silent: silent) != nil { effects.insert(.propose) }
+            role?.stopAwaiting(silent)
+            advanceHighWatermark(at: now, mayJoin)
         // The metadata may have ended a proposal before its response arrives. That response must not end
         // the next proposal, whose replicas the high watermark has to wait for.
         case .proposalAccepted(let proposal, let inSync, let partitionEpoch):
@@ -211,6 +216,7 @@ package struct ReplicaMachine: Sendable {
         let old = leadership
         if new.epoch > old.epoch {
             (leadership, role) = (new, nil)
+            hasFollowed = old.leader != node && old.leader != .none
             if canMove { phase = electedPhase }
             #if APUS_SABOTAGE
             if phase == .truncating, isSabotaged("electedDuringTruncation") { phase = electedPhase }

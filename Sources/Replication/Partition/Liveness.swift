@@ -20,6 +20,7 @@ package final class Liveness: Sendable {
         /// For each follower that should fetch, the ticks since it did.
         var followers: [BrokerID: Int] = [:]
         var unreachable: Set<BrokerID> = []
+        var onProbation: Set<BrokerID> = []
     }
 
     package static let selfFencedReason =
@@ -81,7 +82,16 @@ package final class Liveness: Sendable {
         }
     }
 
-    func reaches(_ broker: BrokerID) -> Bool { state.withLock { !$0.unreachable.contains(broker) } }
+    /// Replaces the followers that are on probation (`FollowerHistory`), and returns the new ones.
+    func putOnProbation(_ followers: Set<BrokerID>) -> Set<BrokerID> {
+        state.withLock { followers.subtracting(exchange(&$0.onProbation, with: followers)) }
+    }
+
+    /// Whether a follower may join in-sync sets that can do without it. One that is on probation would hold up
+    /// commits, and one that this broker cannot reach could not lead.
+    func welcomes(_ broker: BrokerID) -> Bool {
+        state.withLock { !$0.unreachable.contains(broker) && !$0.onProbation.contains(broker) }
+    }
 
     func note(_ broker: BrokerID, isReached: Bool) {
         state.withLock { state in

@@ -246,8 +246,8 @@ extension Partition {
         }
     }
 
-    /// Whether this broker leads, and has records that wait for a follower.
-    var hasUncommitted: Bool { withState { $0.machine.role?.hasUncommitted ?? false } }
+    /// nil unless this broker leads, and has started its epoch.
+    var commits: LeaderRole.Commits? { withState { $0.machine.role?.commits } }
 
     /// Proposes to remove those of these followers for which a commit waits. Returns whether there is a new proposal.
     func remove(_ silent: Set<BrokerID>) -> Bool {

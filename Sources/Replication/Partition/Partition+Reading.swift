@@ -149,7 +149,7 @@ extension Partition {
                         logEnd: offset, logStart: logStart, brokerEpoch: follower.brokerEpoch)
                     let effects = state.machine.fetched(
                         by: follower.id, progress, at: context.clock.monotonic(),
-                        mayJoin: context.mayJoin, isReached: context.liveness.reaches(follower.id))
+                        mayJoin: context.mayJoin, isWelcome: context.liveness.welcomes(follower.id))
                     carryOut(effects, &state, &wakeups)
                 }
                 let slice = try log.read(

@@ -15,10 +15,37 @@ extension ControllerMachine {
         guard partition.partitionEpoch.rawValue == asked.partitionEpoch else {
             throw Refusal(.invalidUpdateVersion, "The partition has changed meanwhile.")
         }
+        if case let silent = asked.silentFollowers, !silent.isEmpty {
+            return try handover(
+                of: partition, of: topicID, by: sender, silent: silent, doubtful: doubtful)
+        }
         guard image.mayWithdraw(sender, from: partition, of: topicID, doubtful: doubtful),
             var change = loss(of: sender, by: partition)
         else { throw Refusal(.invalidRequest, "Too few replicas would remain in sync.") }
         return change.record(of: topicID, in: image, .going(sender))
+    }
+
+    /// The record that takes a partition from a leader which several followers cannot reach.
+    ///
+    /// Too few replicas may remain in sync, because the others can catch up with the successor. That is an in-sync replica,
+    /// or else an eligible one, so it has every committed record.
+    private func handover(
+        of partition: PartitionImage, of topicID: TopicID, by sender: BrokerID,
+        silent: [BrokerID], doubtful: Set<BrokerID>
+    ) throws(Refusal) -> MetadataRecord? {
+        let working = partition.replicas.filter {
+            $0 != sender && !doubtful.contains($0) && image.isAble($0, for: partition)
+        }
+        // A follower that hangs says nothing about its leader.
+        guard partition.leader == sender, working.count(where: silent.contains) > 1,
+            working.count >= image.configuredMinimumInSync(of: topicID),
+            var change = loss(of: sender, by: partition)
+        else { throw Refusal(.invalidRequest, "Too few other replicas work.") }
+        let record = change.record(of: topicID, in: image, .going(sender))
+        guard working.contains(change.after.leader) else {
+            throw Refusal(.invalidRequest, "No working replica has all committed records.")
+        }
+        return record
     }
 
     /// Removes a broker that does not respond from the in-sync sets, and elects other leaders where it led.

@@ -106,6 +106,24 @@ extension ListOffsetsResponse.ListOffsetsPartitionResponse {
     }
 }
 
+extension AlterPartitionRequest.PartitionData {
+    /// The replicas that do not fetch from a leader which withdraws for that reason. Empty if the field is absent or malformed.
+    package var silentFollowers: [BrokerID] {
+        get {
+            guard let field = unknownTaggedFields.apusField else { return [] }
+            var reader = ByteReader(field)
+            let ids: [Int32]? = try? reader.readIntegers(Int32.self, compact: true)
+            return ids?.map { BrokerID($0) } ?? []
+        }
+        set {
+            var writer = ByteWriter()
+            writer.write(integers: newValue.map(\.rawValue), compact: true)
+            let field = writer.finish()
+            unknownTaggedFields.apusField = newValue.isEmpty ? nil : field
+        }
+    }
+}
+
 extension DescribeLogDirsResponse.DescribeLogDirsResult {
     /// The directories in this log directory that hold committed records which a replica truncated.
     package var truncatedTails: [String] {
