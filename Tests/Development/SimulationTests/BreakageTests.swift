@@ -6,15 +6,39 @@ import Testing
 struct BreakageTests {
     /// `simulate breakages` runs all cases. A prime step meets every harm and every kind of file.
     private static let step = 13
+    private static let untidy = Result {
+        try BreakageCase.all(
+            for: BreakageTarget(layout: .combined, role: .leader), of: BreakageCase.untidyFamilies)
+    }
 
     @Test("a sample of the enumeration keeps the promise", arguments: BreakageTarget.all.indices)
     func sample(number: Int) throws {
-        let cases = try BreakageCase.all(for: BreakageTarget.all[number])
+        let cases = try BreakageCase.all(
+            for: BreakageTarget.all[number], of: BreakageCase.plainFamilies)
         #expect(cases.count > 100)
         for (index, one) in cases.enumerated() {
             // The other families have few cases, so all of them run.
             if one.breakage is FileBreakage, index % Self.step != number { continue }
-            try one.run()
+            try one.run(compares: false)
         }
+    }
+
+    @Test(
+        "a case of each axis satisfies both oracles",
+        arguments: [
+            "staggered by 3 s, link, broker connections from",
+            "intermittent, 8 s on and 4 s off, link, all connections with",
+            "slow, pauses of 3000 ms",
+            "beside stopped node",
+            "during bulk deletion, killed",
+            "nearly full, stop alone, /data/watched-0/oldest.*",
+            "synced, slow, syncs of 3000 ms",
+            "synced, a power cut, and the node was stopped before",
+            "running, /data/watched-0/oldest.* removed",
+            "topic deleted, after /data/doomed-0/* was removed on all",
+            "gaps, the stopped replicas lose their segments [0, 1, 2]",
+        ])
+    func axis(name: String) throws {
+        try #require(try Self.untidy.get().first { $0.breakage.name.hasPrefix(name) }).run()
     }
 }

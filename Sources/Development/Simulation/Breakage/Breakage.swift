@@ -1,28 +1,73 @@
-/// One way in which one node is broken.
+/// One way in which a node is broken.
 ///
-/// A family of faults conforms to this and adds itself to `BreakageCase.families`.
+/// A family of faults conforms to this and adds itself to `BreakageCase.families`. An axis is a family that wraps the
+/// breakages of others.
 protocol Breakage: Sendable {
     /// The whole family.
-    static func all(for target: BreakageTarget) throws(Violation) -> [any Breakage]
+    ///
+    /// - Parameter trial: shows the nodes and their files. It must stay unharmed.
+    static func all(like trial: BreakageTrial) throws(Violation) -> [any Breakage]
 
     /// Unique among all families.
     var name: String { get }
 
+    var terms: BreakageTerms { get }
+
     /// Breaks the victim. The promise is checked from the moment when this returns.
     func inflict(in trial: BreakageTrial) throws(Violation)
 
-    /// nil if the node can get over it by itself.
-    var lasting: LastingBreakage? { get }
+    /// Steps and checks of its own, after the repair and before the checks that all cases have.
+    func conclude(in trial: BreakageTrial) throws(Violation)
 }
 
-/// How a breakage shows that lasts until the operator repairs it.
-struct LastingBreakage {
-    /// The node may leave a client's request unanswered, as a silent one does.
-    var silencesClients = false
-    /// The node at the other end of a link, which the health check may blame instead.
-    var otherEnd: Int?
+extension Breakage {
+    func conclude(in _: BreakageTrial) throws(Violation) {}
+}
+
+/// What a breakage needs, and what the cluster promises while it lasts.
+struct BreakageTerms {
+    enum Writes {
+        /// Within 15 s.
+        case goOn
+        /// The node may leave a request unanswered, so a client also waits for its own timeout.
+        case goOnAfterTimeout
+        /// More than one node is broken. Only the comparison with a run without self-healing judges writes.
+        case mayStop
+    }
+
+    /// How well writes go at the end of `duration`.
+    enum Settling {
+        /// None takes more than 3 s, even after a preferred election.
+        case fully
+        /// The node may try to return now and then, so clients suffer for a quarter of the time at most.
+        case mostly
+        case never
+    }
+
+    /// Milliseconds until the operator repairs it; zero if the node has to get over it at once.
+    var duration = WatchedCluster.promise
+    var writes = Writes.goOn
+    var settling = Settling.fully
+    /// The node fails work that other clients may ask for, so the health check may name it although none here suffers.
+    var mayBeNamed = true
+    /// Milliseconds within which the health check is content again.
+    var clearing = WatchedCluster.patience
+    /// Nodes that the health check may blame instead of the victim.
+    var otherSuspects: [Int] = []
+    /// Some records are gone from every disk.
+    var destroysRecords = false
     /// Of the watched topic, to let writes depend on what is broken.
     var topicSettings: [(String, String)] = []
+
+    /// Milliseconds for a fault that comes and goes, and for the back-off that follows it.
+    static let (relapsingDuration, relapsingClearing): (Int64, Int64) = (45_000, 60_000)
+    static let syncedTopic = ("acknowledge.after.flush", "true")
+
+    func with(_ change: (inout Self) -> Void) -> Self {
+        var terms = self
+        change(&terms)
+        return terms
+    }
 }
 
 /// Which node of which cluster is broken.
@@ -39,52 +84,7 @@ struct BreakageTarget: Sendable, CustomStringConvertible {
         Role.allCases.map { BreakageTarget(layout: layout, role: $0) }
     }
 
+    var hasReplica: Bool { layout == .combined || role != .controller }
+
     var description: String { "\(layout.rawValue) \(role.rawValue)" }
-}
-
-/// One run of the enumeration.
-package struct BreakageCase: Sendable, CustomStringConvertible {
-    private static let families: [any Breakage.Type] = [
-        FileBreakage.self, LinkBreakage.self, ProcessBreakage.self,
-    ]
-
-    let target: BreakageTarget
-    let breakage: any Breakage
-
-    package var description: String { "\(target): \(breakage.name)" }
-
-    /// Every breakage of every family, for every target.
-    ///
-    /// - Parameter texts: only the cases whose descriptions contain all of them.
-    package static func all(containing texts: [String]) throws(Violation) -> [BreakageCase] {
-        // Listing a target's cases takes several runs.
-        let named = BreakageTarget.all.filter { target in
-            texts.contains { $0.hasPrefix(target.description) }
-        }
-        var cases: [BreakageCase] = []
-        for target in named.isEmpty ? BreakageTarget.all : named { cases += try all(for: target) }
-        return cases.filter { one in texts.allSatisfy { one.description.firstRange(of: $0) != nil }
-        }
-    }
-
-    static func all(for target: BreakageTarget) throws(Violation) -> [BreakageCase] {
-        var cases: [BreakageCase] = []
-        for family in families {
-            cases += try family.all(for: target).map { BreakageCase(target: target, breakage: $0) }
-        }
-        return cases
-    }
-
-    /// Throws the first promise that is not kept.
-    package func run(trace: (@Sendable (String) -> Void)? = nil) throws(Violation) {
-        do throws(Violation) {
-            let settings = breakage.lasting?.topicSettings ?? []
-            let trial = try BreakageTrial(target, topicSettings: settings, trace: trace)
-            try breakage.inflict(in: trial)
-            if let lasting = breakage.lasting { try trial.checkPromise(during: lasting) }
-            try trial.checkPromise()
-        } catch {
-            throw error.during(description)
-        }
-    }
 }

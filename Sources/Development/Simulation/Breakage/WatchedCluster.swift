@@ -84,41 +84,65 @@ final class WatchedCluster {
     var anyBroker: SimulatedNode? { brokers.first { $0.isUp && !avoided.contains($0.id) } }
 
     func activeController() throws(Violation) -> SimulatedNode? {
-        let id = try describeQuorum()?.topics.first?.partitions.first?.leaderId
-        return controllers.first { Int32($0.id) == id }
+        let question = HealthSurvey.quorum
+        let response = try call(anyBroker, question.request, version: question.version)
+        return controllers.first {
+            Int32($0.id) == response?.topics.first?.partitions.first?.leaderId
+        }
     }
 
-    private func describeQuorum() throws(Violation) -> DescribeQuorumResponse? {
-        var topic = DescribeQuorumRequest.TopicData()
-        (topic.topicName, topic.partitions) = (TopicName.clusterMetadata, [.init()])
-        return try call(anyBroker, DescribeQuorumRequest.with { $0.topics = [topic] }, version: 2)
+    /// Sends a request to any broker, and does not wait for the response.
+    func send<Request: RequestMessage>(_ request: Request, version: Int16) {
+        if let broker = anyBroker { callers[broker.id]?.send(request, version: version) }
     }
 
-    /// What the health check finds now, by the rules of `apus cluster` and the console.
+    /// Creates a topic on all brokers, and waits until they have its logs.
+    func createTopic(
+        _ name: String, partitions: Int, settings: [(String, String)] = []
+    ) throws(Violation) {
+        let request = CreateTopicsRequest(
+            name, partitions: partitions, replicas: brokers.count, configuration: settings)
+        try until { () throws(Violation) in
+            let last = "/data/\(name)-\(partitions - 1)"
+            if brokers.allSatisfy({ $0.content.node(last) != nil }) { return nil }
+            _ = try call(anyBroker, request, version: 5)
+            return "topic \(name) is not created"
+        }
+    }
+
+    /// What the health check finds now, by the questions and rules of `apus cluster` and the console.
     func findings() throws(Violation) -> [Finding] {
         var facts = ClusterFacts()
         var request = MetadataRequest()
         (request.topics, request.allowAutoTopicCreation) = (nil, false)
-        guard let metadata = try call(anyBroker, request, version: 9),
-            let quorum = try describeQuorum()
-        else {
+        guard let metadata = try probe(anyBroker, request, version: 9) else {
             facts.hasController = false
             return facts.findings
         }
         facts.addPartitions(of: metadata)
-        facts.addQuorum(quorum)
+        try ask(anyBroker, HealthSurvey.quorum, for: &facts)
         for broker in brokers {
             let id = BrokerID(Int32(broker.id))
-            let request = DescribeLogDirsRequest.with { $0.topics = nil }
-            if !metadata.brokers.contains(where: { $0.nodeId == id.rawValue }) {
-                facts.fencedBrokers.append(id)
-            } else if let response = try call(broker, request, version: 4) {
-                facts.addDirectories(response, of: id)
+            if metadata.brokers.contains(where: { $0.nodeId == id.rawValue }) {
+                try ask(broker, HealthSurvey.directories(of: id), for: &facts)
             } else {
-                facts.unreachable.append(("Broker \(id)", "broker \(id) does not respond"))
+                facts.fencedBrokers.append(id)
             }
         }
         return facts.findings
+    }
+
+    private func ask<Request>(
+        _ broker: SimulatedNode?, _ question: HealthQuestion<Request>, for facts: inout ClusterFacts
+    ) throws(Violation) {
+        question.record(try probe(broker, question.request, version: question.version), &facts)
+    }
+
+    private func probe<Request: RequestMessage>(
+        _ broker: SimulatedNode?, _ request: Request, version: Int16
+    ) throws(Violation) -> Request.Response? {
+        guard let broker, broker.isUp else { return nil }
+        return try callers[broker.id]?.probe(request, version: version)
     }
 
     func problems() throws(Violation) -> [Finding] {

@@ -9,12 +9,15 @@ internal import ApusWireProtocol
 final class WatchedTopic {
     static let name = "watched"
     static let id = TopicPartition(topic: name, partition: PartitionIndex(0))
+    static let directory = "/data/\(name)-0"
     /// Lets `writeInTransaction` do without a coordinator.
     static let transactionSetting = "transaction.partition.verification.enable=false"
 
     private let cluster: WatchedCluster
     /// The number of the record at each offset that was acknowledged with acks=all.
     private var acknowledged: [Int64: Int32] = [:]
+    private var acknowledgementTimes: [Int64: MonotonicTime] = [:]
+    private var aborted: Set<Int64> = []
     private var nextNumber: Int32 = 0
 
     init(
@@ -22,12 +25,12 @@ final class WatchedTopic {
         settings: [(String, String)] = []
     ) throws(Violation) {
         self.cluster = cluster
+        let defaults = [
+            ("min.insync.replicas", "\(minimumInSync)"), ("internal.segment.bytes", "1200"),
+            ("index.interval.bytes", "200"),
+        ].filter { name, _ in !settings.contains { $0.0 == name } }
         var request = CreateTopicsRequest(
-            Self.name, partitions: -1, replicas: -1,
-            configuration: [
-                ("min.insync.replicas", "\(minimumInSync)"), ("internal.segment.bytes", "1200"),
-                ("index.interval.bytes", "200"),
-            ] + settings)
+            Self.name, partitions: -1, replicas: -1, configuration: defaults + settings)
         request.topics[0].assignments = [.with { $0.brokerIds = replicas.map { Int32($0.id) } }]
         try cluster.until { () throws(Violation) in
             if partition == nil { _ = try cluster.call(cluster.anyBroker, request, version: 5) }
@@ -37,6 +40,9 @@ final class WatchedTopic {
 
     /// By the newest metadata.
     var partition: PartitionImage? { cluster.brokers.image?.partition(Self.id) }
+
+    /// The offset after the last acknowledged record.
+    var end: Int64 { (acknowledged.keys.max() ?? -1) + 1 }
 
     var leader: SimulatedNode? {
         cluster.brokers.first { Int32($0.id) == partition?.leader.rawValue }
@@ -58,15 +64,16 @@ final class WatchedTopic {
     // MARK: Writing
 
     /// Writes one record at a time. Each must be acknowledged within the promised time.
-    func write(_ count: Int = 1) throws(Violation) {
-        for _ in 0..<count { try write(by: .none) }
+    func write(_ count: Int = 1, bytes: Int = 200) throws(Violation) {
+        for _ in 0..<count { try write(by: .none, bytes: bytes) }
     }
 
-    /// Writes a record in a transaction of a new producer, and aborts that. Readers here see aborted records.
+    /// Writes a record in a transaction of a new producer, and aborts that.
     func writeInTransaction() throws(Violation) {
         let producer = RecordBatchBuilder.Producer(
             id: ProducerID(Int64(nextNumber)), epoch: ProducerEpoch(0), baseSequence: 0)
-        try write(by: producer)
+        try write(by: producer, bytes: 200)
+        aborted.insert(end - 1)
         var marker = WriteTxnMarkersRequest.WritableTxnMarker()
         marker.producerId = producer.id.rawValue
         marker.topics = [.with { ($0.name, $0.partitionIndexes) = (Self.name, [0]) }]
@@ -78,13 +85,13 @@ final class WatchedTopic {
 
     /// A request with a new record, and the record's number.
     func nextRequest(
-        by producer: RecordBatchBuilder.Producer = .none
+        by producer: RecordBatchBuilder.Producer = .none, bytes: Int = 200
     ) -> (request: ProduceRequest, number: Int32) {
         nextNumber += 1
         var builder = RecordBatchBuilder(producer: producer, isTransactional: producer != .none)
         builder.append(
             timestamp: cluster.scene.agenda.clock.wall(), key: Bytes("\(nextNumber)"),
-            value: RecordMark(producer: 0, number: nextNumber).encoded(padding: 200))
+            value: RecordMark(producer: 0, number: nextNumber).encoded(padding: bytes))
         var request = ProduceRequest((try? builder.build()) ?? .empty, to: Self.name)
         request.timeoutMs = 1000
         if producer != .none { request.transactionalId = Self.name }
@@ -93,12 +100,13 @@ final class WatchedTopic {
 
     func noteAcknowledged(_ number: Int32, at offset: Int64) {
         let earlier = acknowledged.updateValue(number, forKey: offset)
+        acknowledgementTimes[offset] = cluster.scene.agenda.now
         cluster.scene.judge.require(earlier == nil, "offset \(offset) is acknowledged twice")
     }
 
-    private func write(by producer: RecordBatchBuilder.Producer) throws(Violation) {
+    private func write(by producer: RecordBatchBuilder.Producer, bytes: Int) throws(Violation) {
         try cluster.until(within: WatchedCluster.promise) { () throws(Violation) in
-            let (request, number) = nextRequest(by: producer)
+            let (request, number) = nextRequest(by: producer, bytes: bytes)
             let response = try cluster.call(leader, request, version: 9)?.responses.first?
                 .partitionResponses.first
             guard let response, response.errorCode == 0 else {
@@ -112,10 +120,11 @@ final class WatchedTopic {
 
     // MARK: Reading
 
-    /// Reads every acknowledged record from one replica, as a consumer does. It may have to retry, but must not skip any.
+    /// Reads every acknowledged record from one replica, as a consumer with `read_uncommitted` does. It may have to
+    /// retry, but must not skip any.
     func requireRecords(on replica: SimulatedNode, from start: Int64 = 0) throws(Violation) {
         var position = start
-        let end = (acknowledged.keys.max() ?? -1) + 1
+        let end = end
         try cluster.until { () throws(Violation) in
             while position < end, let next = try read(from: position, on: replica) {
                 position = next
@@ -149,17 +158,86 @@ final class WatchedTopic {
         return next > position ? next : nil
     }
 
+    /// As `requireRecords`, with `read_committed`.
+    func requireCommittedRecords(on replica: SimulatedNode) throws(Violation) {
+        var position: Int64 = 0
+        let end = end
+        try cluster.until { () throws(Violation) in
+            while position < end, let data = try fetch(from: position, on: replica, isolation: 1),
+                let next = checkCommitted(data, from: position, on: replica)
+            {
+                position = next
+            }
+            try cluster.scene.requireLegal()
+            return position < end ? "node \(replica.id) does not serve offset \(position)" : nil
+        }
+    }
+
+    /// Accuses a replica whose response makes a consumer with `read_committed` skip an acknowledged record, or see an
+    /// aborted one. Returns the next position; nil if there is nothing to read yet.
+    func checkCommitted(
+        _ data: FetchResponse.PartitionData, from position: Int64, on replica: SimulatedNode
+    ) -> Int64? {
+        let judge = cluster.scene.judge
+        judge.require(
+            data.errorCode != ErrorCode.offsetOutOfRange.rawValue || replica !== leader,
+            "node \(replica.id) leads, and calls offset \(position) out of range")
+        guard let read = try? CommittedRecords(data, from: position), read.next > position else {
+            return nil
+        }
+        let seen = Set(read.offsets)
+        for offset in position..<read.next where acknowledged[offset] != nil {
+            judge.require(
+                seen.contains(offset) != aborted.contains(offset),
+                "node \(replica.id) \(seen.contains(offset) ? "shows the aborted" : "hides the committed") "
+                    + "record at offset \(offset)")
+        }
+        return read.next
+    }
+
     func fetch(
         from position: Int64, on replica: SimulatedNode, isolation: Int8 = 0
     ) throws(Violation) -> FetchResponse.PartitionData? {
+        var request = Self.fetchRequest(from: position, isolation: isolation)
+        // A follower serves a consumer that names its rack.
+        request.rackId = "any"
+        return try cluster.call(replica, request, version: 12)?.responses.first?.partitions.first
+    }
+
+    static func fetchRequest(from position: Int64, isolation: Int8) -> FetchRequest {
         var part = FetchRequest.FetchPartition()
         (part.fetchOffset, part.partitionMaxBytes) = (position, 1 << 20)
         var request = FetchRequest()
         (request.maxBytes, request.minBytes, request.maxWaitMs) = (1 << 20, 1, 100)
-        request.isolationLevel = isolation
-        // A follower serves a consumer that names its rack.
-        (request.sessionEpoch, request.rackId) = (-1, "any")
+        (request.isolationLevel, request.sessionEpoch) = (isolation, -1)
         request.topics = [.with { ($0.topic, $0.partitions) = (Self.name, [part]) }]
-        return try cluster.call(replica, request, version: 12)?.responses.first?.partitions.first
+        return request
+    }
+
+    // MARK: On the disks
+
+    /// The acknowledged records that no intact batch in the node's segments covers.
+    func offsets(
+        missingOn node: SimulatedNode, acknowledgedBefore limit: MonotonicTime? = nil
+    ) -> Set<Int64> {
+        var missing = Set(acknowledgementTimes.filter { $0.value <= limit ?? $0.value }.keys)
+        let disk = node.content
+        for path in disk.segments(in: Self.directory) {
+            var batches = RecordBatches(Bytes(disk.content(path) ?? []))
+            while let batch = try? batches.next(), (try? batch.validate(from: .log)) != nil {
+                missing.subtract(
+                    batch.header.baseOffset.rawValue..<batch.header.nextOffset.rawValue)
+            }
+        }
+        return missing
+    }
+}
+
+extension DiskState {
+    /// The paths of a log's segments, the oldest first.
+    func segments(in directory: String) -> [String] {
+        guard case .directory(let id) = node(directory), let names = directories[id]?.current.keys
+        else { return [] }
+        return names.filter { $0.hasSuffix(".log") }.sorted().map { "\(directory)/\($0)" }
     }
 }

@@ -69,6 +69,23 @@ final class Caller: LinkOwner, @unchecked Sendable {
         return answers.values
     }
 
+    /// As `call`, for a broker that may be broken: nil also if it cannot be reached, or does not answer in time.
+    func probe<Request: RequestMessage>(
+        _ request: Request, version: Int16
+    ) throws(Violation) -> Request.Response? {
+        try scene.drive(until: scene.agenda.now.adding(milliseconds: Self.patience)) { link.isOpen }
+        let answers = Answers<Request.Response>()
+        scene.onLoop { [link] in
+            link.call(request, version: version, patience: Self.patience, mayAskOthers: true) {
+                answers.add($0)
+            }
+        }
+        try scene.within(Self.connectMilliseconds, "\(Request.apiKey) ends") {
+            !answers.values.isEmpty
+        }
+        return answers.values[0]
+    }
+
     /// Sends a request without waiting. `done` gets nil if the connection is lost.
     func send<Request: RequestMessage>(
         _ request: Request, version: Int16,

@@ -5,6 +5,8 @@ internal import ApusWireProtocol
 /// What one fetch of committed records brought of a partition.
 struct CommittedRecords {
     private(set) var records: [TransactionLedger.Found] = []
+    /// Of all records, also those without a `TransactionMark`.
+    private(set) var offsets: [Int64] = []
     /// Where the next fetch goes on.
     private(set) var next: Int64
 
@@ -50,7 +52,9 @@ struct CommittedRecords {
         var cursor = try batch.records(decompressionLimit: 1 << 20)
         while let record = try cursor.next() {
             let offset = record.offset.rawValue
-            if offset >= position, let mark = TransactionMark(record.value) {
+            if offset < position { continue }
+            offsets.append(offset)
+            if let mark = TransactionMark(record.value) {
                 records.append(.init(offset: offset, mark: mark))
             }
         }

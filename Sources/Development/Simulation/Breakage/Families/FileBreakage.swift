@@ -27,14 +27,14 @@ struct FileBreakage: Breakage {
 
     var name: String { "\(ending.rawValue) \(outage.rawValue), \(kind) \(harm.rawValue)" }
 
-    var lasting: LastingBreakage? { nil }
+    var terms: BreakageTerms { BreakageTerms(duration: 0, mayBeNamed: false) }
 
     /// Those that change something.
-    static func all(for target: BreakageTarget) throws(Violation) -> [any Breakage] {
+    static func all(like model: BreakageTrial) throws(Violation) -> [any Breakage] {
         var found: [any Breakage] = []
         for ending in Ending.allCases {
             for outage in Outage.allCases {
-                let trial = try BreakageTrial(target)
+                let trial = try BreakageTrial(model.target)
                 try takeDown(in: trial, ending, outage)
                 let disk = trial.victim.content
                 for (kind, paths) in FileKind.all(on: disk) {

@@ -28,11 +28,23 @@ struct LinkBreakage: Breakage {
         }
     }
 
-    var lasting: LastingBreakage? { LastingBreakage(otherEnd: peer) }
+    var terms: BreakageTerms { BreakageTerms(otherSuspects: peer.map { [$0] } ?? []) }
+
+    /// The victim is cut off from all nodes.
+    static let isolation = LinkBreakage(
+        cut: .connections(Listener.allCases, inbound: true, outbound: true), peer: nil)
+
+    static func all(like trial: BreakageTrial) -> [any Breakage] { distinct(in: trial) }
+
+    /// Those that cut the links to all nodes.
+    static func withAllNodes(in trial: BreakageTrial) -> [any Breakage] {
+        distinct(in: trial).filter { $0.peer == nil }
+    }
+
+    func cutsAnything(in trial: BreakageTrial) -> Bool { !ways(in: trial).isEmpty }
 
     /// One for each distinct set of ways that can be closed.
-    static func all(for target: BreakageTarget) throws(Violation) -> [any Breakage] {
-        let trial = try BreakageTrial(target)
+    private static func distinct(in trial: BreakageTrial) -> [LinkBreakage] {
         var cuts: [Cut] = []
         for listeners in Listener.allCases.map({ [$0] }) + [Listener.allCases] {
             for (inbound, outbound) in [(true, false), (false, true), (true, true)] {

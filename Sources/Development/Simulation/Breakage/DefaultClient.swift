@@ -3,15 +3,16 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
-/// Writes to the watched topic as a client on its default settings does, and knows only what brokers tell it.
+/// Writes or reads the watched topic as a client on its default settings does, and knows only what brokers tell it.
 ///
 /// Like librdkafka and Java's client, it connects only to brokers that it needs. It asks for metadata only after an
 /// error, and then a broker to which it is connected, if there is one.
 ///
-/// States: *idle*; *writing* one record, until that is acknowledged. Inputs: `write`, responses, time.
+/// States: *idle*; *writing* one record, until that is acknowledged; *reading* committed records from the start, until it
+/// has them all. Inputs: `write`, `read`, responses, time.
 ///
 /// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
-final class DefaultProducer: @unchecked Sendable {
+final class DefaultClient: @unchecked Sendable {
     /// In milliseconds.
     struct Timings {
         let name: String
@@ -59,9 +60,16 @@ final class DefaultProducer: @unchecked Sendable {
         }
     }
 
+    private enum Work {
+        case writing
+        case reading(Range<Int64>)
+    }
+
     let timings: Timings
-    /// When the record that is being written was handed in; nil while idle.
-    private(set) var writingSince: MonotonicTime?
+    /// nil while idle.
+    private var current: (work: Work, since: MonotonicTime)?
+    /// Milliseconds.
+    private var longestFinishedWait: Int64 = 0
     private let scene: ClusterScene
     private unowned let topic: WatchedTopic
     private let peers: [Peer]
@@ -78,18 +86,41 @@ final class DefaultProducer: @unchecked Sendable {
 
     deinit { for peer in peers { peer.link?.stop() } }
 
-    /// Does nothing while the last record is not acknowledged.
-    func write() {
-        if writingSince != nil { return }
-        writingSince = scene.agenda.now
-        backoff.reset()
-        scene.onLoop { [weak self] in self?.produce() }
+    /// When it began what it does now; nil while idle.
+    var waitingSince: MonotonicTime? { current?.since }
+
+    /// In milliseconds, including the current wait.
+    var longestWait: Int64 {
+        max(longestFinishedWait, waitingSince.map(scene.agenda.now.milliseconds(since:)) ?? 0)
     }
 
-    private func produce() {
+    /// Does nothing unless it is idle.
+    func write() { begin(.writing) }
+
+    /// Does nothing unless it is idle.
+    func read(to end: Int64) { begin(.reading(0..<end)) }
+
+    private func begin(_ work: Work) {
+        if current != nil { return }
+        current = (work, scene.agenda.now)
+        backoff.reset()
+        scene.onLoop { [weak self] in self?.attempt() }
+    }
+
+    private func finish() { (longestFinishedWait, current) = (longestWait, nil) }
+
+    private func attempt() {
         guard let peer = peers.first(where: { Int32($0.node.id) == leader.id }) else {
             return retry()
         }
+        switch current?.work {
+        case .writing: produce(to: peer)
+        case .reading(let offsets): fetch(offsets, from: peer)
+        case nil: break
+        }
+    }
+
+    private func produce(to peer: Peer) {
         var (request, number) = topic.nextRequest()
         request.timeoutMs = timings.produce
         ask(peer, request, version: 9) { [weak self, number] response in
@@ -99,7 +130,21 @@ final class DefaultProducer: @unchecked Sendable {
             else { return retry() }
             peer.backoff.reset()
             topic.noteAcknowledged(number, at: result.baseOffset)
-            writingSince = nil
+            finish()
+        }
+    }
+
+    private func fetch(_ offsets: Range<Int64>, from peer: Peer) {
+        let request = WatchedTopic.fetchRequest(from: offsets.lowerBound, isolation: 1)
+        ask(peer, request, version: 12) { [weak self] response in
+            guard let self else { return }
+            guard let data = response?.responses.first?.partitions.first,
+                let next = topic.checkCommitted(data, from: offsets.lowerBound, on: peer.node)
+            else { return retry() }
+            peer.backoff.reset()
+            if next >= offsets.upperBound { return finish() }
+            current?.work = .reading(next..<offsets.upperBound)
+            attempt()
         }
     }
 
@@ -126,7 +171,7 @@ final class DefaultProducer: @unchecked Sendable {
             if partition.leaderEpoch >= leader.epoch {
                 leader = (partition.leaderId, partition.leaderEpoch)
             }
-            produce()
+            attempt()
         }
     }
 

@@ -1,0 +1,35 @@
+internal import ApusPrimitives
+
+/// A node breaks while one of its peers is stopped, so that nobody may be left to take its place.
+struct BesideStoppedNode: Breakage {
+    let base: any Breakage
+    let peer: Int
+
+    var name: String { "beside stopped node \(peer), \(base.name)" }
+
+    var terms: BreakageTerms { base.terms.with { ($0.duration, $0.writes) = (30_000, .mayStop) } }
+
+    static func all(like trial: BreakageTrial) -> [any Breakage] {
+        let processes: [ProcessBreakage] = [
+            .disk, .space, .descriptors(bySockets: true), .loop(0, isOfQuorum: false),
+            .lane(.quorum), .lane(.publication), .lane(.probing), .lane(.maintenance),
+        ]
+        var bases: [any Breakage] = processes + SlowBreakage.severe + [LinkBreakage.isolation]
+        if trial.target.hasReplica { bases.append(RunningFileBreakage("oldest.*", .removed)) }
+        // Dedicated peers differ too little to try both.
+        return trial.peers.suffix(trial.target.layout == .combined ? 2 : 1).flatMap { peer in
+            bases.map { Self(base: $0, peer: peer.id) }
+        }
+    }
+
+    func inflict(in trial: BreakageTrial) throws(Violation) {
+        let stopped = trial.peers.filter { $0.id == peer }
+        trial.stoppedNode = stopped.first
+        try trial.cluster.stop(stopped)
+        try trial.clients.writeOnce()
+        try trial.cluster.scene.pass(milliseconds: 3000)
+        try base.inflict(in: trial)
+    }
+
+    func conclude(in trial: BreakageTrial) throws(Violation) { try base.conclude(in: trial) }
+}

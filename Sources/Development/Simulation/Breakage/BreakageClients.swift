@@ -1,0 +1,79 @@
+internal import ApusPrimitives
+
+/// The clients of a trial: three producers, and a consumer that reads the history again and again.
+///
+/// They go on by themselves, so whoever drives the trial may wait for a node meanwhile.
+///
+/// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
+final class BreakageClients: @unchecked Sendable {
+    /// Milliseconds that a producer may take for a record; nil for any time.
+    var limit: (DefaultClient.Timings) -> Int64? = { _ in nil }
+    /// The limit counts from this time at the earliest.
+    var limitStart = MonotonicTime(nanoseconds: 0)
+    private let scene: ClusterScene
+    private let producers: [DefaultClient]
+    private let consumer: DefaultClient
+    private var isWriting = false
+
+    /// Milliseconds between two records of a producer, and between two readings.
+    private static let (writeInterval, readInterval): (Int64, Int64) = (500, 2000)
+
+    init(of topic: WatchedTopic, in cluster: WatchedCluster) {
+        scene = cluster.scene
+        producers = [.impatient, .librdkafka, .java].map {
+            DefaultClient($0, of: topic, in: cluster)
+        }
+        consumer = DefaultClient(.impatient, of: topic, in: cluster)
+        tick()
+    }
+
+    /// No record waits for its acknowledgement.
+    var isIdle: Bool { producers.allSatisfy { $0.waitingSince == nil } }
+
+    /// When the client that has waited longest began to wait.
+    var waitingSince: MonotonicTime? { (producers + [consumer]).compactMap(\.waitingSince).min() }
+
+    /// In milliseconds, by producer.
+    var longestWaits: [String: Int64] {
+        Dictionary(uniqueKeysWithValues: producers.map { ($0.timings.name, $0.longestWait) })
+    }
+
+    /// Has each producer write one record after another.
+    func startWriting() {
+        isWriting = true
+        for producer in producers { producer.write() }
+    }
+
+    func stopWriting() { isWriting = false }
+
+    /// Stops writing, and waits for the records that are under way.
+    func drain() throws(Violation) {
+        stopWriting()
+        try scene.within(4 * WatchedCluster.patience, "the producers finish") { isIdle }
+    }
+
+    func writeOnce() throws(Violation) {
+        startWriting()
+        try drain()
+    }
+
+    /// Has the consumer read the committed records below `end`, each time from the start.
+    func keepReading(to end: Int64) {
+        consumer.read(to: end)
+        scene.agenda.after(milliseconds: Self.readInterval) { [weak self] in
+            self?.keepReading(to: end)
+        }
+    }
+
+    private func tick() {
+        for producer in producers {
+            if let since = producer.waitingSince, let limit = limit(producer.timings) {
+                let wait = scene.agenda.now.milliseconds(since: max(since, limitStart))
+                scene.judge.require(
+                    wait <= limit, "\(producer.timings.name) has waited \(wait) ms for a write")
+            }
+            if isWriting { producer.write() }
+        }
+        scene.agenda.after(milliseconds: Self.writeInterval) { [weak self] in self?.tick() }
+    }
+}
