@@ -64,8 +64,8 @@ struct PartitionScaleScenario: Scenario {
                         costs.untouchedBytes = Double(opened - before) / Double(partitions)
                         for log in directory.logs { _ = try log.logEndOffset }
                         costs.descriptors = Double(try openDescriptors())
-                        directory.housekeeping(now: world.clock.wall())
-                        directory.housekeeping(now: world.clock.wall())
+                        directory.housekeeping(now: ClusterTime(soleClock: world.clock.wall()))
+                        directory.housekeeping(now: ClusterTime(soleClock: world.clock.wall()))
                         costs.idleBytes = Double(residentBytes() - before) / Double(partitions)
                     }
                     start = monotonicSeconds()

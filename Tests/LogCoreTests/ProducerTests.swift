@@ -213,6 +213,7 @@ import Testing
         for id in 0..<100 { try log.append(1, from: 0, by: Int64(id)) }
         #expect(try log.producerStates.count <= 32)
         #expect(try log.producerStates.last?.id == ProducerID(99))
+        directory.housekeeping(now: scene.now)
         scene.clock.advance(by: 999)
         directory.housekeeping(now: scene.now)
         #expect(try !log.producerStates.isEmpty)

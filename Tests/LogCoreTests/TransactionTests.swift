@@ -163,6 +163,7 @@ import Testing
         let (directory, log) = try scene.create()
         try log.append(["a"], inTransactionOf: 1000, sequence: 0)
         for id in 0..<40 { try log.append(1, from: 0, by: Int64(id)) }
+        directory.housekeeping(now: scene.now)
         scene.clock.advance(by: 5000)
         directory.housekeeping(now: scene.now)
         #expect(try log.producerStates.map(\.id) == [ProducerID(1000)])

@@ -10,8 +10,7 @@ package protocol KeptCluster: Sendable {
     var node: BrokerID { get }
     var image: MetadataImage { get }
     var settings: BrokerConfiguration { get }
-    /// The time of day that most brokers agree on; nil until it is known.
-    var now: Timestamp? { get }
+    var now: ClusterTime { get }
     var backlog: Backlog { get }
 
     /// Sends the request to the controller. `done` gets nil when the change is committed.

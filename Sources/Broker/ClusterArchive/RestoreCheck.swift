@@ -49,7 +49,7 @@ final class RestoreCheck {
         keepsOffsets = request.keepsOffsets
         safeguards = source.plan.safeguards(
             under: context.cluster.settings.layers,
-            now: context.cluster.now ?? context.world.clock.wall(),
+            now: context.cluster.now.stamp,
             keepsExpired: request.keepsExpired)
     }
 

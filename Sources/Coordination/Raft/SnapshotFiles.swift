@@ -44,11 +44,6 @@ package struct SnapshotFiles: Sendable {
         }
     }
 
-    /// When it was written; nil where it is gone.
-    func modified(_ id: SnapshotID) throws(FileError) -> Timestamp? {
-        try files.attributes(path(of: id))?.modified
-    }
-
     private func path(of id: SnapshotID) -> String { "\(directory)/\(id.fileName)" }
     private func path(of id: SnapshotID, _ unfinished: Unfinished) -> String {
         path(of: id) + unfinished.rawValue

@@ -33,7 +33,8 @@ package struct SnapshotSettings: Sendable {
 /// go on from meanwhile: neither the quorum nor who follows the log waits for it.
 ///
 /// The newest two snapshots stay, whatever the limits say: should one turn out to be damaged, the other
-/// and the log after it have everything.
+/// and the log after it have everything. A controller has no other clocks to compare with, so a snapshot's age
+/// goes by the monotonic clock, and starts over with the process.
 package final class SnapshotSchedule: Sendable {
     private struct State {
         /// The newest metadata, while no snapshot has it.
@@ -41,6 +42,8 @@ package final class SnapshotSchedule: Sendable {
         /// Records since the last snapshot, in bytes.
         var bytes: Int64 = 0
         var lastTaken: MonotonicTime
+        /// When this process first saw each stored snapshot.
+        var knownSince: [SnapshotID: MonotonicTime] = [:]
         var isTaking = false
         var hasTimer = false
         /// Set when the process stops.
@@ -128,7 +131,7 @@ package final class SnapshotSchedule: Sendable {
             quorum.trimLog(to: next)
             inBackground { [log, world] in
                 try log.log.advanceLogStart(to: next.endOffset)
-                try log.log.applyRetention(now: world.clock.wall())
+                try log.log.applyRetention(now: .unconfirmed(world.clock.wall()))
                 try log.snapshots.remove(before: next)
             } then: { [self] in
                 finish()
@@ -149,17 +152,22 @@ package final class SnapshotSchedule: Sendable {
             return kept.reduce(0) { $0 + Int64(segments[$1].size) }
                 + snapshots.filter { $0.id >= first }.reduce(0) { $0 + $1.size }
         }
-        func isOld(_ snapshot: SnapshotID) throws -> Bool {
-            guard settings.retentionMilliseconds >= 0,
-                let written = try log.snapshots.modified(snapshot)
-            else { return false }
-            return world.clock.wall().rawValue - written.rawValue >= settings.retentionMilliseconds
+        let now = world.clock.monotonic()
+        let knownSince = state.withLock { state in
+            let times = snapshots.map { ($0.id, state.knownSince[$0.id] ?? now) }
+            state.knownSince = Dictionary(times, uniquingKeysWith: min)
+            return state.knownSince
+        }
+        func isOld(_ snapshot: SnapshotID) -> Bool {
+            settings.retentionMilliseconds >= 0
+                && now.milliseconds(since: knownSince[snapshot] ?? now)
+                    >= settings.retentionMilliseconds
         }
         var chosen = start
         for next in snapshots.dropLast() where next.id > start {
             let isLarge =
                 settings.retentionBytes >= 0 && size(from: chosen) > settings.retentionBytes
-            guard try isLarge || isOld(next.id) else { break }
+            guard isLarge || isOld(next.id) else { break }
             chosen = next.id
         }
         return chosen == start ? nil : chosen

@@ -350,7 +350,7 @@ extension CursorTable {
         guard let copy else { return }
         try log.deleteRecords(before: copy.lowerBound)
         _ = try log.calling { () throws(LogError) in
-            try log.log.applyRetention(now: log.clock.wall())
+            try log.log.applyRetention(now: ClusterTime(soleClock: log.clock.wall()))
         }
     }
 

@@ -30,7 +30,7 @@ final class Compactor: Sendable {
             var resources = CleaningResources()
             resources.mapBytes = memoryBytes
             resources.isCancelled = { [self] in isStopped }
-            let now = clock.wall()
+            let now = ClusterTime(soleClock: clock.wall())
             var ends: [TopicPartition: Offset] = [:]
             var finished: Set<TopicPartition> = []
             while let report = directory.cleanFilthiest(now: now, resources, except: finished) {

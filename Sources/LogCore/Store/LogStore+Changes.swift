@@ -147,7 +147,8 @@ extension LogStore {
             if isClusterMember { return try withState { _ in } }
             try deletePassedRecords()
             _ = directory.housekeeping(
-                now: world.clock.wall(), expiresByAge: expiresByAge, willDelete: willDelete)
+                now: ClusterTime(soleClock: world.clock.wall()), expiresByAge: expiresByAge,
+                willDelete: willDelete)
             reserve.reclaimSpace()
             try checkpoint()
             try finishingChange { () throws(LogStoreError) in

@@ -151,7 +151,7 @@ package final class ArchiveService: Sendable {
     /// Has retention and eviction applied to every tiered partition.
     ///
     /// - Parameter now: nil while the clock has not been compared with those of other brokers.
-    func keepHouse(now: Timestamp?) {
+    func keepHouse(now: ClusterTime) {
         bucket.scope.execute { [partitions] in partitions.value.keepHouse(now: now) }
     }
 

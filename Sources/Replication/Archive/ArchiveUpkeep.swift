@@ -35,8 +35,8 @@ struct ArchiveUpkeep: Sendable {
     let settings: ArchiveConfiguration
     /// Those whose heads have changed, or all of them.
     let due: [Partition]
-    /// nil unless retention is due. The time is nil while the clock has not been compared with other brokers'.
-    let retention: Timestamp??
+    /// nil unless retention is due.
+    let retention: ClusterTime?
     /// While it is false, only records below an archive's start go.
     let mayEvict: Bool
     let checks: EvictionChecks.Results
@@ -99,7 +99,7 @@ struct ArchiveUpkeep: Sendable {
         keeping limits: (bytes: Int64, milliseconds: Int64), below bound: Offset = Offset(.max),
         _ result: inout Result
     ) throws(LogError) {
-        let (log, now) = (partition.currentLog, world.clock.wall())
+        let (log, now) = (partition.currentLog, view.clocks.time(by: world.clock))
         let wanted = try log.evictionEnd(
             under: head, keepingBytes: limits.bytes, milliseconds: limits.milliseconds,
             below: mayEvict ? bound : min(bound, head.start), now: now)
@@ -115,7 +115,7 @@ struct ArchiveUpkeep: Sendable {
 
     /// The archive counts with its size, and the log only with what follows it.
     private func applyRetention(
-        _ partition: Partition, _ head: ArchiveHead, now: Timestamp?
+        _ partition: Partition, _ head: ArchiveHead, now: ClusterTime
     ) throws(LogError) {
         let generation = partition.generation
         guard let log = partition.log(leadingIn: generation) else { return }
@@ -123,8 +123,7 @@ struct ArchiveUpkeep: Sendable {
         total.cleanup = .delete
         let (id, epoch, bucket) = (head.archive, generation.leaderEpoch, bucket)
         guard !head.isEmpty else {
-            let start = try log.startAfterRetention(
-                total, now: now ?? world.clock.wall(), byAge: now != nil)
+            let start = try log.startAfterRetention(total, now: now, byAge: true)
             if let start { bucket.trim(partition, of: id, in: epoch, ArchiveTrim(start: start)) }
             return
         }
@@ -134,11 +133,10 @@ struct ArchiveUpkeep: Sendable {
             sizeLimit = total.retentionBytes - (try log.storedBytes(from: head.end, upTo: end))
         }
         guard let archive = bucket.archive(of: partition, head) else { return }
-        let oldest = now.flatMap { total.oldestKept(at: $0) }
+        let oldest = total.oldestKept(at: now)
         // For a bucket that fails. The log can judge by age only if it has all records: an evicted one may be younger.
-        let knowsAges = try log.logStartOffset <= head.start && now != nil
-        let expiredBelow = try? log.startAfterRetention(
-            total, now: now ?? world.clock.wall(), byAge: knowsAges)
+        let knowsAges = try log.logStartOffset <= head.start
+        let expiredBelow = try? log.startAfterRetention(total, now: now, byAge: knowsAges)
         bucket.reader.trim(of: archive, oldestKept: oldest, sizeLimit: sizeLimit) { result in
             switch result {
             case .success(let trim): if let trim { bucket.trim(partition, of: id, in: epoch, trim) }

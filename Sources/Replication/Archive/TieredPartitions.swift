@@ -27,7 +27,7 @@ final class TieredPartitions {
     private var led = PlacedMap<TopicPartition, LedArchive>()
     /// For the next upkeep.
     private var due: Set<TopicPartition> = []
-    private var retention: Timestamp??
+    private var retention: ClusterTime?
     private var isKeeping = false
     /// They have arrived while an upkeep was running.
     private var hasConfirmations = false
@@ -105,8 +105,8 @@ final class TieredPartitions {
         setTick(after: interval)
     }
 
-    func keepHouse(now: Timestamp?) {
-        (due, retention) = (Set(all.keys), .some(now))
+    func keepHouse(now: ClusterTime) {
+        (due, retention) = (Set(all.keys), now)
         startUpkeep()
     }
 

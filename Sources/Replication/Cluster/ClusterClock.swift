@@ -5,30 +5,20 @@ package import ApusPrimitives
 package import ApusSettings
 internal import ApusWireProtocol
 
-/// The time of day that retention goes by: this broker's, unless most of the clocks that it knows
-/// are earlier. So one clock that runs ahead deletes no records.
+/// Asks a few other brokers for their clocks, and passes the readings to the view's `KnownClocks`.
 ///
-/// `compare` asks a few other brokers for their clocks. Their readings are kept against the monotonic
-/// clock, so they stay valid when this machine's time of day jumps, and when a broker goes away.
-/// Kafka's brokers do not tell their time. Callable from any thread.
+/// It asks when those brokers change, at each housekeeping, and again after a failure while the time is
+/// unconfirmed. `ClockReadings` decides what the readings mean. Callable from any thread.
 package final class ClusterClock: Sendable {
-    private struct Reading {
-        let wall: Timestamp
-        let takenAt: MonotonicTime
-    }
-
     private struct State {
-        var readings: [BrokerID: Reading] = [:]
-        /// Some request has ended, with or without a reading.
-        var hasCompared = false
-        var isOverruled = false
+        var retries = Backoff(250...30_000)
+        var isRetryDue = false
+        var hasWarned = false
     }
 
-    /// How many other brokers are asked.
-    private static let peerLimit = 4
     private static let timeoutMilliseconds: Int64 = 5000
-    /// A lead of up to this many milliseconds is ignored.
-    private static let tolerance: Int64 = 60_000
+    /// A clock that is off by more than this many milliseconds is logged.
+    private static let warningLimit: Int64 = 60_000
 
     private let node: BrokerID
     private let view: CurrentView
@@ -47,59 +37,62 @@ package final class ClusterClock: Sendable {
             loop: network.loops[0], clientID: "apus-clock-\(configuration.nodeID)")
     }
 
-    /// nil until the first comparison has ended, if there are brokers to compare with.
-    package func now() -> Timestamp? {
-        let (own, monotonic) = (world.clock.wall(), world.clock.monotonic())
-        let (readings, hasCompared) = state.withLock { ($0.readings.values, $0.hasCompared) }
-        if !hasCompared, !others.isEmpty { return nil }
-        let theirs = readings.map {
-            $0.wall.rawValue + monotonic.milliseconds(since: $0.takenAt)
+    /// After each new view, by one thread at a time.
+    package func metadataChanged() {
+        let others = view.now.image.brokers.values.filter { $0.id != node }
+        let (active, now) = (others.filter { !$0.isFenced }.map(\.id), world.clock.monotonic())
+        let hasChanged = view.clocks.readings.withLock {
+            $0.brokersChanged(active: active, isAlone: others.isEmpty, at: now)
         }
-        // Of an even number, the earlier one in the middle: to delete late loses nothing.
-        let median = (theirs + [own.rawValue]).sorted()[theirs.count / 2]
-        let isAhead = own.rawValue - median > Self.tolerance
-        let wasAhead = state.withLock { exchange(&$0.isOverruled, with: isAhead) }
-        if isAhead, !wasAhead {
-            world.log(
-                .warn,
-                "this broker's clock is \((own.rawValue - median) / 1000) s ahead of the other "
-                    + "brokers'; retention uses their time until the clock is corrected")
-        }
-        return isAhead ? Timestamp(median) : own
+        if hasChanged { compare() }
     }
 
     /// Takes new readings. Does not wait for them.
     func compare() {
-        let asked = others
+        let asked = view.clocks.readings.withLock { $0.peers }
         if asked.isEmpty { return }
         peers.giveUpFenced()
-        peers.loop.execute { [self] in
-            state.withLock { state in
-                state.readings = state.readings.filter { asked.contains($0.key) }
-            }
-            for broker in asked { ask(broker) }
-        }
-    }
-
-    private var others: [BrokerID] {
-        let active = view.now.image.brokers.values.filter { $0.id != node && !$0.isFenced }
-        return Array(active.map(\.id).sorted().prefix(Self.peerLimit))
+        peers.loop.execute { [self] in for broker in asked { ask(broker) } }
     }
 
     private func ask(_ broker: BrokerID) {
-        guard let link = peers.link(to: broker) else {
-            return state.withLock { $0.hasCompared = true }
-        }
         var request = ApiVersionsRequest.ofThisNode
         request.includeWallClock = true
-        link.call(request, within: Self.timeoutMilliseconds) { [self] result in
-            let wall = (try? result.get())?.wallClockMs ?? -1
-            let reading = Reading(wall: Timestamp(wall), takenAt: world.clock.monotonic())
-            state.withLock { state in
-                state.hasCompared = true
-                // The upper bound keeps the arithmetic from overflowing.
-                if (0..<Int64.max / 2).contains(wall) { state.readings[broker] = reading }
+        let asked = world.clock.monotonic()
+        peers.link(to: broker)?.call(request, within: Self.timeoutMilliseconds) { [self] result in
+            guard let response = try? result.get() else { return retryIfUnconfirmed() }
+            let (own, now) = (world.clock.wall(), world.clock.monotonic())
+            let time = view.clocks.readings.withLock { readings in
+                readings.received(
+                    Timestamp(response.wallClockMs), from: broker, asked: asked, own: own, at: now)
+                return readings.time(own: own, at: now)
             }
+            if time.isConfirmed { warnIfOff(own, time) }
         }
+    }
+
+    private func retryIfUnconfirmed() {
+        if view.clocks.time(by: world.clock).isConfirmed { return }
+        let delay = state.withLock {
+            exchange(&$0.isRetryDue, with: true) ? nil : $0.retries.next()
+        }
+        guard let delay else { return }
+        _ = peers.loop.schedule(at: peers.loop.now.adding(milliseconds: delay)) { [self] in
+            state.withLock { $0.isRetryDue = false }
+            compare()
+        }
+    }
+
+    /// Only a clock that most others contradict is off.
+    private func warnIfOff(_ own: Timestamp, _ time: ClusterTime) {
+        let (lead, lag) = (
+            own.rawValue - time.stamp.rawValue, time.earliest.rawValue - own.rawValue
+        )
+        let isOff = max(lead, lag) > Self.warningLimit
+        guard !state.withLock({ exchange(&$0.hasWarned, with: isOff) }), isOff else { return }
+        world.log(
+            .warn,
+            "this broker's clock is \(max(lead, lag) / 1000) s \(lead > lag ? "ahead of" : "behind") the other "
+                + "brokers'; retention and expiry use their time until the clock is corrected")
     }
 }

@@ -72,6 +72,7 @@ package struct LocalReplicas: Sendable {
 package final class CurrentView: Sendable {
     package let liveness = Liveness()
     private let newest: Guarded<(view: ClusterView, number: UInt64)>
+    package let clocks = KnownClocks()
 
     init(_ view: ClusterView) { newest = Guarded((view, 1)) }
 

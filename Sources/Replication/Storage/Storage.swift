@@ -100,18 +100,14 @@ package final class Storage: Sendable {
     /// Blocks; for a background thread.
     ///
     /// Only a partition's leader deletes records for their age; followers go by its log start offset.
-    ///
-    /// - Parameter now: nil while the clock has not been compared with those of other brokers.
-    func keepHouse(now: Timestamp?, _ view: ClusterView) {
+    func keepHouse(now: ClusterTime, _ view: ClusterView) {
         func led(_ id: TopicPartition) -> Partition? {
             try? view.partition(id.topic, id.partition.rawValue)
         }
         acceptSoleLosses(view.image)
         for logs in syncedLogs { logs.store() }
         for directory in directories where !directory.isOffline {
-            let trimmed = directory.housekeeping(now: now ?? world.clock.wall()) {
-                now != nil && led($0) != nil
-            }
+            let trimmed = directory.housekeeping(now: now) { led($0) != nil }
             // The followers of an idle partition would not ask for its new start.
             for id in trimmed { led(id)?.wakeAll() }
             do throws(LogError) {
@@ -134,12 +130,12 @@ package final class Storage: Sendable {
 
     /// Cleans compacted logs until none is due, each directory in its turn. Blocks; for a
     /// background thread.
-    package func compact(_ resources: CleaningResources) {
+    package func compact(_ resources: CleaningResources, by clocks: KnownClocks) {
         var cleaned = true
         while cleaned, !resources.isCancelled() {
             cleaned = false
             for directory in directories where !directory.isOffline {
-                let now = world.clock.wall()
+                let now = clocks.time(by: world.clock)
                 if directory.cleanFilthiest(now: now, resources) != nil { cleaned = true }
             }
         }

@@ -83,7 +83,7 @@ package final class Compaction: Sendable {
         for _ in 0..<configuration.threads {
             running.add(1, ordering: .relaxed)
             let accepted = storage.world.background.submit(to: .cleaning) { [self] in
-                storage.compact(resources)
+                storage.compact(resources, by: view.clocks)
                 endJob()
             }
             if !accepted { endJob() }

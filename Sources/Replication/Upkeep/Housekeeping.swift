@@ -46,7 +46,7 @@ package final class Housekeeping: Sendable {
         for partition in view.now.replicas.partitions.values.joined() {
             partition?.advanceIdleHighWatermark()
         }
-        let now = clock.now()
+        let now = view.clocks.time(by: storage.world.clock)
         storage.keepHouse(now: now, view.now)
         publication.archives?.keepHouse(now: now)
         clock.compare()

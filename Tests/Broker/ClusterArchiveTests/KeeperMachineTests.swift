@@ -44,7 +44,9 @@ struct KeeperMachineTests {
             let listed = names.sorted().map {
                 ListedCatalog($0, written: Timestamp(100 * $0.number))
             }
-            return self(.catalogsListed(listed, now: time.map { Timestamp($0) }))
+            let now =
+                time.map { ClusterTime(soleClock: Timestamp($0)) } ?? .unconfirmed(Timestamp(.max))
+            return self(.catalogsListed(listed, now: now))
         }
 
         private static func text(_ effect: KeeperEffect) -> String {

@@ -28,7 +28,7 @@ struct SweepTests {
 
         var node: BrokerID { BrokerID(1) }
         var image: MetadataImage { isUntouched() ? before : after }
-        var now: Timestamp? { nil }
+        var now: ClusterTime { .unconfirmed(.none) }
         var backlog: Backlog { Backlog(problem: nil, partitions: []) }
 
         func alter(_: AlterArchiveFolderRequest, _ done: @escaping @Sendable (Refusal?) -> Void) {

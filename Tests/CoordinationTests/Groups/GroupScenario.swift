@@ -48,7 +48,7 @@ final class GroupScenario: CustomStringConvertible {
     var now: ShardTime {
         ShardTime(
             monotonic: MonotonicTime(nanoseconds: time * 1_000_000),
-            wall: Timestamp(Self.epoch + time))
+            cluster: ClusterTime(soleClock: Timestamp(Self.epoch + time)))
     }
 
     // MARK: Driving

@@ -45,7 +45,7 @@ final class ShareShardScenario {
     private var now: ShardTime {
         ShardTime(
             monotonic: MonotonicTime(nanoseconds: time * 1_000_000),
-            wall: Timestamp(1_700_000_000_000 + time))
+            cluster: ClusterTime(soleClock: Timestamp(1_700_000_000_000 + time)))
     }
 
     private func carryOut(_ effects: [ShareShard.Effect]) {

@@ -24,6 +24,8 @@ final class TransactionScenario {
     var refusesAfter = 0
     private var lastTicket: UInt64 = 0
     private var lastProducer: Int64 = 1_000
+    /// What the coordinator is told, given the true time of day.
+    var clusterTime: (Timestamp) -> ClusterTime = { ClusterTime(soleClock: $0) }
 
     /// - Parameter memory: bytes for the ids, until the first restart.
     init(memory: Int = .max, _ change: (inout TransactionSettings) -> Void = { _ in }) {
@@ -39,7 +41,7 @@ final class TransactionScenario {
     private var now: ShardTime {
         ShardTime(
             monotonic: MonotonicTime(nanoseconds: time * 1_000_000),
-            wall: Timestamp(1_700_000_000_000 + time))
+            cluster: clusterTime(Timestamp(1_700_000_000_000 + time)))
     }
 
     private func carryOut(_ effects: [TransactionEffect]) {

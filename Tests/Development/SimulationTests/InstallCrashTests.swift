@@ -105,10 +105,10 @@ import Testing
     func eviction() throws {
         var starts: Set<Offset> = []
         try cutPower(epochs: [0, 0, 0, 2, 2, 2, 2, 2, 2, 2], isFlushed: false) { log in
-            try log.evict(under: head, keepingBytes: 0, milliseconds: -1, now: .none)
+            try log.evict(under: head, keepingBytes: 0, milliseconds: -1, now: .unconfirmed(.none))
         } check: { log in
             // It finishes what the eviction has left.
-            try log.applyRetention(now: .none)
+            try log.applyRetention(now: .unconfirmed(.none))
             let start = try log.logStartOffset
             starts.insert(start)
             if start > .zero { #expect(try continuesArchive(log)) }
@@ -123,7 +123,8 @@ import Testing
         let whole = try makeLog([0, 0, 0, 2, 2, 2, 2, 2, 3, 3], in: first)
         let epochs = try whole.listing.epochs
         try whole.evict(
-            under: head, keepingBytes: 0, milliseconds: -1, below: Offset(4), now: .none)
+            under: head, keepingBytes: 0, milliseconds: -1, below: Offset(4),
+            now: .unconfirmed(.none))
         let left = SimulatedDisk(disk.state.after(.everything))
         try left.remove("/logs/t-0/leader-epoch-checkpoint")
         let directory = try open(left)
@@ -131,9 +132,13 @@ import Testing
         log.highWatermark = Offset(10)
         log.noteArchive(head.archive, head: head)
         #expect(try log.standing(toward: head) == .lacksEpochs)
-        #expect(try log.evict(under: head, keepingBytes: 0, milliseconds: -1, now: .none) == 0)
+        #expect(
+            try log.evict(under: head, keepingBytes: 0, milliseconds: -1, now: .unconfirmed(.none))
+                == 0)
         try log.restoreEpochs(from: ArchiveState(head: head, epochs: epochs, producers: .empty))
         #expect(try log.listing.epochs == epochs)
-        #expect(try log.evict(under: head, keepingBytes: 0, milliseconds: -1, now: .none) > 0)
+        #expect(
+            try log.evict(under: head, keepingBytes: 0, milliseconds: -1, now: .unconfirmed(.none))
+                > 0)
     }
 }

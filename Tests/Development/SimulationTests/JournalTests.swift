@@ -103,7 +103,7 @@ struct JournalTests {
                 for _ in 0..<2 {
                     try scene.commit()
                     acknowledged += 1
-                    scene.directory.housekeeping(now: Timestamp(1))
+                    scene.directory.housekeeping(now: ClusterTime(soleClock: Timestamp(1)))
                 }
                 try scene.directory.close()
             } catch {

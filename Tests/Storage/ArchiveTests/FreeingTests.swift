@@ -17,7 +17,8 @@ struct FreeingTests {
         log.noteArchive(leader.head.archive, head: leader.head)
         func evict() throws {
             try log.evict(
-                under: leader.head, keepingBytes: -1, milliseconds: 1000, now: clock.wall())
+                under: leader.head, keepingBytes: -1, milliseconds: 1000,
+                now: ClusterTime(soleClock: clock.wall()))
         }
         clock.advance(1000)
         try evict()

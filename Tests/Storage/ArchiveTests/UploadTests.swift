@@ -136,7 +136,7 @@ struct UploadTests {
             if isListed { try leader.upload() }
         }
         try leader.log.advanceLogStart(to: Offset(25))
-        try leader.log.applyRetention(now: leader.scene.clock.wall())
+        try leader.log.applyRetention(now: ClusterTime(soleClock: leader.scene.clock.wall()))
         let first = try leader.log.firstStoredOffset
         try leader.append(1, epoch: 3)
         leader.head = old

@@ -27,4 +27,7 @@ public struct ClusterTime: Equatable, Sendable {
     }
 
     public var isConfirmed: Bool { earliest != .none }
+
+    /// Whether `time` has certainly come.
+    public func hasReached(_ time: Timestamp) -> Bool { isConfirmed && time <= earliest }
 }

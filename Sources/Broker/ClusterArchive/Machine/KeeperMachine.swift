@@ -24,8 +24,8 @@ package enum KeeperEvent: Sendable {
     case tick
     /// nil if the folder has none.
     case identityRead(UUID128?)
-    /// In ascending order. `now` is nil while the cluster's time is not known.
-    case catalogsListed([ListedCatalog], now: Timestamp?)
+    /// In ascending order.
+    case catalogsListed([ListedCatalog], now: ClusterTime)
     case drafted(isChanged: Bool)
     /// The identity or the catalog is written, or the controller has committed the change.
     case done
@@ -208,7 +208,7 @@ package struct KeeperMachine: Sendable {
     }
 
     private mutating func listed(
-        _ catalogs: [ListedCatalog], _ time: Timestamp?, _ folder: ArchiveFolder,
+        _ catalogs: [ListedCatalog], _ time: ClusterTime, _ folder: ArchiveFolder,
         at now: MonotonicTime
     ) -> [KeeperEffect] {
         let names = catalogs.map(\.name)
@@ -219,7 +219,8 @@ package struct KeeperMachine: Sendable {
         }
         phase = .drafting(folder, isMissing: names.last != folder.catalog)
         var effects = [KeeperEffect.draft(last: names.last { $0.number >= folder.firstCatalog })]
-        if let due = nextSweep, now >= due, let time, let base = base(among: catalogs, folder, time)
+        if let due = nextSweep, now >= due, time.isConfirmed,
+            let base = base(among: catalogs, folder, time)
         {
             nextSweep = nil
             effects.append(.sweep(base: base, older: names.filter { $0.number < base.number }))
@@ -229,12 +230,12 @@ package struct KeeperMachine: Sendable {
 
     /// The newest catalog that is older than the delay, and this cluster's as far as can be told.
     private func base(
-        among catalogs: [ListedCatalog], _ folder: ArchiveFolder, _ time: Timestamp
+        among catalogs: [ListedCatalog], _ folder: ArchiveFolder, _ time: ClusterTime
     ) -> CatalogName? {
         let counts = Dictionary(catalogs.map { ($0.name.number, 1) }, uniquingKeysWith: +)
         return catalogs.last {
             $0.name.number >= folder.firstCatalog && counts[$0.name.number] == 1
-                && $0.written.rawValue <= time.rawValue - timing.deleteDelay
+                && $0.written.rawValue <= time.earliest.rawValue - timing.deleteDelay
         }?.name
     }
 

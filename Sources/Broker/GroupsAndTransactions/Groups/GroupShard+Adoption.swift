@@ -41,7 +41,7 @@ extension GroupShard {
             var value = OffsetCommitValue()
             (value.offset, value.topicId) = (one.offset.rawValue, one.topicID)
             (value.leaderEpoch, value.metadata) = (-1, one.metadata)
-            value.commitTimestamp = call.now.wall.rawValue
+            value.commitTimestamp = call.now.stamp.rawValue
             return GroupRecord.offset(of: group, one.partition, value)
         }
         var topic = OffsetCommitResponse.OffsetCommitResponseTopic()

@@ -49,7 +49,7 @@ extension GroupShard {
         while looked < Self.expiryLimit {
             looked += 1
             if let topic = expiry.topics.popLast() {
-                looked += expireOffsets(in: topic, at: step.now.wall, &tombstones)
+                looked += expireOffsets(in: topic, at: step.now.cluster, &tombstones)
                 continue
             }
             if let group = expiry.group { endIfOver(group, &tombstones) }
@@ -76,7 +76,7 @@ extension GroupShard {
     ///
     /// - Returns: how many offsets that are.
     private mutating func expireOffsets(
-        in topic: String, at now: Timestamp, _ tombstones: inout UpkeepRecords
+        in topic: String, at now: ClusterTime, _ tombstones: inout UpkeepRecords
     ) -> Int {
         guard let id = expiry.group, let group = groups[id], let known = offsets[id] else {
             return 0
@@ -96,7 +96,7 @@ extension GroupShard {
     }
 
     private func hasExpired(
-        _ offset: CommittedOffset, _ start: RetentionStart, at now: Timestamp
+        _ offset: CommittedOffset, _ start: RetentionStart, at now: ClusterTime
     ) -> Bool {
         let begin: Timestamp
         switch start {
@@ -107,7 +107,7 @@ extension GroupShard {
         let end =
             offset.expires == .none
             ? begin.rawValue.saturating(plus: settings.offsetRetention) : offset.expires.rawValue
-        return now.rawValue >= end
+        return now.hasReached(Timestamp(end))
     }
 
     /// Ends a group that has been looked at, if it has neither members nor offsets any more.

@@ -87,7 +87,7 @@ extension GroupShard {
                     value.leaderEpoch = partition.committedLeaderEpoch
                     value.metadata = metadata
                     value.topicId = topic.topicId
-                    let now = call.now.wall.rawValue
+                    let now = call.now.stamp.rawValue
                     let given = partition.commitTimestamp
                     value.commitTimestamp = given == -1 ? now : given
                     if request.retentionTimeMs >= 0 {

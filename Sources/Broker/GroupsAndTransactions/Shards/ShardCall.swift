@@ -11,12 +11,15 @@ package struct ShardTicket: Hashable, Sendable {
 package struct ShardTime: Sendable {
     /// What deadlines are measured with.
     package let monotonic: MonotonicTime
-    /// What goes into records.
-    package let wall: Timestamp
+    /// What expiry goes by.
+    package let cluster: ClusterTime
 
-    package init(monotonic: MonotonicTime, wall: Timestamp) {
+    /// What goes into records.
+    package var stamp: Timestamp { cluster.stamp }
+
+    package init(monotonic: MonotonicTime, cluster: ClusterTime) {
         self.monotonic = monotonic
-        self.wall = wall
+        self.cluster = cluster
     }
 }
 

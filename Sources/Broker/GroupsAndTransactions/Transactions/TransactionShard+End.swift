@@ -21,7 +21,7 @@ extension TransactionShard {
     package mutating func endTransaction(
         _ request: EndTxnRequest, spare: ProducerID?, _ call: ShardCall
     ) -> [TransactionEffect] {
-        let (id, now) = (request.transactionalId, call.now.wall)
+        let (id, now) = (request.transactionalId, call.now.stamp)
         let outcome: TransactionalProducer.Outcome = request.committed ? .commit : .abort
         let writer = TransactionalWriter(
             id: ProducerID(request.producerId), epoch: ProducerEpoch(request.producerEpoch))

@@ -22,7 +22,7 @@ extension TransactionShard {
     package mutating func initProducer(
         _ request: InitProducerIdRequest, spare: ProducerID?, _ call: ShardCall
     ) -> [TransactionEffect] {
-        let now = call.now.wall
+        let now = call.now.stamp
         let id = request.transactionalId ?? ""
         do throws(Refusal) {
             let asked = try check(request)

@@ -34,7 +34,7 @@ extension TransactionShard {
             if !states.isEmpty, !states.contains(name) { continue }
             if !producers.isEmpty, !producers.contains(producer.id.rawValue) { continue }
             if filter.duration >= 0,
-                !producer.isOpen(since: call.now.wall, filter.duration)
+                !producer.isOpen(since: call.now.stamp, filter.duration)
             {
                 continue
             }

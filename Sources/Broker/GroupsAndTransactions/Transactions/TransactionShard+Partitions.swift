@@ -27,7 +27,7 @@ extension TransactionShard {
                 return [.answer(call.ticket, .result(TransactionResult()))]
             }
             let next = entry.producer.adding(
-                partitions, clientVersion: clientVersion, at: call.now.wall)
+                partitions, clientVersion: clientVersion, at: call.now.stamp)
             if next.partitionCount > Self.fewPartitions, memory.isUsedUp,
                 partitionCount - entry.producer.partitionCount + next.partitionCount
                     > Self.sparePartitions

@@ -15,14 +15,10 @@ extension TransactionShard {
     /// Whoever has the producer's epoch is fenced by it.
     mutating func abortLateTransactions(_ now: ShardTime, _ effects: inout [TransactionEffect]) {
         func isLate(_ id: String) -> Bool {
-            guard let producer = entries[id]?.producer, case .ongoing = producer.phase else {
-                return false
-            }
-            return producer.start.rawValue.saturating(plus: Int64(producer.timeout))
-                < now.wall.rawValue
+            deadlines[id.exact].map { $0 < now.monotonic } ?? false
         }
         if lateIDs.isEmpty {
-            let late = ongoing.filter { isLate($0.text) }.sortedTexts
+            let late = deadlines.keys.filter { isLate($0.text) }.sortedTexts
             if let first = late.first, let timeout = entries[first]?.producer.timeout {
                 let others = late.count > 1 ? ", and so are \(late.count - 1) others" : ""
                 effects.append(
@@ -38,7 +34,7 @@ extension TransactionShard {
             guard let producer = entries[id]?.producer else { continue }
             effects.append(
                 append(
-                    producer.ending(.abort, fencing: true, at: now.wall), of: id, lastEpoch: .none,
+                    producer.ending(.abort, fencing: true, at: now.stamp), of: id, lastEpoch: .none,
                     .upkeep))
         }
         lateIDs = lateIDs.count > Self.abortLimit ? lateIDs.dropFirst(Self.abortLimit) : []
@@ -63,7 +59,7 @@ extension TransactionShard {
                 return
             }
             looked += 1
-            if let entry = entries[id], entry.isUnused(since: now.wall, settings.idExpiration) {
+            if let entry = entries[id], entry.isUnused(at: now.cluster, settings.idExpiration) {
                 effects.append(append(nil, of: id.text, lastEpoch: .none, .upkeep))
             }
         }
@@ -72,12 +68,23 @@ extension TransactionShard {
     }
 }
 
+extension TransactionalProducer {
+    /// The milliseconds that are left to a transaction that was loaded, or -1 if it is late. They never
+    /// exceed its time-out, whatever its stored start says.
+    func timeLeft(at now: ClusterTime) -> Int64 {
+        guard now.isConfirmed else { return Int64(timeout) }
+        let left = start.rawValue.saturating(plus: Int64(timeout)).saturating(
+            plus: -now.earliest.rawValue)
+        return max(min(left, Int64(timeout)), -1)
+    }
+}
+
 extension TransactionShard.Entry {
-    fileprivate func isUnused(since now: Timestamp, _ expiration: Int64) -> Bool {
+    fileprivate func isUnused(at now: ClusterTime, _ expiration: Int64) -> Bool {
         switch producer.phase {
         case .ongoing, .ending: false
         case .empty, .ended:
-            producer.changed.rawValue.saturating(plus: expiration) <= now.rawValue
+            now.hasReached(Timestamp(producer.changed.rawValue.saturating(plus: expiration)))
         }
     }
 }

@@ -49,8 +49,8 @@ package struct TransactionShard: CoordinatorShard, ~Copyable {
     package let settings: TransactionSettings
     package var cluster: MetadataImage
     package private(set) var entries = SharedMap<ExactString, Entry>()
-    /// The ids whose transaction is ongoing.
-    private(set) var ongoing: Set<ExactString> = []
+    /// When each ongoing transaction times out.
+    private(set) var deadlines: [ExactString: MonotonicTime] = [:]
     /// By id, in the order in which they came.
     package var waiting: [ExactString: [Waiting]] = [:]
     /// The id that a round of expiry has come to; nil between rounds.
@@ -139,7 +139,7 @@ extension TransactionShard {
     private mutating func replay(
         _ producer: TransactionalProducer?, of id: String, lastEpoch: ProducerEpoch
     ) {
-        if case .ongoing = producer?.phase { ongoing.insert(id) } else { ongoing.remove(id) }
+        if producer?.isOngoing != true { deadlines[id.exact] = nil }
         func size(partitions: Int?) -> Int { partitions.map { id.utf8.count + 384 + 64 * $0 } ?? 0 }
         let before = entries.update(id) { entry in
             let before = entry.producer.partitionCount
@@ -161,7 +161,12 @@ extension TransactionShard {
         isActive = true
         spellings = [:]
         var effects: [TransactionEffect] = []
-        for id in entries.names { sendMarkers(of: id, now, &effects) }
+        for id in entries.names {
+            sendMarkers(of: id, now, &effects)
+            guard let producer = entries[id]?.producer, producer.isOngoing else { continue }
+            deadlines[id.exact] = now.monotonic.adding(
+                milliseconds: producer.timeLeft(at: now.cluster))
+        }
         scheduleTimeouts(now, &effects)
         scheduleExpiry(now, &effects)
         return effects
@@ -171,6 +176,9 @@ extension TransactionShard {
         _ append: TransactionAppend, at _: Offset, now: ShardTime
     ) -> [TransactionEffect] {
         replay(append.producer, of: append.id, lastEpoch: append.lastEpoch)
+        if let producer = append.producer, producer.isOngoing, deadlines[append.id.exact] == nil {
+            deadlines[append.id.exact] = now.monotonic.adding(milliseconds: Int64(producer.timeout))
+        }
         var effects: [TransactionEffect] = []
         if case .answer(let ticket, let result) = append.purpose {
             effects.append(.answer(ticket, .result(result)))
@@ -255,7 +263,7 @@ extension TransactionShard {
         else { return }
         effects.append(
             append(
-                entry.producer.ended(outcome, at: now.wall), of: id, lastEpoch: entry.lastEpoch,
+                entry.producer.ended(outcome, at: now.stamp), of: id, lastEpoch: entry.lastEpoch,
                 .completion))
     }
 }

@@ -143,7 +143,7 @@ final class ProduceHandler: Sendable {
             return true
         }
         guard call.connection.loop.now >= memo.defersFrom else { return false }
-        let joined = JoinedProduces(like: request, in: cluster, now: world.clock.wall(), &memo) {
+        let joined = JoinedProduces(like: request, in: cluster, world, view.clocks, &memo) {
             [self] in conclude($0, $1, delay: 0)
         }
         guard let joined, joined.add(request, call, in: cluster, &budget) else { return false }
@@ -190,7 +190,7 @@ final class ProduceHandler: Sendable {
         delay: Int32? = nil
     ) {
         var budget = ValidationBudget(.loop, contentLimit: contentLimit, pool: decompression)
-        if append.run(&budget, in: world, &memo) {
+        if append.run(&budget, in: world, view.clocks, &memo) {
             conclude(append, call, delay: delay)
         } else {
             runInBackground(append, call)
@@ -227,7 +227,7 @@ final class ProduceHandler: Sendable {
             var (append, memo) = (append, ConnectionMemo())
             var budget = ValidationBudget(
                 .background, contentLimit: contentLimit, pool: decompression)
-            _ = append.run(&budget, in: world, &memo)
+            _ = append.run(&budget, in: world, view.clocks, &memo)
             conclude(append, call)
         }
         if !isTaken { call.close("the background queue is full for Produce") }

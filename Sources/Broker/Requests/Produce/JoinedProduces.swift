@@ -55,7 +55,8 @@ final class JoinedProduces: DeferredWork {
     ///
     /// - Precondition: the request `suits`.
     init?(
-        like request: FlatProduceRequest, in cluster: ClusterView, now: Timestamp,
+        like request: FlatProduceRequest, in cluster: ClusterView, _ world: World,
+        _ clocks: KnownClocks,
         _ memo: inout ConnectionMemo, conclude: @escaping Conclude
     ) {
         let topic = request.topic(at: request.topics)
@@ -71,7 +72,8 @@ final class JoinedProduces: DeferredWork {
         self.conclude = conclude
         (topicName, topicID, acks) = (name, topic.id, request.acks)
         validation = ProduceValidation(
-            topic: partition.validationSettings, version: request.version, now: now)
+            topic: partition.validationSettings, version: request.version, now: world.clock.wall()
+        ).stamping(by: clocks, in: world)
     }
 
     var isFull: Bool { members.count >= Self.mostRequests || byteCount >= Self.mostBytes }

@@ -54,7 +54,8 @@ extension ProduceAppend {
     /// Appends the batches that are left. Returns false where the next one is too much work for
     /// `budget`: it is then the first of those that are left.
     mutating func run(
-        _ budget: inout ValidationBudget, in world: World, _ memo: inout ConnectionMemo
+        _ budget: inout ValidationBudget, in world: World, _ clocks: KnownClocks,
+        _ memo: inout ConnectionMemo
     ) -> Bool {
         let now = world.clock.wall()
         while next.topic < request.topicCount {
@@ -77,7 +78,12 @@ extension ProduceAppend {
                         partition = try cluster.partition(
                             forProducer: name, topic.id, index, version: request.version)
                     }
-                    guard let partition, try append(records, to: partition, index, now, &budget)
+                    guard let partition else { return false }
+                    let validation = ProduceValidation(
+                        topic: partition.validationSettings, version: request.version, now: now,
+                        isOfTransaction: request.transactionalID != nil
+                    ).stamping(by: clocks, in: world)
+                    guard try append(records, to: partition, index, validation, &budget)
                     else { return false }
                 } catch {
                     partition?.meter?.count(.failedProduces)
@@ -97,20 +103,16 @@ extension ProduceAppend {
 
     /// Returns false where it is too much work.
     private mutating func append(
-        _ records: Bytes, to partition: Partition, _ index: Int32, _ now: Timestamp,
+        _ records: Bytes, to partition: Partition, _ index: Int32, _ validation: ProduceValidation,
         _ budget: inout ValidationBudget
     ) throws(Refusal) -> Bool {
         if records.isEmpty { throw Refusal(.invalidRecord, "no records for \(partition.id)") }
-        let isOfTransaction = request.transactionalID != nil
-        let validation = ProduceValidation(
-            topic: partition.validationSettings, version: request.version, now: now,
-            isOfTransaction: isOfTransaction)
         guard let batch = try validation.check(records, &budget) else { return false }
         var terms = AppendTerms()
-        if isOfTransaction, let proofs, let header = RecordBatchHeader(transactional: batch) {
+        if let proofs, let header = RecordBatchHeader(transactional: batch) {
             terms.transaction = .within(try proofs.write(header, at: next))
         }
-        let result = try partition.append(batch, acks: request.acks, now: now, on: terms)
+        let result = try partition.append(batch, acks: request.acks, now: validation.now, on: terms)
         accept(result, at: result.firstOffset, in: partition, index)
         return true
     }

@@ -19,9 +19,15 @@ internal import ApusWireProtocol
 struct ProduceValidation {
     let topic: ValidationSettings
     let version: Int16
-    let now: Timestamp
+    var now: Timestamp
     /// Whether the request names a transactional id.
     var isOfTransaction = false
+
+    /// With the cluster's time if the topic stores the time of the append, because retention goes by that.
+    @inline(__always) consuming func stamping(by clocks: KnownClocks, in world: World) -> Self {
+        if topic.timestampType == .logAppendTime { now = clocks.time(by: world.clock).stamp }
+        return self
+    }
 
     /// Returns what to append: `records` itself, corrected in place, or its content in a new batch.
     /// Where that is too much work for `budget` it returns nil, and `records` is as it was.

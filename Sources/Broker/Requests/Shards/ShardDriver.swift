@@ -94,6 +94,8 @@ final class ShardDriver<Shard: CoordinatorShard & ~Copyable> {
     private var commitTimer: Alarm
     private var timers: [Shard.Timer: Alarm] = [:]
     private var lastStep = MonotonicTime(nanoseconds: .min)
+    /// Of the last step. Its stamp is the timestamp of the records that the step appends.
+    private var lastTime = ClusterTime.unconfirmed(.none)
 
     init(
         of partition: Partition, in generation: ReplicaGeneration, _ loader: ShardLoader<Shard>,
@@ -174,7 +176,8 @@ extension ShardDriver where Shard: ~Copyable {
     private var now: ShardTime {
         // Not the loop's time: a turn that stalls may have begun before the request was sent.
         lastStep = max(lastStep, world.clock.monotonic())
-        return ShardTime(monotonic: lastStep, wall: world.clock.wall())
+        lastTime = loader.clocks.time(own: world.clock.wall(), at: lastStep)
+        return ShardTime(monotonic: lastStep, cluster: lastTime)
     }
 
     private func load() {
@@ -214,6 +217,7 @@ extension ShardDriver where Shard: ~Copyable {
                 return loadLater(after: .log(error))
             }
             shard = loaded.take()
+            lastTime = loader.clocks.time(by: world.clock)
             // It may have changed meanwhile.
             shard?.cluster = cluster
             let driver = LoopBound(self, alreadyOn: steps)
@@ -367,7 +371,6 @@ extension ShardDriver where Shard: ~Copyable {
     }
 
     private func encode(_ append: Shard.Append) throws(Refusal) -> Bytes {
-        let now = world.clock.wall()
         var builder = RecordBatchBuilder(
             compression: topic.compression,
             producer: append.transaction.map {
@@ -375,7 +378,7 @@ extension ShardDriver where Shard: ~Copyable {
             } ?? .none,
             isTransactional: append.transaction != nil)
         for record in append.encodedRecords {
-            builder.append(timestamp: now, key: record.key, value: record.value)
+            builder.append(timestamp: lastTime.stamp, key: record.key, value: record.value)
         }
         do throws(CompressionError) {
             return try builder.build()

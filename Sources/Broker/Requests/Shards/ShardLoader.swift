@@ -3,6 +3,7 @@ package import ApusLogEngine
 package import ApusMetadata
 package import ApusPrimitives
 internal import ApusRecordFormat
+package import ApusReplication
 internal import ApusWireProtocol
 
 /// A shard whose log has been replayed, and what is to be done when it begins to serve. Carries it
@@ -23,6 +24,7 @@ package final class LoadedShard<Shard: CoordinatorShard & ~Copyable>: Sendable {
 /// Reads a shard's state from its partition. Blocks; for a background thread.
 package struct ShardLoader<Shard: CoordinatorShard & ~Copyable>: Sendable {
     package let world: World
+    let clocks: KnownClocks
     /// How much is read at once; a larger batch is read alone.
     package let pieceBytes: Int
     /// Makes a shard without state, from the metadata as it is then.
@@ -31,10 +33,12 @@ package struct ShardLoader<Shard: CoordinatorShard & ~Copyable>: Sendable {
     var reportDamage: @Sendable (Offset) -> Void = { _ in }
 
     package init(
-        world: World, pieceBytes: Int, make: @escaping @Sendable (MetadataImage) -> Shard,
+        world: World, clocks: KnownClocks, pieceBytes: Int,
+        make: @escaping @Sendable (MetadataImage) -> Shard,
         reportDamage: @escaping @Sendable (Offset) -> Void = { _ in }
     ) {
         self.world = world
+        self.clocks = clocks
         self.pieceBytes = pieceBytes
         self.make = make
         self.reportDamage = reportDamage
@@ -76,7 +80,8 @@ extension ShardLoader where Shard: ~Copyable {
                 "\(Shard.subject) of \(log.topicPartition) loaded: \(count) records in \(time) ms")
         }
         let effects = shard.activate(
-            at: ShardTime(monotonic: world.clock.monotonic(), wall: world.clock.wall()))
+            at: ShardTime(monotonic: world.clock.monotonic(), cluster: clocks.time(by: world.clock))
+        )
         return LoadedShard(shard, effects: effects)
     }
 

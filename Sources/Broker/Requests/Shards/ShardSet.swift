@@ -98,7 +98,8 @@ extension ShardSet where Shard: ~Copyable {
     private func makeDriver(
         of partition: Partition, on loop: any EventLoop, _ image: MetadataImage
     ) -> Driver {
-        var loader = ShardLoader(world: world, pieceBytes: topic.loadBytes, make: make)
+        var loader = ShardLoader(
+            world: world, clocks: view.clocks, pieceBytes: topic.loadBytes, make: make)
         loader.reportDamage = { [damage] in damage?.suspect(partition, at: $0) }
         return Driver(
             of: partition, loader, steps: StepQueue(home: loop, among: loops, clock: world.clock),

@@ -103,7 +103,7 @@ struct DeadLetters: Sendable {
         if batches.isEmpty { return done(nil) }
         let isAccepted = world.background.submit(to: .requests) {
             do throws(Refusal) {
-                let (batch, rest) = try batches.next(at: world.clock.wall())
+                let (batch, rest) = try batches.next(at: view.clocks.time(by: world.clock).stamp)
                 produce(batch.bytes, to: target) { refusal in
                     guard let refusal else {
                         progress(batch.letterCount)
@@ -164,7 +164,7 @@ struct DeadLetters: Sendable {
         var append = ProduceAppend(flat, correlationID: 0, cluster: cluster, &memo)
         var budget = ValidationBudget(
             .background, contentLimit: cluster.settings.maxRequestBytes, pool: DecompressionPool())
-        _ = append.run(&budget, in: world, &memo)
+        _ = append.run(&budget, in: world, view.clocks, &memo)
         guard let wait = append.waits.first else { return done(append.refused) }
         wait.whenOver(done)
     }

@@ -250,6 +250,12 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
         }
     }
 
+    /// A clock that is ahead must not make a new group skip records.
+    private var earliestTime: Timestamp {
+        let now = context.view.clocks.time(by: context.world.clock)
+        return now.isConfirmed ? now.earliest : now.stamp
+    }
+
     /// - Parameter done: gets nil if the log cannot say yet.
     private func findStart(
         for reset: ShareGroupSettings.OffsetReset, then done: @escaping @Sendable (Offset?) -> Void
@@ -258,7 +264,7 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
             switch reset {
             case .latest: -1
             case .earliest: -2
-            case .byDuration(let age): max(context.world.clock.wall().rawValue - max(age, 0), 0)
+            case .byDuration(let age): max(earliestTime.rawValue - max(age, 0), 0)
             }
         let isolation: Isolation =
             context.view.now.shareSettings(of: key.group).readsCommitted ? .committed : .uncommitted

@@ -153,6 +153,7 @@ package final class Broker: Sendable {
             compaction.use($0.cleaner)
             throttles.use($0)
         }
+        let clock = ClusterClock(configuration, view: partitions.view, network: peers, world: world)
         let succession = Succession(node: configuration.nodeID, epoch: epoch, failed: failed)
         let cursors = CursorAdoption(
             configuration: configuration, storage: storage, view: partitions.view,
@@ -164,6 +165,7 @@ package final class Broker: Sendable {
             publication.publish(image, changes)
             throttles.use(image.clientQuotas)
             shares.metadataChanged()
+            clock.metadataChanged()
         }
         storage.logUnclaimed(
             partitions.view.now.image, node: configuration.nodeID, except: StoredTopic.cursors)
@@ -172,8 +174,7 @@ package final class Broker: Sendable {
         let moves = ReplicaMoves(
             storage: storage, view: partitions.view, publication: publication,
             listDirectory: member.quorum.log.directory)
-        let clock = ClusterClock(configuration, view: partitions.view, network: peers, world: world)
-        keeper = BrokerKeeper(partitions, coordinators, member.channel, clock, peers, world)
+        keeper = BrokerKeeper(partitions, coordinators, member.channel, peers, world)
         routers = BrokerRoutes.routers(
             configuration, view: partitions.view, controller: member.channel,
             quorum: member.quorum, peers: member.peers, coordinators: coordinators,

@@ -15,13 +15,13 @@ struct BrokerKeeper: ArchiveAdministration {
         let view: CurrentView
         let archives: ArchiveService
         let controller: ControllerChannel
-        let clock: ClusterClock
+        let clock: any Clock
         let tasks: KeeperTasks
 
         var node: BrokerID { view.now.settings.nodeID }
         var image: MetadataImage { view.now.image }
         var settings: BrokerConfiguration { view.now.settings }
-        var now: Timestamp? { clock.now() }
+        var now: ClusterTime { view.clocks.time(by: clock) }
 
         var backlog: Backlog {
             let backlog = archives.backlog()
@@ -55,7 +55,7 @@ struct BrokerKeeper: ArchiveAdministration {
     /// Starts it. nil without `remote.storage.url`.
     init?(
         _ partitions: PartitionSet, _ coordinators: Coordinators, _ controller: ControllerChannel,
-        _ clock: ClusterClock, _ network: PeerNetwork, _ world: World
+        _ network: PeerNetwork, _ world: World
     ) {
         let view = partitions.view
         guard let archives = partitions.archives, let settings = view.now.settings.archive else {
@@ -64,7 +64,8 @@ struct BrokerKeeper: ArchiveAdministration {
         self.archives = archives
         tasks = KeeperTasks(view: view, coordinators: coordinators, network: network)
         let cluster = Cluster(
-            view: view, archives: archives, controller: controller, clock: clock, tasks: tasks)
+            view: view, archives: archives, controller: controller, clock: world.clock, tasks: tasks
+        )
         keeper = ArchiveKeeper(
             { view.now.settings.archive ?? settings }, cluster: cluster, store: archives.store,
             reader: archives.reader,

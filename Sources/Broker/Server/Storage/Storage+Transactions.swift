@@ -26,7 +26,8 @@ extension Storage {
             var recovery = TransactionRecovery()
             for log in logs where log.topicPartition.topic == CoordinatorTopic.transactions {
                 let loader = ShardLoader(
-                    world: world, pieceBytes: configuration.transactionsTopic.loadBytes
+                    world: world, clocks: KnownClocks(),
+                    pieceBytes: configuration.transactionsTopic.loadBytes
                 ) { TransactionShard(settings: configuration.transactions, cluster: $0) }
                 if let shard = try loader.load(log, in: image).take() { recovery.add(shard) }
             }

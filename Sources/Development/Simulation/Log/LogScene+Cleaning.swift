@@ -8,7 +8,7 @@ extension LogScene {
         let now = clock.wall()
         let range: CleaningRange
         do throws(LogError) {
-            range = try log.cleaningRange(now: now)
+            range = try log.cleaningRange(now: ClusterTime(soleClock: now))
         } catch {
             return try outcome(of: error, "asking what of \(partition) can be cleaned")
         }
@@ -25,7 +25,7 @@ extension LogScene {
         // Several writes a segment: each is a place for the end.
         resources.bufferBytes = 400
         return try attempt("cleaning \(partition)") { () throws(LogError) in
-            try LogCleaner(log).clean(resources, now: now)
+            try LogCleaner(log).clean(resources, now: ClusterTime(soleClock: now))
         } finish: { (_) throws(Violation) in
             try acknowledge(partition, log)
         }

@@ -355,7 +355,7 @@ package final class LogScene {
         return try change("retention of \(partition)", partition) {
             $0.beginDelete(below: ledger.end)
         } body: { () throws(LogError) in
-            try log.applyRetention(now: clock.wall())
+            try log.applyRetention(now: ClusterTime(soleClock: clock.wall()))
             return try log.logStartOffset
         } finish: { start in
             update(partition) { $0.finishDelete(startingAt: start) }
@@ -380,7 +380,7 @@ package final class LogScene {
         guard let directory else { return .offline }
         clock.advance(milliseconds: milliseconds)
         // Segments that lie wholly below the start go.
-        directory.housekeeping(now: clock.wall())
+        directory.housekeeping(now: ClusterTime(soleClock: clock.wall()))
         if disk.isOff { return .powerLost }
         if directory.isOffline { return .offline }
         for (partition, ledger) in recorder.ledger.sorted {

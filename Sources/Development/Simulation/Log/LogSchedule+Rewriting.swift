@@ -84,7 +84,8 @@ extension LogSchedule {
             try scene.must(scene.close())
             try scene.must(scene.open(quietly: true))
         } run: { scene throws(Violation) in
-            try scene.must(scene.keepHouse(after: 1000))
+            // The producers' silence counts from the first of these.
+            for _ in 0..<2 { try scene.must(scene.keepHouse(after: 1000)) }
             try scene.must(scene.close())
         },
         LogSchedule("cursor-commit", "a topic, its settings and its cursors, through a store") {

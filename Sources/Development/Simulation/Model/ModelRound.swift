@@ -128,7 +128,7 @@ package final class ModelRound {
     private func keepHouse() -> String {
         let pause = Int64(random.below(80_000))
         clock.advance(milliseconds: pause)
-        directory?.housekeeping(now: clock.wall())
+        directory?.housekeeping(now: ClusterTime(soleClock: clock.wall()))
         return "keep house after \(pause) ms"
     }
 

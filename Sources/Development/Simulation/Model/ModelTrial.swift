@@ -202,7 +202,7 @@ struct ModelTrial {
         log.configuration = settings
         defer { log.configuration = configuration }
         let gone = try expecting("retention") { () throws(LogError) in
-            try log.applyRetention(now: now)
+            try log.applyRetention(now: ClusterTime(soleClock: now))
         }
         let expected = segmentsToGo(kept, settings, now: now.rawValue)
         try require(gone == expected, "retention deleted \(gone) segments and not \(expected)")
@@ -248,7 +248,7 @@ struct ModelTrial {
         let (bases, stable) = (try segments().map(\.baseOffset.rawValue), model.lastStable)
         let now = clock.wall()
         let report = try expecting("cleaning") { () throws(LogError) in
-            try LogCleaner(log).clean(resources, now: now)
+            try LogCleaner(log).clean(resources, now: ClusterTime(soleClock: now))
         }
         guard let report else { return "clean: nothing to do" }
         let end = report.end.rawValue

@@ -63,7 +63,7 @@ struct LogTrial {
         try readAll(log, start, end)
         try search(log, start, end)
         try change(log)
-        directory.housekeeping(now: Timestamp(LogTemplate.time))
+        directory.housekeeping(now: ClusterTime(soleClock: Timestamp(LogTemplate.time)))
         _ = try? log.flush()
         _ = try? directory.writeCheckpoints()
         try reopen(directory, log)

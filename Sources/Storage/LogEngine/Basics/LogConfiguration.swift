@@ -61,16 +61,19 @@ package struct LogConfiguration: Sendable, Equatable {
             ? min(segmentMilliseconds, max(maxCompactionLagMilliseconds, 1)) : segmentMilliseconds
     }
 
-    /// Retention deletes records older than this; nil if age does not count.
-    package func oldestKept(at now: Timestamp) -> Timestamp? {
-        if retentionMilliseconds < 0 || !cleanup.contains(.delete) { return nil }
-        let (oldest, overflow) = now.rawValue.subtractingReportingOverflow(retentionMilliseconds)
+    /// Retention deletes records older than this; nil if age does not count, or the time is unconfirmed.
+    package func oldestKept(at now: ClusterTime) -> Timestamp? {
+        if retentionMilliseconds < 0 || !cleanup.contains(.delete) || !now.isConfirmed {
+            return nil
+        }
+        let (oldest, overflow) = now.earliest.rawValue.subtractingReportingOverflow(
+            retentionMilliseconds)
         return overflow ? nil : Timestamp(oldest)
     }
 
     /// Cleaning keeps records younger than this; nil if age does not count.
-    func youngestCleanable(at now: Timestamp) -> Timestamp? {
+    func youngestCleanable(at now: ClusterTime) -> Timestamp? {
         if minCompactionLagMilliseconds <= 0 { return nil }
-        return now.later(by: -minCompactionLagMilliseconds)
+        return now.earliest.later(by: -minCompactionLagMilliseconds)
     }
 }

@@ -43,7 +43,7 @@ struct CleaningRound {
     /// The log's count of truncations when the round began.
     let truncationCount: Int
     let resources: CleaningResources
-    let now: Timestamp
+    let now: ClusterTime
     private(set) var report: CleaningReport
     /// The newest epoch copied so far. It starts at 0, because no follower asks where epoch 0 starts.
     private var leaderEpoch = LeaderEpoch(0)
@@ -51,7 +51,7 @@ struct CleaningRound {
     init(
         _ log: Log, _ contents: inout LogContents, _ configuration: LogConfiguration,
         _ range: CleaningRange, _ lastBatches: [ProducerID: LastBatch],
-        _ resources: CleaningResources, now: Timestamp
+        _ resources: CleaningResources, now: ClusterTime
     ) throws(LogError) {
         self.log = log
         self.lastBatches = lastBatches

@@ -17,7 +17,7 @@ package struct LogCleaner {
     /// It blocks, so call it from a background thread. Appends and reads go on meanwhile. The caller
     /// decides whether the log is dirty enough.
     ///
-    /// - Parameter now: the wall clock, for delete horizons and lags.
+    /// - Parameter now: decides delete horizons and lags.
     /// - Returns: nil if there is nothing to clean, another round is running, or the log is unclaimed
     ///   or uncleanable.
     /// - Throws: `cleaningAbandoned` if the log was truncated or the round was cancelled; `io` for a
@@ -25,7 +25,7 @@ package struct LogCleaner {
     ///   were finished stay cleaned.
     @discardableResult
     package func clean(
-        _ resources: CleaningResources, now: Timestamp
+        _ resources: CleaningResources, now: ClusterTime
     ) throws(LogError) -> CleaningReport? {
         guard log.isClaimed, beginCleaning() else { return nil }
         do throws(LogError) {
@@ -38,7 +38,7 @@ package struct LogCleaner {
     }
 
     private func runRound(
-        _ resources: CleaningResources, _ now: Timestamp
+        _ resources: CleaningResources, _ now: ClusterTime
     ) throws(LogError) -> CleaningReport? {
         let range = try log.cleaningRange(now: now)
         guard range.dirtyBytes > 0 else { return nil }

@@ -25,9 +25,10 @@ enum BatchFate: Equatable {
 /// - A marker whose batch must stay is not emptied, because kafka-python and aiokafka cannot read past
 ///   an empty control batch.
 /// - While a replica lags, no horizon is set or applied, so that its readers get the same time.
+///   The same holds while the time is unconfirmed.
 struct CleaningRules {
     let map: OffsetMap
-    let now: Timestamp
+    let now: ClusterTime
     let deleteRetentionMilliseconds: Int64
     let hasLaggingReplica: Bool
     /// Bytes that one batch may expand to.
@@ -36,7 +37,7 @@ struct CleaningRules {
     private(set) var keylessCount = 0
 
     init(
-        map: OffsetMap, now: Timestamp, deleteRetentionMilliseconds: Int64,
+        map: OffsetMap, now: ClusterTime, deleteRetentionMilliseconds: Int64,
         hasLaggingReplica: Bool, decompressionLimit: Int
     ) {
         self.map = map
@@ -76,8 +77,9 @@ struct CleaningRules {
     ) -> BatchFate {
         if kept.isEmpty { return nothingLeft(of: batch, mustStay) }
         let horizon =
-            needsHorizon && !hasLaggingReplica && batch.header.deleteHorizon == nil
-            ? now.later(by: deleteRetentionMilliseconds) : nil
+            needsHorizon && !hasLaggingReplica && now.isConfirmed
+                && batch.header.deleteHorizon == nil
+            ? now.stamp.later(by: deleteRetentionMilliseconds) : nil
         if horizon == nil, kept.count == Int(batch.header.recordCount) { return .keep }
         return .rewrite(kept, horizon: horizon)
     }
@@ -99,7 +101,7 @@ struct CleaningRules {
 
     private func isPastHorizon(_ header: RecordBatchHeader) -> Bool {
         guard !hasLaggingReplica, let horizon = header.deleteHorizon else { return false }
-        return horizon <= now
+        return now.hasReached(horizon)
     }
 }
 

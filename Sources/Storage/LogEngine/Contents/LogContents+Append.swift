@@ -24,7 +24,10 @@ extension LogContents {
             throw .invalidBatch(.truncated(needed: RecordBatchHeader.size, available: 0))
         }
         let first = endOffset
-        var summary = AppendSummary(now: now, lastOffset: first.advanced(by: -1))
+        let logAppendTime = configuration.timestampType == .logAppendTime ? now : nil
+        // An append time is the cluster's, and the file's modification time is this machine's.
+        let own = logAppendTime == nil ? now : context.world.clock.wall()
+        var summary = AppendSummary(now: own, lastOffset: first.advanced(by: -1))
         if let duplicate = try check(bytes, &summary, configuration) {
             return AppendResult(
                 firstOffset: duplicate.firstOffset, lastOffset: duplicate.lastOffset,
@@ -32,7 +35,6 @@ extension LogContents {
                     ? duplicate.timestamp : .none,
                 logStartOffset: earliestOffset, duplicate: true)
         }
-        let logAppendTime = configuration.timestampType == .logAppendTime ? now : nil
         if let logAppendTime { summary.maxTimestamp = logAppendTime }
         let isRollDue = try isRollDue(
             forBytes: bytes.count, maxTimestamp: summary.maxTimestamp,

@@ -3,7 +3,7 @@ internal import ApusPrimitives
 extension LogContents {
     /// - Parameter checkpoint: the cleaner offset; nil if the log has never been cleaned.
     mutating func cleaningRange(
-        checkpoint: Offset?, now: Timestamp, _ configuration: LogConfiguration
+        checkpoint: Offset?, now: ClusterTime, _ configuration: LogConfiguration
     ) throws(LogError) -> CleaningRange {
         let known = checkpoint ?? startOffset
         let fits = known >= startOffset && known <= endOffset
@@ -20,7 +20,7 @@ extension LogContents {
 
     /// The index of the first uncleanable segment.
     private mutating func firstUncleanable(
-        from first: Int, _ now: Timestamp, _ configuration: LogConfiguration
+        from first: Int, _ now: ClusterTime, _ configuration: LogConfiguration
     ) throws(LogError) -> Int {
         // The last stable offset is never above the high watermark.
         var last = min(segmentIndex(for: lastStableOffset) ?? 0, activeIndex)
@@ -28,7 +28,7 @@ extension LogContents {
             return last
         }
         for index in first..<last
-        where try latestTimestamp(ofSegment: index, now: now) > youngest {
+        where try latestTimestamp(ofSegment: index, now: now.stamp) > youngest {
             last = index
             break
         }
@@ -36,7 +36,7 @@ extension LogContents {
     }
 
     private mutating func overdue(
-        from first: Int, _ now: Timestamp, _ configuration: LogConfiguration
+        from first: Int, _ now: ClusterTime, _ configuration: LogConfiguration
     ) throws(LogError) -> Int64 {
         let lag = configuration.maxCompactionLagMilliseconds
         guard lag < .max, first < activeIndex else { return 0 }
@@ -48,7 +48,7 @@ extension LogContents {
         }
         // The age of segments without timestamps is unknown.
         if oldest.rawValue == .max { return 0 }
-        let (age, overflow) = now.rawValue.subtractingReportingOverflow(oldest.rawValue)
+        let (age, overflow) = now.earliest.rawValue.subtractingReportingOverflow(oldest.rawValue)
         return overflow || age < lag ? 0 : age - max(lag, 0)
     }
 }

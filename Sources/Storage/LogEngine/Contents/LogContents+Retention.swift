@@ -5,11 +5,11 @@ extension LogContents {
     /// Moves the log's start past the segments that retention no longer keeps. Returns how many
     /// segments can be deleted now.
     mutating func advanceStartByRetention(
-        now: Timestamp, byAge: Bool, highWatermark: Offset, _ configuration: LogConfiguration
+        now: ClusterTime, byAge: Bool, highWatermark: Offset, _ configuration: LogConfiguration
     ) throws(LogError) -> Int {
         var deletable = try countDeletable(
             now: now, byAge: byAge, highWatermark: highWatermark, configuration)
-        if deletable == segments.count, try !rollForDeletion(now: now, configuration) {
+        if deletable == segments.count, try !rollForDeletion(now: now.stamp, configuration) {
             deletable -= 1
         }
         if deletable == 0 { return 0 }
@@ -56,7 +56,7 @@ extension LogContents {
     ///
     /// - Parameter isEviction: the archive keeps the records, so ages count from `evictionTime`.
     mutating func countDeletable(
-        now: Timestamp, byAge: Bool, isEviction: Bool = false, highWatermark: Offset,
+        now: ClusterTime, byAge: Bool, isEviction: Bool = false, highWatermark: Offset,
         _ configuration: LogConfiguration
     ) throws(LogError) -> Int {
         var deletable = 0
@@ -78,8 +78,8 @@ extension LogContents {
                 if !isDeletable, byAge, let oldest = configuration.oldestKept(at: now) {
                     isDeletable =
                         try isEviction
-                        ? evictionTime(ofSegment: deletable, now: now) < oldest
-                        : isExpired(deletable, now: now, oldest: oldest)
+                        ? evictionTime(ofSegment: deletable, now: now.stamp) < oldest
+                        : isExpired(deletable, now: now.stamp, oldest: oldest)
                 }
             }
             if !isDeletable { break }

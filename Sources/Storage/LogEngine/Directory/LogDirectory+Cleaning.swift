@@ -12,7 +12,7 @@ extension LogDirectory {
     /// - Returns: nil if no log is due.
     @discardableResult
     package func cleanFilthiest(
-        now: Timestamp, _ resources: CleaningResources, except finished: Set<TopicPartition> = []
+        now: ClusterTime, _ resources: CleaningResources, except finished: Set<TopicPartition> = []
     ) -> CleaningReport? {
         for log in filthyLogs(now: now) where !finished.contains(log.topicPartition) {
             if isOffline || resources.isCancelled() { return nil }
@@ -33,7 +33,7 @@ extension LogDirectory {
     }
 
     /// The compacted logs that are due, the filthiest first.
-    private func filthyLogs(now: Timestamp) -> [Log] {
+    private func filthyLogs(now: ClusterTime) -> [Log] {
         var due: [(log: Log, range: CleaningRange)] = []
         let compacted = logs {
             guard case .resting = $0.cleaningState else { return false }

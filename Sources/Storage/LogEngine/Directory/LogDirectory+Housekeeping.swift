@@ -22,7 +22,7 @@ extension LogDirectory {
     /// - Returns: the partitions that have lost segments.
     @discardableResult
     package func housekeeping(
-        now: Timestamp, expiresByAge: (TopicPartition) -> Bool = { _ in true }
+        now: ClusterTime, expiresByAge: (TopicPartition) -> Bool = { _ in true }
     ) -> [TopicPartition] {
         housekeeping(now: now, expiresByAge: expiresByAge, willDelete: nil)
     }
@@ -30,7 +30,7 @@ extension LogDirectory {
     /// - Parameter willDelete: called with the offset below which retention is about to delete a log's
     ///   records. No lock is held meanwhile.
     package func housekeeping(
-        now: Timestamp, expiresByAge: (TopicPartition) -> Bool,
+        now: ClusterTime, expiresByAge: (TopicPartition) -> Bool,
         willDelete: ((Log, Offset) -> Void)?
     ) -> [TopicPartition] {
         let logs = logs

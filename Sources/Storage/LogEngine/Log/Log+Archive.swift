@@ -75,7 +75,7 @@ extension Log {
     @discardableResult
     package func evict(
         under head: ArchiveHead, keepingBytes bytes: Int64, milliseconds: Int64,
-        below bound: Offset = Offset(.max), now: Timestamp
+        below bound: Offset = Offset(.max), now: ClusterTime
     ) throws(LogError) -> Int {
         let end = try evictionEnd(
             under: head, keepingBytes: bytes, milliseconds: milliseconds, below: bound, now: now)
@@ -104,7 +104,7 @@ extension Log {
     /// to go. Blocks.
     package func evictionEnd(
         under head: ArchiveHead, keepingBytes bytes: Int64, milliseconds: Int64,
-        below bound: Offset = Offset(.max), now: Timestamp
+        below bound: Offset = Offset(.max), now: ClusterTime
     ) throws(LogError) -> Offset? {
         var local = configuration
         (local.cleanup, local.retentionBytes) = (.delete, bytes)
@@ -114,7 +114,7 @@ extension Log {
     }
 
     private func prepareEviction(
-        under head: ArchiveHead, _ local: LogConfiguration, below bound: Offset, now: Timestamp
+        under head: ArchiveHead, _ local: LogConfiguration, below bound: Offset, now: ClusterTime
     ) throws(LogError) -> Offset? {
         try restructure { () throws(LogError) -> Offset? in
             try withContents { (contents, _) throws(LogError) -> Offset? in
@@ -124,7 +124,8 @@ extension Log {
                     contents.endOffset)
                 var count = try contents.countDeletable(
                     now: now, byAge: true, isEviction: true, highWatermark: end, local)
-                if count == contents.segments.count, try !contents.rollForDeletion(now: now, local)
+                if count == contents.segments.count,
+                    try !contents.rollForDeletion(now: now.stamp, local)
                 {
                     count -= 1
                 }

@@ -17,7 +17,7 @@ extension Log {
     package var cleanedUpTo: Offset? { checkpoints.cleaner[topicPartition] }
 
     /// What could be cleaned now. May read records: see `checkTimes`.
-    package func cleaningRange(now: Timestamp) throws(LogError) -> CleaningRange {
+    package func cleaningRange(now: ClusterTime) throws(LogError) -> CleaningRange {
         let checkpoint = cleanedUpTo
         if let youngest = configuration.youngestCleanable(at: now) {
             try restructure { () throws(LogError) in

@@ -7,7 +7,7 @@ extension Log {
     /// - Parameter byAge: false if another replica decides which records are too old, and passes on its
     ///   log start offset.
     @discardableResult
-    package func applyRetention(now: Timestamp, byAge: Bool = true) throws(LogError) -> Int {
+    package func applyRetention(now: ClusterTime, byAge: Bool = true) throws(LogError) -> Int {
         guard isClaimed else { return 0 }
         return try restructure { () throws(LogError) in
             if byAge, let oldest = configuration.oldestKept(at: now) {
@@ -27,7 +27,7 @@ extension Log {
     /// Where the log would start after `applyRetention` with these settings; nil if the start would not move.
     /// Blocks.
     package func startAfterRetention(
-        _ configuration: LogConfiguration, now: Timestamp, byAge: Bool
+        _ configuration: LogConfiguration, now: ClusterTime, byAge: Bool
     ) throws(LogError) -> Offset? {
         try restructure { () throws(LogError) in
             if byAge, let oldest = configuration.oldestKept(at: now) {
@@ -93,9 +93,9 @@ extension Log {
     ///
     /// - Parameter willDelete: see `LogDirectory.housekeeping`.
     func runHousekeeping(
-        now: Timestamp, expiresByAge: Bool, willDelete: ((Log, Offset) -> Void)? = nil
+        now: ClusterTime, expiresByAge: Bool, willDelete: ((Log, Offset) -> Void)? = nil
     ) throws(LogError) -> (isTrimmed: Bool, isFlushDue: Bool) {
-        if !isClaimed || isQuiet(at: now) { return (false, false) }
+        if !isClaimed || isQuiet(at: now.earliest) { return (false, false) }
         let wasOpen = isOpen
         if let willDelete,
             let start = try startAfterRetention(configuration, now: now, byAge: expiresByAge)
@@ -107,7 +107,7 @@ extension Log {
         // Under `restructuring`, so that no segment appears in the middle of a truncation.
         let isFlushDue = try restructure { () throws(LogError) in
             try withContents { (contents, configuration) throws(LogError) in
-                try contents.rollIfAged(now: now, configuration)
+                try contents.rollIfAged(now: now.stamp, configuration)
                 contents.producers.expire(
                     now: now, after: configuration.producerExpirationMilliseconds)
                 return contents.isFlushDue(configuration)
@@ -115,7 +115,7 @@ extension Log {
         }
         if !wasOpen, !isFlushDue {
             try closeIfUnchanged { (contents, configuration) throws(LogError) in
-                try contents.nextExpiry(now: now, configuration)
+                try contents.nextExpiry(now: now.stamp, configuration)
             }
         }
         return (deleted > 0, isFlushDue)

@@ -13,7 +13,7 @@ extension Log {
     /// batches is not written again, and gets the result of the original.
     ///
     /// - Parameters:
-    ///   - now: the wall clock, for `LogAppendTime` and for the age of a segment.
+    ///   - now: the wall clock, for the age of a segment. With `LogAppendTime` it is the records' timestamp.
     ///   - expectedEnd: the offset that the first record must get; nil for any.
     ///   - producer: the append throws `transactionUnderWay` while this producer has an open
     ///     transaction here, or while the end is held (`holdEnd`).

@@ -29,9 +29,11 @@ package struct ProducerEntry: Sendable, Equatable {
     package var coordinatorEpoch: Int32 = -1
     /// The timestamp of its newest batch, by the client's clock.
     package var lastTimestamp: Timestamp = .none
-    /// When this process last saw a batch from it. Expiry uses this time, because an active client may
-    /// write old timestamps and still retry its last batch.
+    /// When this process last saw a batch from it, by its own clock.
     var lastSeen: Timestamp = .none
+    /// The cluster's time of the first housekeeping after that; `.none` until then. Expiry uses this time,
+    /// because an active client may write old timestamps and still retry its last batch.
+    var idleSince: Timestamp = .none
     /// The first offset of the open transaction.
     package var transactionStart: Offset?
     /// Oldest first, at most five.
@@ -105,7 +107,7 @@ package struct ProducerEntry: Sendable, Equatable {
 
     /// Applies a data batch that is in the log. Returns true if it starts a transaction.
     mutating func note(_ header: RecordBatchHeader, now: Timestamp) -> Bool {
-        lastSeen = now
+        (lastSeen, idleSince) = (now, .none)
         adopt(header.producerEpoch)
         lastTimestamp = header.maxTimestamp
         if header.baseSequence >= 0 { remember(header) }
@@ -144,7 +146,7 @@ package struct ProducerEntry: Sendable, Equatable {
     mutating func noteEnd(
         _ header: RecordBatchHeader, _ marker: TransactionMarker?, now: Timestamp
     ) -> Offset? {
-        lastSeen = now
+        (lastSeen, idleSince) = (now, .none)
         adopt(header.producerEpoch)
         if let marker { coordinatorEpoch = marker.coordinatorEpoch }
         lastTimestamp = header.maxTimestamp

@@ -55,7 +55,7 @@ struct ProducerTable: Sendable {
         // If there is no room for all, the most recent ones stay.
         for (id, var entry) in producers.sorted(by: { $0.1.recency < $1.1.recency }) {
             makeRoom(for: id)
-            entry.lastSeen = now
+            (entry.lastSeen, entry.idleSince) = (now, .none)
             entry.isFromSnapshot = true
             entries[id] = entry
             if let start = entry.transactionStart { transactions.begin(id, at: start) }
@@ -117,13 +117,17 @@ struct ProducerTable: Sendable {
         transactions.replicated(below: highWatermark)
     }
 
-    /// Forgets producers that have been silent for `expiration` milliseconds.
-    mutating func expire(now: Timestamp, after expiration: Int64) {
-        if entries.isEmpty { return }
-        let (oldest, overflow) = now.rawValue.subtractingReportingOverflow(expiration)
+    /// Forgets producers that have been silent for `expiration` milliseconds. A silence counts from the
+    /// first call after a producer's last batch, so appends need not know the cluster's time.
+    mutating func expire(now: ClusterTime, after expiration: Int64) {
+        if entries.isEmpty || !now.isConfirmed { return }
+        for id in entries.compactMap({ $0.value.idleSince == .none ? $0.key : nil }) {
+            entries[id]?.idleSince = now.stamp
+        }
+        let (oldest, overflow) = now.earliest.rawValue.subtractingReportingOverflow(expiration)
         if overflow { return }
         let isExpired = { (entry: ProducerEntry) in
-            entry.transactionStart == nil && entry.lastSeen.rawValue <= oldest
+            entry.transactionStart == nil && entry.idleSince.rawValue <= oldest
         }
         if entries.contains(where: { isExpired($0.value) }) {
             if entries.count > Self.fewCount { hasShrunk = true }

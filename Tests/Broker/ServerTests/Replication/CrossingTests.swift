@@ -112,7 +112,8 @@ final class CrossingTests {
         // It has no key.
         try append()
         let lines = CollectedLog()
-        let loader = ShardLoader(world: .posix(log: lines), pieceBytes: 1000) {
+        let loader = ShardLoader(world: .posix(log: lines), clocks: KnownClocks(), pieceBytes: 1000)
+        {
             TransactionShard(settings: TransactionSettings(), cluster: $0)
         }
         let steps = StepQueue(home: network.loops[0], among: network.loops, clock: PosixClock())
@@ -145,7 +146,7 @@ final class CrossingTests {
             clock: machine.clock, random: machine.random, files: machine.files,
             background: AtOnce(), log: machine.log)
         let loaded = Mutex<Offset?>(nil)
-        let loader = ShardLoader(world: world, pieceBytes: 1000) { image in
+        let loader = ShardLoader(world: world, clocks: KnownClocks(), pieceBytes: 1000) { image in
             loaded.withLock { $0 = log.knownEndOffset }
             return TransactionShard(settings: TransactionSettings(), cluster: image)
         }

@@ -130,7 +130,7 @@ package struct ClassicGroup: Sendable {
 
     package mutating func enter(_ next: Phase, _ step: GroupStep) {
         phase = next
-        phaseStart = step.now.wall
+        phaseStart = step.now.stamp
     }
 }
 

@@ -83,7 +83,7 @@ extension ConsumerGroup {
                 let topics = visible(all, of: pattern, to: change.member, in: draft.image, context)
                 if topics != known {
                     let resolved = ConsumerGroupImage.ResolvedPattern(
-                        topics: topics, version: result.topicsChanged, time: context.now.wall)
+                        topics: topics, version: result.topicsChanged, time: context.now.stamp)
                     draft.write(.consumerGroup(id, pattern: pattern, resolved: resolved))
                 }
             }

@@ -33,7 +33,7 @@ extension ShareShard {
         _ operation: ShareStateOperation, on key: SharePartitionKey, _ call: ShardCall
     ) -> [Effect] {
         do throws(Refusal) {
-            switch try decide(operation, on: key, at: call.now.wall) {
+            switch try decide(operation, on: key, at: call.now.stamp) {
             case .answer(let state): return [.answer(call.ticket, Answer(outcome: .success(state)))]
             case .append(var append):
                 append.ticket = call.ticket

@@ -50,13 +50,13 @@ extension ShareShard {
         var keys = first.map { Array(entries.keys.from($0).prefix(Self.visitsPerStep + 1)) } ?? []
         let next = keys.count > Self.visitsPerStep ? keys.removeLast() : nil
         upkeep = .visiting(from: next, rewrites: rewrites)
-        let cold = Timestamp(now.wall.rawValue - settings.coldSnapshotAge)
+        let cold = Timestamp(now.stamp.rawValue - settings.coldSnapshotAge)
         var effects: [Effect] = []
         for key in keys {
             guard let entry = entries[key] else { continue }
             if cluster.topic(key.topic) == nil {
                 effects.append(.append(ShareAppend(record: .snapshot(of: key, nil))))
-            } else if rewrites, entry.snapshotTime <= cold || entry.snapshotTime > now.wall {
+            } else if rewrites, entry.snapshotTime <= cold || entry.snapshotTime > now.stamp {
                 effects.append(snapshot(of: key, entry, at: now))
             }
         }

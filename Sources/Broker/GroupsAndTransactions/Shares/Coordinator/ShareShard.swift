@@ -163,7 +163,7 @@ package struct ShareShard: CoordinatorShard, ~Copyable {
     func snapshot(of key: SharePartitionKey, _ entry: Entry, at now: ShardTime) -> Effect {
         let value = ShareSnapshotValue(
             entry.state, epoch: entry.snapshotEpoch &+ 1, created: entry.creationTime,
-            written: now.wall)
+            written: now.stamp)
         return .append(ShareAppend(record: .snapshot(of: key, value)))
     }
 }

@@ -1,0 +1,25 @@
+import Testing
+
+@Suite("A node's own clock does not pass for the cluster's")
+struct ClusterTimeTests {
+    /// The names of the product's files that have `text` in their code. An embedded store has one clock.
+    private func files(with text: String) -> [String] {
+        SourceTree.shipped.filter { file in
+            !["LogCore", "Simulation", "simulate", "Benchmarks"].contains(file.module)
+                && file.code.contains { contains(text, in: $0) }
+        }.compactMap(\.components.last).sorted()
+    }
+
+    @Test("only the comparison of clocks confirms a time")
+    func makers() {
+        for text in ["ClusterTime(", "soleClock"] {
+            #expect(files(with: text) == ["ClockReadings.swift", "ClusterTime.swift"])
+        }
+    }
+
+    @Test("a broker has one set of readings, apart from a single node's recovery of transactions")
+    func readings() {
+        #expect(
+            files(with: "KnownClocks()") == ["ClusterView.swift", "Storage+Transactions.swift"])
+    }
+}
