@@ -133,18 +133,48 @@ extension LogDirectory {
     /// Deletes a log. Its directory is renamed at once, and its files are removed after
     /// `file.delete.delay.ms`. A reader that holds a slice can still read it.
     package func deleteLog(_ partition: TopicPartition) throws(LogError) {
-        try context.requireOnline()
-        try changes.withLock { (_) throws(LogError) in
-            guard let log = self.log(partition) else { throw .noSuchLog(partition) }
-            let name = PartitionDirectoryName.deletedName(
-                of: partition, unique: .random(context.world.random))
-            let delay = log.configuration.fileDeleteDelayMilliseconds
-            try moveAway(log, to: name)
-            context.removals.add(
-                .directory(path + "/" + name),
-                due: context.world.clock.monotonic().adding(milliseconds: delay))
-            // Do this last. If it fails, creating a log with the same name drops the entry.
-            try checkpoints.cleaner.forget([partition], context)
+        if let failure = deleteLogs([partition]).first { throw failure.error }
+    }
+
+    /// As `deleteLog`, with syncs that the logs share. Returns the errors. One log's error does not keep the others.
+    package func deleteLogs(
+        _ partitions: [TopicPartition]
+    ) -> [(partition: TopicPartition, error: LogError)] {
+        if partitions.isEmpty { return [] }
+        // An offline directory may hang, and `changes` with it.
+        do throws(LogError) { try context.requireOnline() } catch {
+            return partitions.map { ($0, error) }
+        }
+        return changes.withLock { _ in
+            var failures: [(partition: TopicPartition, error: LogError)] = []
+            var renamed: [(partition: TopicPartition, name: String, delay: Int64)] = []
+            for partition in partitions {
+                do throws(LogError) {
+                    try context.requireOnline()
+                    guard let log = self.log(partition) else { throw .noSuchLog(partition) }
+                    let name = PartitionDirectoryName.deletedName(
+                        of: partition, unique: .random(context.world.random))
+                    let delay = log.configuration.fileDeleteDelayMilliseconds
+                    try moveAway(log, to: name)
+                    renamed.append((partition, name, delay))
+                } catch {
+                    failures.append((partition, error))
+                }
+            }
+            if renamed.isEmpty { return failures }
+            do throws(LogError) {
+                try context.synchronizeNames(in: path)
+                let now = context.world.clock.monotonic()
+                for (_, name, delay) in renamed {
+                    context.removals.add(
+                        .directory(path + "/" + name), due: now.adding(milliseconds: delay))
+                }
+                // Do this last. If it fails, creating a log with the same name drops the entry.
+                try checkpoints.cleaner.forget(renamed.map(\.partition), context)
+            } catch {
+                failures += renamed.map { ($0.partition, error) }
+            }
+            return failures
         }
     }
 
@@ -157,15 +187,17 @@ extension LogDirectory {
             let name = PartitionDirectoryName.strayName(
                 of: partition, unique: .random(context.world.random))
             try moveAway(log, to: name)
+            try context.synchronizeNames(in: path)
             try checkpoints.cleaner.forget([partition], context)
             return path + "/" + name
         }
     }
 
+    /// The new name is not on disk yet.
+    ///
     /// - Precondition: `changes` is held.
     private func moveAway(_ log: Log, to name: String) throws(LogError) {
         try log.renameAndClose(to: path + "/" + name)
         state.withLock { $0.logs[log.topicPartition] = nil }
-        try context.synchronizeNames(in: path)
     }
 }
