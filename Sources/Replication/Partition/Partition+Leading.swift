@@ -140,13 +140,13 @@ extension Partition {
         _ result: AppendResult, while isWanted: (@Sendable () -> Bool)? = nil,
         _ body: @escaping @Sendable (Refusal?) -> Void
     ) {
-        guard result.awaitsReplicas else { return whenOnDisk(result, body) }
+        guard result.awaitsReplicas else { return whenOnDiskAsLeader(result, body) }
         let wait = CommitWait(isWanted: isWanted) { [self] refusal in
             if refusal != nil || !result.isFlushDue { return body(refusal) }
-            whenOnDisk(result, body)
+            whenOnDiskAsLeader(result, body)
         }
         let end = result.lastOffset.advanced(by: 1)
-        // The leader syncs while its followers do. `whenOnDisk` learns the result.
+        // The leader syncs while its followers do. `whenOnDiskAsLeader` learns the result.
         if result.isFlushDue { currentLog.commit(upTo: end) { _ in } }
         let (isDecided, refusal) = withState { state -> (Bool, Refusal?) in
             // In a later epoch, other records may have the same offsets.
@@ -162,6 +162,34 @@ extension Partition {
         if isDecided { wait.complete(refusal) }
     }
 
+    /// As `whenOnDisk`, but the end of the leader epoch ends the wait, however long the disk takes.
+    private func whenOnDiskAsLeader(
+        _ result: AppendResult, _ body: @escaping @Sendable (Refusal?) -> Void
+    ) {
+        let end = result.lastOffset.advanced(by: 1)
+        let (log, generation, refusal) = withState { state -> (Log, ReplicaGeneration, Refusal?) in
+            let isLeader =
+                state.machine.isLeading && state.machine.role?.epoch == result.leaderEpoch
+            if isLeader {
+                state.flushes.append(CommitWait(isWanted: nil, complete: body), until: end)
+            }
+            return (
+                state.log, state.machine.generation,
+                isLeader ? nil : notLeading(state.machine.phase)
+            )
+        }
+        if let refusal { return body(refusal) }
+        log.commit(upTo: end) { [self] error in
+            let refusal = error.map(Self.refusal(ofFlush:))
+            // In a later generation, other records may have the same offsets.
+            while let wait = withState({
+                $0.machine.generation == generation ? $0.flushes.popFirst(upTo: end) : nil
+            }) {
+                wait.complete(refusal)
+            }
+        }
+    }
+
     /// Releases, now or later, a wait of `whenAcknowledged` that is no longer wanted.
     package func giveUpWait() {
         withState { $0.commits.noteAbandoned { $0.isWanted?() != false } }
@@ -171,15 +199,14 @@ extension Partition {
     /// any thread, maybe this one. Syncs are shared with other partitions of the directory.
     package func whenOnDisk(_ result: AppendResult, _ body: @escaping @Sendable (Refusal?) -> Void)
     {
-        currentLog.commit(upTo: result.lastOffset.advanced(by: 1)) { error in
-            switch error {
-            case nil: body(nil)
-            case .offsetOutOfRange:
-                let text = "the records were truncated before they were flushed"
-                body(Refusal(.notLeaderOrFollower, text))
-            case let error?: body(Refusal(error))
-            }
+        currentLog.commit(upTo: result.lastOffset.advanced(by: 1)) {
+            body($0.map(Self.refusal(ofFlush:)))
         }
+    }
+
+    private static func refusal(ofFlush error: LogError) -> Refusal {
+        guard case .offsetOutOfRange = error else { return Refusal(error) }
+        return Refusal(.notLeaderOrFollower, "the records were truncated before they were flushed")
     }
 
     // MARK: DeleteRecords

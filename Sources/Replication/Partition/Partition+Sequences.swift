@@ -64,7 +64,16 @@ struct Confirmations: Sendable {
 
     /// They came after the last request was sent.
     fileprivate var waiting: [Waiter] = []
+    /// They wait for the response to the last request.
+    fileprivate var asked: [Waiter] = []
     fileprivate var isAsking = false
+
+    /// For the end of a leader epoch, which the controller need not confirm.
+    mutating func removeAll() -> [Partition.CommitWait] {
+        (exchange(&asked, with: []) + exchange(&waiting, with: [])).map { waiter in
+            Partition.CommitWait(isWanted: nil) { _ in waiter.done(false) }
+        }
+    }
 }
 
 /// OUT_OF_ORDER_SEQUENCE_NUMBER makes a producer start a new epoch, in which it may write a batch twice. So it gets that
@@ -125,11 +134,12 @@ extension Partition {
 
     /// Proposes the in-sync set that the partition has already, which the controller accepts from its leader only.
     private func askForConfirmation() {
-        let (waiters, leadership) = withState { state -> ([Confirmations.Waiter], Leadership) in
-            state.confirmations.isAsking = !state.confirmations.waiting.isEmpty
-            return (exchange(&state.confirmations.waiting, with: []), state.machine.leadership)
+        let (isAsking, leadership) = withState { state -> (Bool, Leadership) in
+            state.confirmations.asked = exchange(&state.confirmations.waiting, with: [])
+            state.confirmations.isAsking = !state.confirmations.asked.isEmpty
+            return (state.confirmations.isAsking, state.machine.leadership)
         }
-        if waiters.isEmpty { return }
+        if !isAsking { return }
         var asked = AlterPartitionRequest.PartitionData()
         asked.partitionIndex = id.partition.rawValue
         asked.leaderEpoch = leadership.epoch.rawValue
@@ -142,6 +152,7 @@ extension Partition {
         context.alterPartition(request) { [self] response in
             let isAccepted =
                 response?.errorCode == 0 && response?.topics.first?.partitions.first?.errorCode == 0
+            let waiters = withState { exchange(&$0.confirmations.asked, with: []) }
             for waiter in waiters { waiter.done(isAccepted && waiter.epoch == leadership.epoch) }
             askForConfirmation()
         }

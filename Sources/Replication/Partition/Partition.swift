@@ -22,6 +22,8 @@ package final class Partition: Sendable {
         var lastAppend = Timestamp.none
         var uncommitted: UncommittedBatches?
         var commits = OffsetWaits<CommitWait>()
+        /// They wait for this replica's disk.
+        var flushes = OffsetWaits<CommitWait>()
         var refused = RefusedBatches()
         var confirmations = Confirmations()
         var verifications = Verifications()
@@ -125,7 +127,8 @@ package final class Partition: Sendable {
             state.uncommitted = nil
             wakeups.add(state.consumers)
             wakeups.add(state.followers)
-            let waits = state.commits.popAll()
+            let waits =
+                state.commits.popAll() + state.flushes.popAll() + state.confirmations.removeAll()
             wakeups.commits += waits.map { ($0, notLeading(state.machine.phase)) }
         }
         if effects.contains(.wakeFollowers) { wakeups.add(state.followers) }
@@ -193,8 +196,9 @@ package final class Partition: Sendable {
         // A log whose settings are written is opened by the next housekeeping.
         let log = currentLog
         if self.configuration == configuration, log.configuration == logConfiguration { return }
-        log.configuration = logConfiguration
         perform { state, wakeups in
+            // Under the lock, because a move may replace the log meanwhile.
+            state.log.configuration = logConfiguration
             state.configuration = configuration
             step(.minimumChanged(configuration.minInSyncReplicas), &state, &wakeups)
         }
@@ -223,9 +227,9 @@ package final class Partition: Sendable {
         }
         guard let old else { return false }
         let new = next(old)
-        // The topic's settings may have changed since a copy was created.
-        if new !== old { new.configuration = old.configuration }
         perform { state, wakeups in
+            // The topic's settings may have changed since a copy was created.
+            if new !== old { new.configuration = old.configuration }
             state.log = new
             new.noteArchive(state.tier?.id, head: state.tier?.head)
             if new !== old { state.awaitsRefill = false }

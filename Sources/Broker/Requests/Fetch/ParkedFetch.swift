@@ -12,7 +12,8 @@ internal import ApusWireProtocol
 /// steps but `wake` run on the connection's loop, so only `woken` is shared.
 ///
 /// A fetch whose records are being checked (`ReadChecks`) waits for that as for a disk, also past its deadline
-/// and while the broker stops. It reads again when the last of its checks has ended.
+/// and while the broker stops. It reads again when the last of its checks has ended, and responds at once if one of
+/// its partitions is no longer led here.
 ///
 /// It is not parked with the quiet partitions of its session. The session wakes it when one of them changes,
 /// and from then on it reads that one too.
@@ -146,7 +147,10 @@ final class ParkedFetch: PartitionWaiter, Sendable {
         if opening { places += openWoken() }
         if state.isChecking {
             for place in places { state.checking.remove(state.sources[place].target) }
-            if state.checking.isEmpty { finish(isLast: false) }
+            let hasLostLeader = places.contains {
+                state.sources[$0].wasLeading && !state.sources[$0].partition.isLeading
+            }
+            if state.checking.isEmpty || hasLostLeader { finish(isLast: hasLostLeader) }
         } else if longPolls.haveEnded || state.isSuperseded || mayHaveEnough(at: places) {
             finish(isLast: false)
         }
