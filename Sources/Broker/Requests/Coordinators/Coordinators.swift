@@ -29,6 +29,7 @@ package struct Coordinators: LeadershipObserver {
         let groupMemory = MemoryAllowance(limit: memory?.groups ?? .max)
         let idMemory = MemoryAllowance(limit: memory?.transactions ?? .max)
         let (loops, settings) = (network.loops, configuration.groups)
+        let shardWorld = world.withNarrowedLoading
         func directory(_ use: String) -> PeerDirectory {
             PeerDirectory(
                 view: view, listener: configuration.interBrokerListenerName, network: network,
@@ -40,7 +41,8 @@ package struct Coordinators: LeadershipObserver {
         let shareMemory = MemoryAllowance(limit: memory?.shareStates ?? .max)
         let upkeep = configuration.shareCoordinator
         shares = ShareCoordinator(
-            configuration.shareStatesTopic, view: view, loops: loops, world: world, damage: damage,
+            configuration.shareStatesTopic, view: view, loops: loops, world: shardWorld,
+            damage: damage,
             make: { ShareShard(settings: upkeep, memory: shareMemory, cluster: $0) },
             handleOrder: { offset, lease in lease.run { $0.prune(before: offset) } })
         let shareStates = ShareStates(
@@ -49,7 +51,7 @@ package struct Coordinators: LeadershipObserver {
         self.shareStates = shareStates
         deadLetterPeers = directory("dead-letters")
         groups = GroupCoordinator(
-            configuration.offsetsTopic, view: view, loops: loops, world: world, damage: damage,
+            configuration.offsetsTopic, view: view, loops: loops, world: shardWorld, damage: damage,
             make: {
                 GroupShard(
                     settings: settings, random: world.random, memory: groupMemory, cluster: $0)
@@ -66,7 +68,8 @@ package struct Coordinators: LeadershipObserver {
         self.markers = markers
         let limits = configuration.transactions
         transactions = TransactionCoordinator(
-            configuration.transactionsTopic, view: view, loops: loops, world: world, damage: damage,
+            configuration.transactionsTopic, view: view, loops: loops, world: shardWorld,
+            damage: damage,
             make: { TransactionShard(settings: limits, memory: idMemory, cluster: $0) },
             handleOrder: { markers.deliver($0, for: $1) })
         verifier = TransactionVerifier(
