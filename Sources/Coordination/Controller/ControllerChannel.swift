@@ -88,8 +88,12 @@ package final class ControllerChannel: ControllerAccess, Sendable {
         }
         if case .leader = quorum.machine.role {
             use(nil)
-            return local.call(request, from: origin) { result in
+            return local.call(request, from: origin) { [feed] result in
                 switch result {
+                // A client that creates or deletes partitions finds this node's logs so. Forwarded requests do not
+                // wait, because their connection also carries changes of in-sync sets.
+                case .success(let response) where Request.firstThrottledVersion != nil:
+                    feed.whenLogsMatch { succeed(response) }
                 case .success(let response): succeed(response)
                 case .failure(let refusal) where refusal.code == .notController: retry(refusal)
                 case .failure: attempt.answer(result)

@@ -10,6 +10,20 @@ package struct ReplayedMetadata: Sendable {
     package let extent: ReplayedExtent
 }
 
+/// The file work that may go on after metadata has been published: creating and deleting logs.
+package struct PublishedWork: Sendable {
+    let isDone: @Sendable () -> Bool
+    let whenDone: @Sendable (@escaping @Sendable () -> Void) -> Void
+
+    /// - Parameter whenDone: calls its argument once, when the work that has been asked for so far is done.
+    package init(
+        isDone: @escaping @Sendable () -> Bool,
+        whenDone: @escaping @Sendable (@escaping @Sendable () -> Void) -> Void
+    ) {
+        (self.isDone, self.whenDone) = (isDone, whenDone)
+    }
+}
+
 /// Follows the committed records of the metadata log, and has this process act on what they say.
 ///
 /// Inputs: how far the log is committed; who acts on it, once that is known; who waits for an offset; a
@@ -21,6 +35,8 @@ package struct ReplayedMetadata: Sendable {
 /// - Nothing that is not committed is read.
 /// - Nobody hears of anything, not even of this node's own snapshot, before the quorum has said how far
 ///   the log is committed.
+/// - Nothing is offered for a snapshot while `PublishedWork` is left. A snapshot forgets deleted topics, so after a crash
+///   nobody would delete their logs.
 package final class MetadataFeed: Sendable {
     package typealias Publish = @Sendable (MetadataImage, MetadataChanges) -> Void
     package typealias Follow = @Sendable (_ before: MetadataImage, _ now: MetadataImage) -> Void
@@ -31,10 +47,14 @@ package final class MetadataFeed: Sendable {
         var extent: ReplayedExtent
         let range: Range<Offset>
         let publish: Publish?
+        /// Whether `PublishedWork` is left after it.
+        var isUnfinished = false
 
-        /// For a snapshot; nil within a transaction.
+        /// For a snapshot; nil within a transaction, and while work is left.
         var replayed: ReplayedMetadata? {
-            guard replay.openTransactionStart == nil, extent.bytes > 0 else { return nil }
+            guard replay.openTransactionStart == nil, extent.bytes > 0, !isUnfinished else {
+                return nil
+            }
             return ReplayedMetadata(
                 image: replay.published, end: range.upperBound, extent: extent)
         }
@@ -113,6 +133,7 @@ package final class MetadataFeed: Sendable {
     private let log: MetadataLog
     private let replayed: @Sendable (ReplayedMetadata) -> Void
     private let failed: @Sendable (String) -> Void
+    private let publishedWork = Guarded<PublishedWork?>(nil)
 
     /// - Parameters:
     ///   - snapshot: where to go on; nil for the log's beginning.
@@ -173,8 +194,17 @@ package final class MetadataFeed: Sendable {
         }
     }
 
+    /// Names the work that `publish` leaves behind. Call it before `publish`.
+    package func watch(_ work: PublishedWork) { publishedWork.withLock { $0 = work } }
+
+    /// Calls `body` once, from any thread, when this node has created and deleted the logs of what is published so far.
+    package func whenLogsMatch(_ body: @escaping @Sendable () -> Void) {
+        guard let work = publishedWork.withLock({ $0 }) else { return body() }
+        work.whenDone(body)
+    }
+
     /// Calls `body` once when everything below the offset is replayed and published, with what is
-    /// known then: on the feed's thread, or at once.
+    /// known then: on the feed's thread, or at once. Every partition has its role by then, but `PublishedWork` may be left.
     package func whenApplied(_ offset: Offset, _ body: @escaping @Sendable (MetadataReplay) -> Void)
     {
         let known = state.withLock { state -> MetadataReplay? in
@@ -206,6 +236,7 @@ package final class MetadataFeed: Sendable {
     private func releaseCallbacks() {
         _ = state.withLock { ($0.publish.take(), exchange(&$0.waiters, with: .init())) }
         _ = followers.withLock { exchange(&$0, with: []) }
+        _ = publishedWork.withLock { $0.take() }
     }
 
     /// Reports the first failure, and goes idle so that `end` does not wait.
@@ -255,6 +286,7 @@ package final class MetadataFeed: Sendable {
             if let publish = work.publish {
                 let changes = work.replay.takeChanges()
                 publish(work.replay.published, changes)
+                work.isUnfinished = publishedWork.withLock { $0 }?.isDone() == false
             }
             let replay = work.replay
             let before = latest.withLock { latest in

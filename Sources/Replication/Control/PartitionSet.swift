@@ -9,8 +9,8 @@ internal import ApusWireProtocol
 /// Reconciles this broker's partitions with the metadata: makes logs, changes settings, removes logs.
 /// Works on what changed and on nothing else.
 ///
-/// `apply`, `retry` and `replaceLog` are called by `Publication`, one at a time. They do file work, and requests
-/// use the previous view meanwhile.
+/// `Publication` calls it on the publication lane. Roles and settings change there at once. File work goes through
+/// the `backlog` (`PartitionSet+Logs.swift`), so that no election waits for more than a few logs.
 package final class PartitionSet: Sendable {
     package let view: CurrentView
     let storage: Storage
@@ -18,13 +18,16 @@ package final class PartitionSet: Sendable {
     let control: ControlLoop
     /// As the broker was started.
     private let configuration: BrokerConfiguration
-    private let traffic: TrafficTotals?
+    let traffic: TrafficTotals?
     let context: PartitionContext
     /// nil without `remote.storage.url`.
     package let archives: ArchiveService?
+    let backlog = Guarded(Backlog())
+    /// The partitions whose logs the running batch has replaced.
+    let replaced = Guarded<[Partition]>([])
 
-    private var node: BrokerID { context.node }
-    private var world: World { storage.world }
+    var node: BrokerID { context.node }
+    var world: World { storage.world }
 
     /// Starts without partitions.
     ///
@@ -67,13 +70,15 @@ package final class PartitionSet: Sendable {
             }, warn: { world.log(.warn, $0) }, bucket: archives?.bucket)
     }
 
-    /// Publishes a view of `image`. When it returns, requests see it.
+    /// Publishes a view of `image`. When it returns, requests see it, and every partition has its new role. Logs
+    /// may still wait in the backlog to be opened or deleted, except after the first image.
     ///
     /// - Parameter changes: how `image` differs from the one before.
     func apply(_ image: MetadataImage, _ changes: MetadataChanges) {
         let before = view.now
         var replicas = before.replicas
         let isStart = before.image.provenance == .none
+        let hadBacklog = !backlog.withLock { $0.isIdle }
         // First, so that a new topic finds its name free.
         if isStart { storage.deleteLogs(ofTopics: changes.unseenTopics) }
         let removed = changes.topics(.removed).compactMap { before.image.topic($0) }
@@ -91,18 +96,29 @@ package final class PartitionSet: Sendable {
         let topics =
             changes.hasBrokerSettings
             ? Array(image.topicsByName) : ids.compactMap { image.topic($0) }
-        let moved = topics.flatMap { giveUp($0, from: &replicas) }
-        reconcile(topics, image, settings, &replicas)
+        let moved = topics.flatMap { giveUp($0, after: before.image, from: &replicas) }
+        let missing = topics.flatMap { update($0, image, settings, &replicas) }
+        backlog.withLock { for name in missing { $0.open(name) } }
+        if isStart || !hadBacklog && !missing.isEmpty && hasLittleWork {
+            // Their requests must not wait for the disk.
+            for partition in deleted { partition.step(.retired(isDeleted: true)) }
+            runBacklog(image, settings, &replicas)
+        }
         // Before anybody can delete one of them.
         if isStart { willServe(image) }
         view.publish(ClusterView(image: image, settings: settings, replicas: replicas))
+        // After the view, in which a fetch that is woken finds that the topic is gone.
         for partition in deleted { partition.step(.retired(isDeleted: true)) }
-        follow(topics, without: deleted + moved)
-        // Last, as nobody reads or fills them any more.
-        storage.deleteMoved(
-            isStart ? storage.movedLogs(image, node: node) : moved.map { ($0.id, $0.topicID) })
-        // At the start all topics are new.
-        if isStart { return }
+        follow(
+            topics.flatMap { (replicas.partitions[$0.name] ?? []).compactMap { $0 } },
+            without: deleted + moved)
+        if isStart {
+            let logs = storage.movedLogs(image, node: node)
+            storage.deleteLogs(logs)
+            // At the start all topics are new.
+            return logMoved(logs.map(\.partition))
+        }
+        logMoved(moved.map(\.id))
         for topic in removed { world.log(.info, "topic \(topic.name) deleted") }
         for topic in changes.topics(.made).compactMap({ image.topic($0) }) {
             let count = topic.partitions.count
@@ -111,9 +127,16 @@ package final class PartitionSet: Sendable {
         }
     }
 
-    /// Follows the leaders of the topics' partitions as they are now.
-    private func follow(_ topics: [TopicImage], without removed: [Partition] = []) {
-        let partitions = topics.flatMap { view.now.partitions(of: $0.name).compactMap { $0 } }
+    private func logMoved(_ ids: [TopicPartition]) {
+        if ids.isEmpty { return }
+        world.log(
+            .info,
+            "other brokers have these replicas now, and their logs here are deleted: "
+                + ids.firstFew)
+    }
+
+    /// Follows the leaders of the partitions as they are now.
+    func follow(_ partitions: [Partition], without removed: [Partition] = []) {
         control.follow(partitions, without: removed.map(\.id))
         archives?.update(partitions, removed: removed.map(\.id))
     }
@@ -142,190 +165,76 @@ package final class PartitionSet: Sendable {
         control.stop(done)
     }
 
-    /// Retries the logs that failed to open or to be created, as on a full disk. Replaces those that are
-    /// damaged or have gaps, if other replicas have the records. Returns whether there were any.
-    func retry() -> Bool {
-        let isRenewed = renewDamaged()
-        return reopen() || isRenewed
-    }
-
-    /// Whether a replica has asked for an empty log, and has not got it yet.
-    var awaitsRefill: Bool {
-        storage.incompleteReplicas.sorted().contains {
-            (try? view.now.replica($0.topic, $0.partition.rawValue))?.awaitsRefill == true
-        }
-    }
-
-    func whenRefillIsDue(_ body: @escaping @Sendable () -> Void) {
-        context.whenRefillIsDue.withLock { $0 = body }
-    }
-
-    private func renewDamaged() -> Bool {
-        let now = view.now
-        var isRenewed = false
-        for topic in now.image.topicsByName {
-            for partition in now.partitions(of: topic.name) {
-                guard let partition, case let log = partition.currentLog,
-                    log.isDamaged || partition.awaitsRefill || storage.directoryID(of: log) == nil,
-                    let image = now.image.partition(partition.id), canBeFilled(image)
-                else { continue }
-                replaceLog(of: partition) { storage.renew($0, now.settings) ?? $0 }
-                isRenewed = true
-            }
-        }
-        return isRenewed
-    }
-
-    /// Another broker leads the partition, and this one's replica is neither in sync nor eligible to lead:
-    /// whatever it had, it can be made anew and filled from there.
-    private func canBeFilled(_ partition: PartitionImage) -> Bool {
-        ![node, .none].contains(partition.leader) && !partition.isr.contains(node)
-            && !partition.eligibleLeaderReplicas.contains(node)
-    }
-
-    private func reopen() -> Bool {
-        let before = view.now
-        let failed = before.replicas.problems.filter { _, problem in
-            if case .log = problem { true } else { false }
-        }
-        if failed.isEmpty { return false }
-        var replicas = before.replicas
-        let topics = Set(failed.keys.map(\.topic)).sorted().compactMap {
-            before.image.topic(named: $0)
-        }
-        reconcile(topics, before.image, before.settings, &replicas)
-        view.publish(
-            ClusterView(image: before.image, settings: before.settings, replicas: replicas))
-        follow(topics)
-        return true
-    }
-
-    /// As `Partition.replaceLog`. Afterwards the replica fetches again, and the controller learns where it is.
-    func replaceLog(of partition: Partition, by next: (Log) -> Log) {
-        guard partition.replaceLog(by: next) else { return }
-        control.follow([partition])
-        archives?.update([partition])
-        if let place = storage.directoryID(of: partition.currentLog) {
-            control.report([place: [(partition.topicID, partition.id.partition)]])
-        }
-    }
-
-    /// Deletes a topic's logs. Returns the partitions that were served.
+    /// Takes a topic out of use, and has its logs deleted. Returns the partitions that were served.
     private func remove(_ topic: TopicImage, from replicas: inout LocalReplicas) -> [Partition] {
         let served = replicas.partitions[topic.name] ?? []
         replicas.partitions[topic.name] = nil
         for partition in topic.partitions {
             let id = TopicPartition(topic: topic.name, partition: partition.index)
             replicas.problems[id] = nil
-            storage.deleteLog(id, of: topic.id)
+            guard
+                partition.directory(on: node) != nil
+                    || storage.directories.contains(where: { $0.log(id) != nil })
+            else { continue }
+            backlog.withLock { $0.delete(LogName(partition: id, topicID: topic.id)) }
         }
         return served.compactMap { $0 }
     }
 
-    /// Takes the topic's replicas out of use that other brokers have now. Returns their partitions.
-    private func giveUp(_ topic: TopicImage, from replicas: inout LocalReplicas) -> [Partition] {
+    /// Takes the topic's replicas out of use that other brokers have now, and has their logs deleted. Returns the
+    /// partitions that were served.
+    private func giveUp(
+        _ topic: TopicImage, after before: MetadataImage, from replicas: inout LocalReplicas
+    ) -> [Partition] {
+        guard let earlier = before.topic(topic.id) else { return [] }
         let served = replicas.partitions[topic.name] ?? []
-        if served.isEmpty, replicas.problems.isEmpty { return [] }
         var moved: [Partition] = []
-        for (position, partition) in topic.partitions.enumerated()
-        where partition.directory(on: node) == nil {
-            let id = TopicPartition(topic: topic.name, partition: partition.index)
+        for (position, new) in topic.partitions.enumerated()
+        where new.directory(on: node) == nil && earlier[new.index]?.directory(on: node) != nil {
+            let id = TopicPartition(topic: topic.name, partition: new.index)
             if replicas.problems[id] != nil { replicas.problems[id] = nil }
-            guard position < served.count, let old = served[position] else { continue }
-            old.step(.retired(isDeleted: false))
+            backlog.withLock { $0.delete(LogName(partition: id, topicID: topic.id)) }
+            guard position < served.count, let partition = served[position] else { continue }
+            partition.step(.retired(isDeleted: false))
             replicas.partitions.update(topic.name) { $0[position] = nil }
-            moved.append(old)
+            moved.append(partition)
         }
         return moved
     }
 
-    /// A replica of this broker that has no partition yet.
-    private struct Missing {
-        let replica: Replica
-        let image: PartitionImage
-        let position: Int
-        let configuration: TopicConfiguration
-        let tier: Tier?
-    }
-
-    /// Gives the partitions of topics their present settings and leader epochs, and opens or makes the
-    /// logs of those that are new here, all together.
-    private func reconcile(
-        _ topics: [TopicImage], _ image: MetadataImage, _ settings: BrokerConfiguration,
-        _ replicas: inout LocalReplicas
-    ) {
-        var missing: [Missing] = []
-        for topic in topics {
-            var served = replicas.partitions[topic.name] ?? []
-            served += Array(repeating: nil, count: max(topic.partitions.count - served.count, 0))
-            missing += update(topic, served, image, settings)
-            replicas.partitions[topic.name] = served
-        }
-        let logs = storage.openLogs(
-            of: missing.map(\.replica), settings)
-        var places: ReplicaPlaces = [:]
-        for (new, log) in zip(missing, logs) {
-            let id = new.replica.partition
-            switch log {
-            case .success(let log):
-                replicas.problems[id] = nil
-                if let place = storage.directoryID(of: new.replica), place != new.replica.directory
-                {
-                    places[place, default: []].append((new.replica.topicID, id.partition))
-                }
-                let partition = makePartition(new, log)
-                replicas.partitions.update(id.topic) { $0[new.position] = partition }
-            case .failure(let problem): note(problem, of: id, in: &replicas)
-            }
-        }
-        if !places.isEmpty { control.report(places) }
-    }
-
-    /// Returns the topic's replicas that have no partition yet.
+    /// Gives the topic's partitions their present settings and leader epochs. Returns the replicas of this broker that
+    /// have no partition yet.
     private func update(
-        _ topic: TopicImage, _ served: [Partition?], _ image: MetadataImage,
-        _ settings: BrokerConfiguration
-    ) -> [Missing] {
-        let own = image.configuration(of: ConfigResource(.topic, topic.name)).dictionary
-        let configuration = TopicConfiguration(overrides: own, broker: settings)
-        var logConfiguration = LogConfiguration(configuration, broker: settings)
-        // Only Trims and eviction delete the records of a tiered topic.
-        if topic.archive != nil { logConfiguration.cleanup = [] }
-        var missing: [Missing] = []
-        for (position, partition) in topic.partitions.enumerated() {
-            if let known = served[position] {
+        _ topic: TopicImage, _ image: MetadataImage, _ settings: BrokerConfiguration,
+        _ replicas: inout LocalReplicas
+    ) -> [LogName] {
+        var served = replicas.partitions[topic.name] ?? []
+        served += Array(repeating: nil, count: max(topic.partitions.count - served.count, 0))
+        replicas.partitions[topic.name] = served
+        lazy var current = configurations(of: topic, image, settings)
+        var missing: [LogName] = []
+        for (partition, known) in zip(topic.partitions, served) {
+            if let known {
                 // Settings first, so that an earlier min.insync.replicas accepts no smaller in-sync set.
-                known.configure(configuration, log: logConfiguration)
+                known.configure(current.topic, log: current.log)
                 if archives != nil { known.apply(Tier(of: partition.index, in: topic)) }
                 known.apply(Leadership(partition))
-            } else if let directory = partition.directory(on: node) {
-                let replica = Replica(
-                    partition: TopicPartition(topic: topic.name, partition: partition.index),
-                    topicID: topic.id, directory: directory, configuration: logConfiguration,
-                    canBeFilled: canBeFilled(partition), hasPeers: partition.replicas.count > 1)
-                missing.append(
-                    Missing(
-                        replica: replica, image: partition, position: position,
-                        configuration: configuration, tier: Tier(of: partition.index, in: topic)))
+            } else if partition.directory(on: node) != nil {
+                let id = TopicPartition(topic: topic.name, partition: partition.index)
+                missing.append(LogName(partition: id, topicID: topic.id))
             }
         }
         return missing
     }
 
-    private func makePartition(_ new: Missing, _ log: Log) -> Partition {
-        Partition(
-            id: new.replica.partition, topicID: new.replica.topicID, log: log,
-            leadership: Leadership(new.image), configuration: new.configuration, context: context,
-            meter: traffic?.makeMeter(), tier: new.tier)
-    }
-
-    private func note(
-        _ problem: ReplicaProblem, of partition: TopicPartition, in replicas: inout LocalReplicas
-    ) {
-        let isNew = replicas.problems.updateValue(problem, forKey: partition) == nil
-        // Which directories are missing was said at the start.
-        if case .log(let error) = problem, isNew {
-            world.log(.error, "partition \(partition) cannot be served: \(error)")
-        }
+    func configurations(
+        of topic: TopicImage, _ image: MetadataImage, _ settings: BrokerConfiguration
+    ) -> (topic: TopicConfiguration, log: LogConfiguration) {
+        let own = image.configuration(of: ConfigResource(.topic, topic.name)).dictionary
+        let configuration = TopicConfiguration(overrides: own, broker: settings)
+        var log = LogConfiguration(configuration, broker: settings)
+        // Only Trims and eviction delete the records of a tiered topic.
+        if topic.archive != nil { log.cleanup = [] }
+        return (configuration, log)
     }
 }

@@ -7,8 +7,9 @@ internal import Synchronization
 
 /// Makes every change to the set of partitions, and tells the coordinators of it.
 ///
-/// Changes wait for disks and for partitions' locks, so they run on the publication lane. Its one thread orders
-/// them: the metadata feed calls `publish` there, and the control loop submits retries and the last step of moves.
+/// Changes wait for partitions' locks, so they run on the publication lane. Its one thread orders them: the metadata
+/// feed calls `publish` there, and the control loop submits retries and the last step of moves. File work on more than
+/// a few logs runs on the maintenance lane, one batch at a time, and returns here for its place in the view.
 package final class Publication: Sendable {
     private final class Retries {
         let alarm: Alarm
@@ -26,6 +27,10 @@ package final class Publication: Sendable {
     private let useSettings: @Sendable (BrokerConfiguration) -> Void
     private let retries: LoopBound<Retries>
     private let isChanging = Atomic(false)
+    /// The batch that the maintenance lane had no room for.
+    private let refused = Guarded<PartitionSet.LogWork?>(nil)
+    /// What the running batch has done, until the publication lane takes it.
+    private let outcome = Guarded<PartitionSet.Outcome?>(nil)
 
     /// That of the control loop.
     var scope: Scope { partitions.control.scope }
@@ -69,12 +74,20 @@ package final class Publication: Sendable {
         useSettings(settings)
     }
 
-    /// Runs `job` on the lane, where it may call `PartitionSet.replaceLog`. Returns false if the lane is full.
-    func submit(_ job: @escaping @Sendable (PartitionSet) -> Void) -> Bool {
+    /// Whether every log that the published metadata asks for has been opened or deleted, or has failed.
+    package var isSettled: Bool { partitions.backlog.withLock { $0.isIdle } }
+
+    /// Calls `body` once, when that holds for what has been published so far, or when the broker stops. From any thread.
+    package func whenSettled(_ body: @escaping @Sendable () -> Void) {
+        if !partitions.backlog.withLock({ $0.wait(body) }) { body() }
+    }
+
+    /// Runs `job` in its turn among the file work, unless the broker stops first. Returns false if the lane is full.
+    func submit(_ job: @escaping PartitionSet.Replacement) -> Bool {
         world.background.submit(to: .publication) { [self] in
             change {
-                job(partitions)
-                return true
+                partitions.backlog.withLock { $0.replace(job) }
+                return false
             }
         }
     }
@@ -86,7 +99,10 @@ package final class Publication: Sendable {
             // The queued one may have failed already.
             if retries.isQueued { return retryLater() }
             let job: @Sendable () -> Void = { [self] in
-                if scope.isOpen { change { partitions.retry() } }
+                change {
+                    if scope.isOpen { partitions.retry() }
+                    return false
+                }
             }
             retries.isQueued = scope.submit(to: .publication, of: world.background, job) { _ in
                 retries.isQueued = false
@@ -106,12 +122,48 @@ package final class Publication: Sendable {
         let overlaps = isChanging.exchange(true, ordering: .acquiring)
         precondition(!overlaps, "the partitions were changed off the publication lane")
         defer { isChanging.store(false, ordering: .releasing) }
+        let hadBacklog = !isSettled
         if body() { observer.replicasChanged() }
+        if let done = outcome.withLock({ $0.take() }) { complete(done) }
+        if !hadBacklog, partitions.hasLittleWork {
+            while let work = partitions.startBatch() { complete(work()) }
+        }
+        startInBackground()
         let lacksRoom = partitions.view.now.replicas.problems.values.contains {
             if case .log(.io(let error)) = $0 { error.isShortage } else { false }
         }
         guard lacksRoom || partitions.awaitsRefill else { return }
         // A partition whose leader has no log is offline, so it does not wait for housekeeping.
+        scope.execute { [self] in retryLater() }
+    }
+
+    private func complete(_ done: PartitionSet.Outcome) {
+        if partitions.complete(done) { observer.replicasChanged() }
+        partitions.finishBatch()
+    }
+
+    /// Starts the next batch, unless one is running. Each retry gets here too.
+    private func startInBackground() {
+        let earlier = refused.withLock { $0.take() }
+        if earlier == nil, !scope.isOpen {
+            // The next start does the rest.
+            let (before, waiters) = partitions.backlog.withLock { backlog in
+                (backlog, backlog.isRunning ? [] : backlog.abandon())
+            }
+            // A partition takes its own lock when it is released for the last time.
+            withExtendedLifetime(before) {}
+            for waiter in waiters { waiter() }
+            return
+        }
+        guard let work = earlier ?? partitions.startBatch() else { return }
+        let isTaken = world.background.submit(to: .maintenance) { [self] in
+            let done = work()
+            outcome.withLock { $0 = done }
+            let isTaken = world.background.submit(to: .publication) { [self] in change { false } }
+            if !isTaken { scope.execute { [self] in retryLater() } }
+        }
+        if isTaken { return }
+        refused.withLock { $0 = work }
         scope.execute { [self] in retryLater() }
     }
 }

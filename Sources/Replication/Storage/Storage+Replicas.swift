@@ -214,18 +214,14 @@ extension Storage {
         }
     }
 
-    /// Deletes the replica's log, if there is one.
+    /// Deletes those of the logs that exist, each directory's together.
     ///
-    /// - Parameter home: the log there stays.
-    func deleteLog(
-        _ partition: TopicPartition, of topicID: TopicID, except home: LogDirectory? = nil
-    ) {
-        for directory in directories
-        where directory !== home && directory.log(partition)?.topicID == topicID {
-            do throws(LogError) {
-                try directory.deleteLog(partition)
-            } catch {
-                world.log(.error, "removing \(partition): \(error)")
+    /// - Parameter home: the logs there stay.
+    func deleteLogs(_ names: [LogName], except home: LogDirectory? = nil) {
+        for directory in directories where directory !== home {
+            let ids = names.filter { directory.log($0.partition)?.topicID == $0.topicID }
+            for (id, error) in directory.deleteLogs(ids.map(\.partition)) {
+                world.log(.error, "removing \(id): \(error)")
             }
         }
     }
@@ -234,35 +230,24 @@ extension Storage {
     ///
     /// A log with a later leader epoch than its partition's is not among them. The metadata is then older than
     /// the log, as after a restore, and the brokers that it names may lack the records.
-    func movedLogs(
-        _ image: MetadataImage, node: BrokerID
-    ) -> [(partition: TopicPartition, topicID: TopicID)] {
+    func movedLogs(_ image: MetadataImage, node: BrokerID) -> [LogName] {
         directories.flatMap(\.logs).filter { log in
             guard let partition = image.topic(log.topicID)?[log.topicPartition.partition] else {
                 return false
             }
             guard partition.directory(on: node) == nil else { return false }
             return (try? log.latestEpoch) ?? LeaderEpoch.none <= partition.leaderEpoch
-        }.map { ($0.topicPartition, $0.topicID) }
-    }
-
-    /// Deletes logs of replicas that other brokers have now.
-    func deleteMoved(_ logs: [(partition: TopicPartition, topicID: TopicID)]) {
-        if logs.isEmpty { return }
-        for log in logs { deleteLog(log.partition, of: log.topicID) }
-        world.log(
-            .info,
-            "other brokers have these replicas now, and their logs here are deleted: "
-                + logs.map(\.partition).firstFew)
+        }.map { LogName(partition: $0.topicPartition, topicID: $0.topicID) }
     }
 
     /// Deletes what is left of topics that were deleted while this broker was away.
     func deleteLogs(ofTopics topics: Set<TopicID>) {
         if topics.isEmpty { return }
-        for log in directories.flatMap(\.logs) where topics.contains(log.topicID) {
+        let logs = directories.flatMap(\.logs).filter { topics.contains($0.topicID) }
+        for log in logs {
             world.log(.info, "deleting log \(log.topicPartition): its topic was deleted")
-            deleteLog(log.topicPartition, of: log.topicID)
         }
+        deleteLogs(logs.map { LogName(partition: $0.topicPartition, topicID: $0.topicID) })
     }
 
     /// Names logs that no replica of this broker has: a deletion was cut short, or somebody put them

@@ -9,7 +9,7 @@ package import ApusWireProtocol
 /// Moves replicas between this broker's log directories, one at a time (AlterReplicaLogDirs, KIP-113).
 ///
 /// States of a move: *waiting* for those before it; *copying* on the cleaning lane, while the replica is in use;
-/// *switching* on the publication lane, where the partition takes no requests, the rest is copied, and the copy
+/// *switching* as a job of the `Publication`, in which the partition takes no requests, the rest is copied, and the copy
 /// replaces the log. A request for another directory cancels a replica's move. After a restart the moves in
 /// the `MoveList` begin again. Copying is throttled, except for the rest at the switch.
 ///
@@ -269,7 +269,8 @@ package final class ReplicaMoves: Sendable {
             guard copied == end else { throw .unexpectedEndOffset(expected: end, actual: copied) }
             return try move.target.adopt(copy, of: source)
         }
-        storage.deleteLog(move.partition.id, of: move.partition.topicID, except: move.target)
+        let name = LogName(partition: move.partition.id, topicID: move.partition.topicID)
+        storage.deleteLogs([name], except: move.target)
         return log
     }
 

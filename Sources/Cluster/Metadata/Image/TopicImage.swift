@@ -52,7 +52,8 @@ package struct TopicImage: Equatable, Sendable {
         }
     }
 
-    private func position(of index: PartitionIndex) -> Int? {
+    /// Its place among `partitions`; nil where there is no such partition.
+    package func position(of index: PartitionIndex) -> Int? {
         let guess = Int(index.rawValue)
         if partitions.indices.contains(guess), partitions[guess].index == index { return guess }
         // Without gaps there is no other place, and one request may name a million that do not exist.

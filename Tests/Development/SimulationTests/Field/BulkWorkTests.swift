@@ -1,0 +1,93 @@
+import ApusMetadata
+import ApusPrimitives
+import ApusWireProtocol
+import Testing
+
+@testable import ApusSimulation
+
+@Suite("Elections do not wait for the logs of other topics")
+struct BulkWorkTests {
+    /// A watched topic whose leader is not the active controller.
+    private struct Field {
+        let cluster: WatchedCluster
+        let topic: WatchedTopic
+        let controller: SimulatedNode
+        let leader: SimulatedNode
+        let caller: Caller
+
+        init(settings: [String] = []) throws {
+            cluster = try WatchedCluster(settings: settings)
+            let controller = try #require(try cluster.activeController())
+            let others = cluster.brokers.filter { $0 !== controller }
+            (self.controller, leader) = (controller, others[0])
+            topic = try WatchedTopic(in: cluster, on: others + [controller])
+            try topic.write()
+            caller = Caller(cluster.scene, to: controller)
+            caller.start()
+            _ = try caller.call(ApiVersionsRequest(), version: 0)
+        }
+
+        /// More logs than the publication lane takes on itself.
+        func creation(of name: String) -> CreateTopicsRequest {
+            CreateTopicsRequest(name, partitions: 70, replicas: 3)
+        }
+
+        func hasLog(_ name: String, on node: SimulatedNode) -> Bool {
+            node.content.node("/data/\(name)") != nil
+        }
+
+        func waitUntil(_ name: String, exists: Bool) throws {
+            try cluster.until {
+                let isSo = cluster.brokers.allSatisfy { !$0.isUp || hasLog(name, on: $0) == exists }
+                return isSo ? nil : "\(name) is \(exists ? "missing" : "left")"
+            }
+        }
+    }
+
+    @Test("a leader is replaced while slow disks create or delete logs", arguments: [false, true])
+    func failover(isDeleting: Bool) throws {
+        let field = try Field()
+        defer { field.caller.stop() }
+        let scene = field.cluster.scene
+        if isDeleting {
+            _ = try field.caller.call(field.creation(of: "big"), version: 5)
+            try field.waitUntil("big-69", exists: true)
+            try scene.pass(milliseconds: 1000)
+        }
+        for node in field.cluster.brokers { node.slowDisk(syncMilliseconds: 200) }
+        if isDeleting {
+            field.caller.send(DeleteTopicsRequest("big"), version: 4)
+        } else {
+            field.caller.send(field.creation(of: "big"), version: 5)
+        }
+        try scene.pass(milliseconds: 1500)
+        let start = scene.agenda.now
+        field.leader.kill()
+        try field.topic.write()
+        #expect(scene.agenda.now.milliseconds(since: start) < 6000)
+        for node in field.cluster.brokers { node.repair() }
+        try field.waitUntil("big-69", exists: !isDeleting)
+    }
+
+    @Test("a deletion that a crash cuts short is finished, even where snapshots are due")
+    func crash() throws {
+        let field = try Field(settings: ["metadata.log.max.record.bytes.between.snapshots=1"])
+        defer { field.caller.stop() }
+        let (scene, node) = (field.cluster.scene, field.leader)
+        _ = try field.caller.call(
+            CreateTopicsRequest("old", partitions: 1, replicas: 3), version: 5)
+        try field.waitUntil("old-0", exists: true)
+        node.slowDisk(syncMilliseconds: 200)
+        // The deletion waits for these logs.
+        field.caller.send(field.creation(of: "big"), version: 5)
+        try scene.pass(milliseconds: 1000)
+        field.caller.send(DeleteTopicsRequest("old"), version: 4)
+        try scene.pass(milliseconds: 6000)
+        try #require(node.image?.topic(named: "old") == nil && field.hasLog("old-0", on: node))
+        node.kill()
+        node.repair()
+        node.start()
+        try scene.within(WatchedCluster.patience, "the node starts") { node.isUp }
+        #expect(!field.hasLog("old-0", on: node))
+    }
+}
