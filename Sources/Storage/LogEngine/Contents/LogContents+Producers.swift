@@ -37,10 +37,12 @@ extension LogContents {
         while let newest = snapshots.last(where: { $0 <= bound }) {
             if let entries = try readSnapshot(newest) {
                 producers.restore(entries, now: now)
+                lastReplay = min(newest, endOffset)..<endOffset
                 return max(newest, segments[0].baseOffset)
             }
             try removeSnapshots { $0 == newest }
         }
+        lastReplay = .zero..<endOffset
         return segments[0].baseOffset
     }
 

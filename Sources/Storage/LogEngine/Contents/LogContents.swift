@@ -63,6 +63,8 @@ struct LogContents: Sendable {
     /// Batches were copied from a leader whose log has gaps. Recovery then accepts a gap between
     /// segments, so a segment must be flushed before it is rolled.
     var hasCopiedGaps = false
+    /// The offsets from the snapshot that the producers were last restored from to the log's end at that time.
+    var lastReplay = Offset.zero..<Offset.zero
     /// The earliest time for the next warning about a timestamp in the future.
     var futureWarningDue: MonotonicTime?
 

@@ -37,7 +37,8 @@ extension LogDirectory {
         var due: [(log: Log, range: CleaningRange)] = []
         let compacted = logs {
             guard case .resting = $0.cleaningState else { return false }
-            return $0.isClaimed && $0.configuration.cleanup.contains(.compact)
+            // A gap may have had the marker that aborts a record, or the record that a tombstone deletes.
+            return $0.isClaimed && $0.configuration.cleanup.contains(.compact) && $0.gaps.isEmpty
         }
         for log in compacted {
             do throws(LogError) {

@@ -63,6 +63,25 @@ extension LogDirectory {
         Array(((try? KeptJournal.list(in: path, context.world.files)) ?? []).prefix(100))
     }
 
+    /// The first hundred other directories that were set aside here and not removed since. Blocks.
+    package var strayLogs: [(path: String, byteCount: Int)] {
+        let files = context.world.files
+        let paths = ((try? files.list(path)) ?? []).filter { $0.hasSuffix("-stray") }
+            .map { "\(path)/\($0)" }
+            .filter { stray in
+                ![Log.tailMarker, JournalFile.fileName].contains {
+                    (try? files.attributes("\(stray)/\($0)")) != nil
+                }
+            }
+        return paths.prefix(100).map { ($0, context.sizeOfFiles(in: $0) ?? 0) }
+    }
+
+    /// The repairs that wait for free space.
+    package var roomShortages: [RoomShortage] {
+        let now = context.world.clock.monotonic()
+        return context.recentFailures.withLock { $0.room.shortages(at: now) }
+    }
+
     package var failsReads: Bool { isRecent(context.recentFailures.withLock { $0.read }) }
 
     /// A write has failed for lack of space, and either that was lately or the disk has next to none. Blocks.

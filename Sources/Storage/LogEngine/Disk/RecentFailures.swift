@@ -8,6 +8,8 @@ struct RecentFailures: Sendable {
     var read: MonotonicTime?
     /// For lack of space.
     var write: MonotonicTime?
+    /// The repairs that have found too little space, and the space that others were promised.
+    var room = RepairRoom()
 }
 
 extension DirectoryContext {

@@ -57,15 +57,7 @@ extension Log {
         var size = 0
         try forEachSegment(in: offsets) { _, region in size += region.count }
         // Check first, or each attempt would fill the disk again.
-        let free = try context.reading { () throws(FileError) in
-            try files.capacity(context.path).free
-        }
-        guard size < free else {
-            throw .io(
-                FileError(
-                    operation: "set aside \(size) bytes of committed records", path: path,
-                    code: FileError.noSpace))
-        }
+        try requireRoom(for: size)
         do throws(LogError) {
             try context.writing { () throws(FileError) in try files.createDirectory(draft) }
             try forEachSegment(in: offsets) { (base, region) throws(LogError) in

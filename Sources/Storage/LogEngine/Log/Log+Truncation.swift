@@ -16,6 +16,8 @@ extension Log {
     ///
     /// At the log end offset it removes only the leader epochs that start there. This node led in them
     /// and wrote nothing, so the current leader does not know them.
+    ///
+    /// A log that would end with lost records ends before them instead, so that it fetches them again.
     package func truncate(to offset: Offset) throws(LogError) {
         let now = context.world.clock.wall()
         try restructure { () throws(LogError) in
@@ -24,7 +26,8 @@ extension Log {
                     contents.epochs.truncate(toEnd: offset)
                 }
             }
-            let target = max(offset, .zero)
+            let gap = gaps.first { $0.lowerBound < offset && offset <= $0.upperBound }
+            let target = max(gap?.lowerBound ?? offset, .zero)
             let cut = try withContents { (contents, _) throws(LogError) in
                 try contents.truncationPoint(at: target)
             }
@@ -88,6 +91,7 @@ extension Log {
         // The records that replace the truncated ones are not replicated yet.
         try checkpoints.highWatermark.lower(topicPartition, to: end, context)
         try cut()
+        forgetGaps(from: end)
     }
 
     /// Like `writeEpochs`, but a full disk does not fail the truncation. Opening drops the stale
