@@ -3,12 +3,13 @@ internal import ApusNetworking
 package import ApusPrimitives
 package import ApusSettings
 
-/// Finds damaged batches in this broker's logs, and has them rewritten from another replica. Callable from any
-/// thread; `DamageRepairs` does the work on a loop.
+/// Finds damaged batches in this broker's logs, and has them rewritten from another replica, which also fills the
+/// logs' gaps. Callable from any thread; `DamageRepairs` and `Refills` do the work on a loop.
 package final class DamageWatch: Sendable {
     /// Ends when the broker stops.
     let scope: Scope
     private let repairs: LoopBound<DamageRepairs>
+    private let refills: LoopBound<Refills>
 
     package init(
         _ configuration: BrokerConfiguration, view: CurrentView, network: PeerNetwork, world: World,
@@ -21,6 +22,18 @@ package final class DamageWatch: Sendable {
                 configuration, view: view, network: network, world: world, meter: meter,
                 scope: scope),
             on: scope.loop)
+        let reader = ReplicaReader(configuration, view: view, network: network, loop: scope.loop)
+        refills = LoopBound(
+            Refills(view: view, reader: reader, world: world, scope: scope), on: scope.loop)
+    }
+
+    /// From now on, it fills the gaps that are found in the logs of these partitions.
+    package func fillGaps(of partitions: PartitionSet) {
+        let fill: @Sendable (Set<TopicPartition>) -> Void = { [weak self] ids in
+            guard let self else { return }
+            scope.execute { [refills] in refills.value.add(ids) }
+        }
+        partitions.context.whenGapsAreFound.withLock { $0 = fill }
     }
 
     package func start() { scope.execute { [repairs] in repairs.value.start() } }

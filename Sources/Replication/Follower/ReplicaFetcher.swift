@@ -236,8 +236,8 @@ final class ReplicaFetcher {
             case .truncating:
                 setDelayed(one, until: now.adding(milliseconds: Self.delays.lowerBound))
             case .incomplete:
-                one.phase = .busy
-                one.scope.schedule(after: 0) { [self] in resolveGaps(one) }
+                one.partition.context.fillGaps(of: [id])
+                setDelayed(one, until: now.adding(milliseconds: one.backoff.next()))
             case .generationEnded: one.phase = .stale
             }
         } catch {
@@ -425,14 +425,6 @@ final class ReplicaFetcher {
         }
         if !isNeeded { attempt.schedule(after: Self.installMilliseconds, end) }
         one.partition.meetArchive(in: one.generation, attempt) { _ in end() }
-    }
-
-    /// A log with gaps is replaced, which ends the generation, unless the leader's log starts after them.
-    private func resolveGaps(_ one: Followed) {
-        listOffset(at: Self.earliest, one) { [self] start in
-            guard let start else { return backOff(one) }
-            if one.partition.resolveGaps(leaderStart: start) { resume(one, after: nil) }
-        }
     }
 
     /// Has paused partitions delete what the leader has deleted, which may be how a full disk gets room.

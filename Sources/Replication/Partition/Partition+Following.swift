@@ -18,7 +18,7 @@ extension Partition {
         case throttled(until: MonotonicTime)
         /// The leader must not count records that are about to go.
         case truncating
-        /// The log has gaps, so the replica must not catch up as it is.
+        /// The log has gaps, so the replica stays out of the in-sync set until they are filled.
         case incomplete
         /// The log is empty, so it starts at the archive's end instead of copying what is archived.
         case mayInstall(LeaderSession.Position)
@@ -43,7 +43,7 @@ extension Partition {
             if let end = receivingThrottleEnd(&state) { return .throttled(until: end) }
             let log = state.log
             let end = try log.logEndOffset
-            if !log.gaps.isEmpty { return .incomplete }
+            if !log.gaps.isEmpty, isDispensable(&state) { return .incomplete }
             let position = LeaderSession.Position(
                 topicID: topicID, epoch: generation.leaderEpoch, end: end,
                 start: try log.earliestOffset, lastEpoch: try log.latestEpoch ?? .none)

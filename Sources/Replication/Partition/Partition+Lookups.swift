@@ -93,7 +93,7 @@ extension Partition {
             case -2, -4:
                 let start = time == -2 ? try state.log.earliestOffset : try state.log.logStartOffset
                 return ListedOffset(
-                    offset: isReplica ? start : startBeforeLoss(start, &state),
+                    offset: isReplica && time == -4 ? start : startBeforeLoss(start, &state),
                     leaderEpoch: try state.log.leaderEpoch(of: start))
             case -5:
                 guard let head = state.tier?.head, !head.isEmpty else { return nil }

@@ -1,13 +1,15 @@
 internal import ApusLogEngine
-internal import ApusPrimitives
+package import ApusPrimitives
+internal import ApusRecordFormat
 internal import ApusWireProtocol
 
 /// What a replica does while its log has gaps, where it had records (`Log.gaps`).
 ///
-/// - As a follower it does not fetch, so it cannot join the in-sync set. Its log is replaced by an empty one,
-///   unless the leader lacks those records too.
+/// - In any role it fetches the lost records from a replica that has them (`Refills`).
+/// - As a follower it does not fetch meanwhile, so it stays out of the in-sync set, unless acks=all needs it.
 /// - It leads only if no whole replica can, and hands over once others are in sync (`Withdrawals`). Until then it
-///   keeps consumers from skipping a gap, coordinators from loading, and followers from deleting what it lacks.
+///   keeps consumers and followers from skipping a gap, coordinators from loading, and followers from deleting
+///   what it lacks.
 /// - A sole replica serves what it has.
 extension Partition {
     /// Those that another replica may be able to fill.
@@ -30,7 +32,14 @@ extension Partition {
     }
 
     /// Whether a coordinator must wait for another replica. Known once the log has been opened.
-    package var hasGaps: Bool { withState { !gaps(&$0).isEmpty } }
+    package var hasGaps: Bool { !gaps.isEmpty }
+
+    package var gaps: [Range<Offset>] { withState { gaps(&$0) } }
+
+    /// Whether a follower that fetches from the offset has to wait until this leader has the records again.
+    @inline(__always) func lacks(_ offset: Offset, _ state: inout State) -> Bool {
+        state.log.gaps.contains { $0.contains(offset) }
+    }
 
     /// Where the log would start if it had lost nothing.
     func startBeforeLoss(_ start: Offset, _ state: inout State) -> Offset {
@@ -38,15 +47,31 @@ extension Partition {
         return gap.lowerBound
     }
 
-    /// Decides what becomes of a follower's gaps. Returns whether it may fetch now.
-    func resolveGaps(leaderStart: Offset) -> Bool {
-        let log = currentLog
-        guard log.gaps.allSatisfy({ $0.upperBound <= leaderStart }) else {
-            requestRefill()
-            return false
+    /// Whether another broker leads, and acks=all can do without this replica.
+    func isDispensable(_ state: inout State) -> Bool {
+        let leadership = state.machine.leadership
+        return leadership.leader != .none && leadership.leader != context.node
+            && leadership.assignment.inSync.count { $0 != context.node }
+                >= state.machine.requiredInSync
+    }
+
+    func role(of broker: BrokerID) -> RefillPlan.Peer.Role {
+        let leadership = withState { $0.machine.leadership }
+        if broker == leadership.leader { return .leader }
+        return leadership.assignment.inSync.contains(broker) ? .inSync : .outOfSync
+    }
+
+    func circumstances(of gap: Range<Offset>, hasWaited: Bool) -> RefillPlan.Circumstances {
+        withState { state in
+            var found = RefillPlan.Circumstances()
+            found.mayDiffer = state.tier != nil || state.log.isCompacted
+            // Readers get what comes before the first segment from the archive anyway.
+            found.isArchived =
+                gap.lowerBound < state.tier?.head?.end ?? .zero
+                && gap.upperBound != (try? state.log.logStartOffset)
+            (found.isDispensable, found.hasWaited) = (isDispensable(&state), hasWaited)
+            return found
         }
-        log.acceptGaps()
-        return true
     }
 
     /// Has the log replaced by an empty one, as soon as the metadata allows it.
@@ -54,6 +79,9 @@ extension Partition {
         let wasRequested = withState { exchange(&$0.awaitsRefill, with: true) }
         if !wasRequested { context.whenRefillIsDue.withLock { $0 }() }
     }
+
+    /// Takes back a request that was made for the log's gaps.
+    func cancelRefillRequest() { withState { if !$0.log.isDamaged { $0.awaitsRefill = false } } }
 
     var awaitsRefill: Bool { withState { $0.awaitsRefill } }
 }

@@ -152,9 +152,10 @@ extension Partition {
                         mayJoin: context.mayJoin, isWelcome: context.liveness.welcomes(follower.id))
                     carryOut(effects, &state, &wakeups)
                 }
+                let mustWait = isThrottled(follower.id, &state) || lacks(offset, &state)
                 let slice = try log.read(
-                    from: offset, upTo: isThrottled(follower.id, &state) ? offset : nil,
-                    maxBytes: maxBytes, minOneBatch: minOneBatch)
+                    from: offset, upTo: mustWait ? offset : nil, maxBytes: maxBytes,
+                    minOneBatch: minOneBatch)
                 let committed = try highWatermark(&state)
                 return PartitionSlice(
                     slice: slice.claimingStart(startBeforeLoss(slice.logStartOffset, &state)),
@@ -171,6 +172,8 @@ extension Partition {
                 {
                     throw Refusal(.offsetMovedToTieredStorage, "offset \(asked) is archived")
                 }
+                // Otherwise the follower would give up its records, and continue after the gap.
+                try requireNoGap(at: offset, .uncommitted, &state)
                 throw Refusal(error)
             }
         }

@@ -26,6 +26,8 @@ final class PartitionContext: Sendable {
     let bucket: Bucket?
     /// Has logs that await a refill replaced. `Publication` sets it.
     let whenRefillIsDue = Guarded<@Sendable () -> Void>({})
+    /// Has the gaps of these partitions' logs filled. It takes no partition's lock. `DamageWatch` sets it.
+    let whenGapsAreFound = Guarded<@Sendable (Set<TopicPartition>) -> Void>({ _ in })
     /// Of records to followers.
     let sending = ReplicationThrottle()
     /// Of records from leaders.
@@ -52,6 +54,8 @@ final class PartitionContext: Sendable {
         self.warn = warn
         self.bucket = bucket
     }
+
+    func fillGaps(of ids: Set<TopicPartition>) { whenGapsAreFound.withLock { $0 }(ids) }
 
     /// Whether a broker may join the in-sync set with this broker epoch.
     func mayJoin(_ id: BrokerID, _ epoch: BrokerEpoch) -> Bool {

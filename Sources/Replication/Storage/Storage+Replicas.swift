@@ -189,7 +189,8 @@ extension Storage {
         }
     }
 
-    /// Sets a damaged or incomplete log aside and makes an empty one in its place; nil where that fails.
+    /// Sets a damaged or incomplete log aside and makes an empty one in its place. Returns nil if that fails, or
+    /// if the disk has no room for a second copy of the log.
     package func renew(_ damaged: Log, _ settings: BrokerConfiguration) -> Log? {
         let id = damaged.topicPartition
         // An earlier attempt may have set it aside, and found no room for another.
@@ -198,6 +199,9 @@ extension Storage {
                 ?? partitionPlaces(settings).map({ directories[$0] })
                 .first(where: { !$0.isOffline && $0.log(id) == nil })
         else { return nil }
+        let size = damaged.sizeOfFiles
+        // The directory reports the shortage.
+        if home.log(id) === damaged, (try? damaged.requireRoom(for: size)) == nil { return nil }
         do throws(LogError) {
             if home.log(id) === damaged {
                 let path = try home.setAside(id)
@@ -206,8 +210,10 @@ extension Storage {
                     "log \(id) is damaged, and is recreated from its leader; its old files "
                         + "are kept in \(path): remove them once the replica is in sync")
             }
-            return try home.createLog(
+            let empty = try home.createLog(
                 id, topicID: damaged.topicID, configuration: damaged.configuration)
+            empty.promiseRoom(size)
+            return empty
         } catch {
             world.log(.error, "damaged log \(id) cannot be recreated: \(error)")
             return nil

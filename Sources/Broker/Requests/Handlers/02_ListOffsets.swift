@@ -17,6 +17,7 @@ internal import ApusWireProtocol
 /// - With a `replica_id` of -2 every replica responds, as in Kafka. One that does not lead reports its log end
 ///   with the epoch of its last record, which elections compare (`LogEndQuery`). A tagged field says whether a power
 ///   cut can have taken confirmed records from it.
+///   With its start it names the offsets that it has lost, so that a refill knows where to copy from.
 /// - A partition that is named again is passed over; Kafka answers INVALID_REQUEST for it.
 /// - Version 0 (KIP-896 dropped it in Kafka 4, old clients still send it) gives a list of one
 ///   offset.
@@ -86,6 +87,7 @@ struct ListOffsetsHandler: RequestHandler {
                     if isForAnyReplica, asked.timestamp == -1 {
                         part.syncedHighWatermark = storage.syncedHighWatermark(of: partition)
                     }
+                    if isForAnyReplica, asked.timestamp == -2 { part.gaps = partition.gaps }
                 } catch {
                     part.errorCode = error.code.rawValue
                 }

@@ -136,6 +136,7 @@ package final class Broker: Sendable {
         damage = DamageWatch(
             configuration, view: partitions.view, network: peers, world: world,
             meter: metrics?.meters.damage)
+        damage.fillGaps(of: partitions)
         let coordinators = Coordinators(
             configuration, view: partitions.view, network: peers, world: world,
             controller: member.channel, memory: memory, damage: damage)

@@ -1,0 +1,238 @@
+internal import ApusLogEngine
+internal import ApusMetadata
+internal import ApusNetworking
+internal import ApusPrimitives
+internal import ApusRecordFormat
+internal import ApusWireProtocol
+
+/// One attempt at the beginning of a partition's first gap. It carries out what `RefillPlan` decides, on one loop.
+///
+/// States: *surveying* the other replicas, one after another; then for each source *comparing* its history,
+/// and in turn *reading* from it and *writing* in the background. It ends by reporting one `Outcome`.
+final class RefillAttempt {
+    enum Outcome {
+        /// The gap has shrunk, or is gone.
+        case progress
+        case waits(String, ranOutOfRoom: Bool = false)
+    }
+
+    private typealias Peer = RefillPlan.Peer
+
+    private let partition: Partition
+    private let log: Log
+    private let hasWaited: Bool
+    private let view: CurrentView
+    private let reader: ReplicaReader
+    private let world: World
+    private let scope: Scope
+    private let completion: (Outcome) -> Void
+    private var gap = Offset.zero..<Offset.zero
+    /// Why each broker has not helped.
+    private var reasons: [String] = []
+
+    init(
+        _ partition: Partition, hasWaited: Bool, view: CurrentView, reader: ReplicaReader,
+        world: World, scope: Scope, completion: @escaping (Outcome) -> Void
+    ) {
+        (self.partition, log, self.hasWaited) = (partition, partition.currentLog, hasWaited)
+        (self.view, self.reader, self.world, self.scope) = (view, reader, world, scope)
+        self.completion = completion
+    }
+
+    func start() {
+        // An earlier attempt's request holds only as long as its reasons do.
+        partition.cancelRefillRequest()
+        let job = { @Sendable [log] () -> Range<Offset>? in
+            log.forgetDeletedGaps()
+            return log.gaps.first
+        }
+        inBackground(job) { [self] first in
+            guard let first else { return completion(.progress) }
+            gap = first
+            survey(partition.otherReplicas[...], found: [])
+        }
+    }
+
+    // MARK: Deciding
+
+    private func survey(_ brokers: ArraySlice<BrokerID>, found: [Peer]) {
+        guard let broker = brokers.first else {
+            let circumstances = partition.circumstances(of: gap, hasWaited: hasWaited)
+            return carryOut(RefillPlan(gap: gap, peers: found, circumstances))
+        }
+        let next = scope.whileOpen { [self] (result: Result<ReplicaHoldings, ReplicaReadError>) in
+            if case .failure(let error) = result { reasons.append("broker \(broker): \(error)") }
+            let peer = Peer(broker, partition.role(of: broker), try? result.get())
+            survey(brokers.dropFirst(), found: found + [peer])
+        }
+        guard view.now.image.broker(broker)?.isFenced == false else {
+            return next(.failure(ReplicaReadError(reason: "it is down")))
+        }
+        reader.holdings(of: partition, at: broker, next)
+    }
+
+    private func carryOut(_ plan: RefillPlan) {
+        // The log may have been truncated or replaced during the survey.
+        guard partition.currentLog === log, log.gaps.first == gap else {
+            return completion(.progress)
+        }
+        switch plan.step {
+        case .forgetDeleted(let end): accept(below: end)
+        case .acceptLoss(let end):
+            world.log(
+                .error,
+                "no replica of \(partition.id) has the offsets \(span(to: end)): those records are lost"
+            )
+            accept(below: end)
+        case .copy(let offsets, let source, let acceptsDoubt):
+            compareHistory(with: source, plan) { [self] in
+                begin(offsets, from: source.id, acceptsDoubt: acceptsDoubt, plan)
+            }
+        case .replaceLog: replaceLog()
+        case .wait: wait("no replica can give the offsets \(span(to: gap.upperBound))")
+        }
+    }
+
+    private func accept(below end: Offset) {
+        log.acceptGaps(below: end)
+        reportProgress()
+    }
+
+    private func replaceLog() {
+        let job = { @Sendable [log] () -> LogError? in
+            do throws(LogError) { try log.requireRoom(for: log.sizeOfFiles) } catch { return error }
+            return nil
+        }
+        inBackground(job) { [self] error in
+            if error == nil { partition.requestRefill() }
+            wait("the whole log has to be copied again" + (error.map { ", but \($0)" } ?? ""))
+        }
+    }
+
+    // MARK: Copying
+
+    /// Two logs that have a record of the same leader epoch at one offset have the same history up to there.
+    /// Without such a record at or after the gap's end, only a replica that is in sync is believed.
+    private func compareHistory(
+        with source: Peer, _ plan: RefillPlan, then copy: @escaping () -> Void
+    ) {
+        let end = (try? log.logEndOffset) ?? gap.upperBound
+        let shared = source.holdings?.run(from: gap.upperBound)?.lowerBound ?? end
+        let compare = scope.whileOpen { [self] (result: Result<Bytes, ReplicaReadError>) in
+            if let header = (try? result.get()).flatMap({ try? RecordBatchHeader(reading: $0) }),
+                header.lastOffset < end, let own = try? log.leaderEpoch(of: header.lastOffset),
+                own != .none
+            {
+                if own == header.partitionLeaderEpoch { return copy() }
+                return tryNext(plan, after: source.id, .lasting, "\(GapFill.Failure.otherHistory)")
+            }
+            if source.role != .outOfSync { return copy() }
+            tryNext(
+                plan, after: source.id, .passing, "it is out of sync, and may have another history")
+        }
+        reader.read(
+            partition, from: min(shared, end.advanced(by: -1)), at: source.id, byteCount: 1, compare
+        )
+    }
+
+    private func begin(
+        _ offsets: Range<Offset>, from source: BrokerID, acceptsDoubt: Bool, _ plan: RefillPlan
+    ) {
+        let job = { @Sendable [log] () -> Result<GapFill, GapFill.Failure> in
+            Result { () throws(GapFill.Failure) in
+                try GapFill(offsets, of: log, acceptsDoubt: acceptsDoubt)
+            }
+        }
+        inBackground(job) { [self] result in
+            switch result {
+            case .success(let fill): read(for: fill, from: source, plan)
+            case .failure(let failure): fail(failure, of: source, plan, hasWritten: false)
+            }
+        }
+    }
+
+    private func read(for fill: GapFill, from source: BrokerID, _ plan: RefillPlan) {
+        let next = scope.whileOpen { [self] (result: Result<Bytes, ReplicaReadError>) in
+            switch result {
+            case .success(let records): write(records, to: fill, from: source, plan)
+            case .failure where fill.next > gap.lowerBound: write(nil, to: fill, from: source, plan)
+            case .failure(let error):
+                tryNext(plan, after: source, error.isDenial ? .lasting : .passing, "\(error)")
+            }
+        }
+        reader.read(partition, from: fill.next, at: source, next)
+    }
+
+    /// - Parameter records: nil if the source gives no more. What it has given is kept.
+    private func write(
+        _ records: Bytes?, to fill: GapFill, from source: BrokerID, _ plan: RefillPlan
+    ) {
+        let job = { @Sendable () -> Result<GapFill, GapFill.Failure> in
+            var fill = fill
+            do throws(GapFill.Failure) {
+                if let records { try fill.append(records) }
+                if records == nil || fill.isComplete { try fill.finish() }
+                return .success(fill)
+            } catch {
+                fill.discard()
+                return .failure(error)
+            }
+        }
+        inBackground(job) { [self] result in
+            switch result {
+            case .success(let fill) where records != nil && !fill.isComplete:
+                read(for: fill, from: source, plan)
+            case .success(let fill):
+                world.log(
+                    .warn,
+                    "log \(partition.id) has the offsets \(span(to: fill.next)) again, from broker \(source)"
+                )
+                reportProgress()
+            case .failure(let failure): fail(failure, of: source, plan, hasWritten: true)
+            }
+        }
+    }
+
+    private func fail(
+        _ failure: GapFill.Failure, of source: BrokerID, _ plan: RefillPlan, hasWritten: Bool
+    ) {
+        switch failure {
+        case .log(.io(let error)) where error.isNoSpace:
+            completion(.waits("\(failure)", ranOutOfRoom: hasWritten))
+        case .doubtful: tryNext(plan, after: source, .doubtful, "\(failure)")
+        case .otherHistory: tryNext(plan, after: source, .lasting, "\(failure)")
+        case .outdated, .log, .unreadable: tryNext(plan, after: source, .passing, "\(failure)")
+        }
+    }
+
+    private func tryNext(
+        _ plan: RefillPlan, after broker: BrokerID, _ failure: RefillPlan.Failure, _ reason: String
+    ) {
+        var plan = plan
+        plan.note(failure, of: broker)
+        reasons.append("broker \(broker): \(reason)")
+        carryOut(plan)
+    }
+
+    // MARK: Ending
+
+    private func reportProgress() {
+        // Followers wait at a leader's gap.
+        partition.wakeAll()
+        completion(.progress)
+    }
+
+    private func wait(_ reason: String) {
+        completion(.waits(([reason] + reasons).joined(separator: "; ")))
+    }
+
+    private func span(to end: Offset) -> String { "\(gap.lowerBound) to \(end.advanced(by: -1))" }
+
+    /// Waits for a place in the lane if it is full, so that no staged file is left behind.
+    private func inBackground<Value: Sendable>(
+        _ job: @escaping @Sendable () -> Value, then: @escaping (Value) -> Void
+    ) {
+        if scope.submit(to: .loading, of: world.background, job, then: then) { return }
+        scope.schedule(after: 100) { [self] in inBackground(job, then: then) }
+    }
+}
