@@ -74,4 +74,28 @@ struct WithdrawalTests {
             #expect(try scenario.partition("t").isr == [BrokerID(1), BrokerID(2)])
         }
     }
+
+    @Test("a stalled broker is fenced only while no partition needs it")
+    func neededBroker() throws {
+        var scenario = try cluster()
+        scenario.create(Scenario.topic("pair", assignments: [(0, [0, 1])]))
+        var request = BrokerHeartbeatRequest()
+        request.brokerEpoch = try #require(scenario.image.broker(BrokerID(0))).epoch.rawValue
+        (request.brokerId, request.currentMetadataOffset) = (0, 1000)
+        (request.wantFence, request.staysIfNeeded) = (true, true)
+
+        let kept = scenario.commit(
+            scenario.machine.brokerHeartbeat(request, doubtful: [BrokerID(1)]))
+        #expect(!kept.isFenced && request.livingBroker(kept) == BrokerID(0))
+        #expect(try scenario.partition("pair").leader == BrokerID(0))
+        #expect(try !scenario.partition("t").isr.contains(BrokerID(0)))
+
+        let fenced = scenario.commit(scenario.machine.brokerHeartbeat(request))
+        #expect(fenced.isFenced && request.livingBroker(fenced) == nil)
+
+        let epoch = try #require(scenario.image.broker(BrokerID(1))).epoch
+        scenario.commit(try scenario.machine.fenceBroker(BrokerID(1), epoch: epoch))
+        let back = scenario.commit(scenario.machine.brokerHeartbeat(request))
+        #expect(!back.isFenced && scenario.image.isActive(BrokerID(0)))
+    }
 }

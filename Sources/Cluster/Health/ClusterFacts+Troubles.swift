@@ -84,6 +84,16 @@ extension BrokerTrouble {
             finding(
                 .problem, "stalled",
                 "\(place) has stood still for \(number) s; check its disks, or restart it")
+        case .slow:
+            finding(
+                .problem, "slow",
+                "\(place) has lately kept writes waiting for about \(number) ms, so replicas stay out of sync where they can; check its disks and its load"
+            )
+        case .slowWithoutHarm:
+            finding(
+                .warning, "slow",
+                "syncs of \(place) have lately taken about \(number) ms, but no topic there waits for them; check its disk"
+            )
         case .selfFenced:
             finding(
                 .problem, "turns writers away",

@@ -28,11 +28,14 @@ extension BrokerRegistrationRequest: NodeControllerRequest {
 
 extension BrokerHeartbeatRequest: NodeControllerRequest {
     package func decide(
-        _ machine: ControllerMachine, _: DecisionContext, from _: RequestOrigin
-    ) -> Decision<BrokerHeartbeatResponse> { machine.brokerHeartbeat(self) }
+        _ machine: ControllerMachine, _ context: DecisionContext, from _: RequestOrigin
+    ) -> Decision<BrokerHeartbeatResponse> {
+        machine.brokerHeartbeat(self, doubtful: context.doubtful)
+    }
 
     package func livingBroker(_ response: BrokerHeartbeatResponse) -> BrokerID? {
-        wantShutDown || wantFence || response.errorCode != 0 ? nil : BrokerID(brokerId)
+        wantShutDown || wantFence && response.isFenced || response.errorCode != 0
+            ? nil : BrokerID(brokerId)
     }
     // The next one says the same.
     package var limitMilliseconds: Int64 { 5000 }

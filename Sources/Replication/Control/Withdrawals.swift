@@ -5,11 +5,11 @@ package import ApusPrimitives
 internal import ApusSettings
 internal import ApusWireProtocol
 
-/// Keeps replicas out of the in-sync sets while their log directory cannot be written, or their log is not whole.
+/// Keeps replicas out of the in-sync sets while their log directory cannot be written or is slow, or their log is not whole.
 ///
 /// Input: the directories in trouble, the incomplete logs, and the newest metadata. Effects: fetching is paused, and the
-/// controller is asked to remove the replicas, which also moves their leadership. A replica that
-/// `MetadataImage.mayWithdraw` does not allow to leave goes on as usual. Once its directory is well,
+/// controller is asked to remove the replicas, which also moves their leadership. A replica that its
+/// partition needs (`MetadataImage.needs`) goes on as usual, and comes back if it had left. Once its directory is well,
 /// a replica fetches and rejoins like any follower.
 ///
 /// A replica that the controller has not removed within a second fetches again, because acks=all waits
@@ -19,6 +19,29 @@ internal import ApusWireProtocol
 ///
 /// For the control loop only.
 package final class Withdrawals {
+    /// Directories are indexes into `Storage.directories`.
+    package struct Troubles: Equatable {
+        /// All their replicas leave.
+        package var unwritable: [Int] = []
+        /// Only the replicas of synced topics leave, because no other write waits for a sync.
+        package var slow: [Int] = []
+        /// Every replica leaves, and none comes back.
+        package var isStopping = false
+
+        package init() {}
+    }
+
+    /// A request to leave one in-sync set.
+    private struct Request: Hashable {
+        let topic: TopicID
+        let index: PartitionIndex
+        let epoch: PartitionEpoch
+
+        init(_ topic: TopicID, _ partition: PartitionImage) {
+            (self.topic, index, epoch) = (topic, partition.index, partition.partitionEpoch)
+        }
+    }
+
     /// Partitions in one request.
     private static let limit = 2000
     /// Milliseconds before the request is repeated for unchanged metadata.
@@ -32,11 +55,21 @@ package final class Withdrawals {
     private let cluster: any ClusterControl
     private let partitions: PartitionSet
     private var requestsInFlight = 0
-    private var troubled: [Int] = []
+    private var troubles = Troubles()
+    private var paused: Set<TopicPartition> = []
+    /// Requests that the controller has accepted. With a slow disk, the metadata shows that much later.
+    private var accepted: Set<Request> = []
     private let grace: Alarm
     /// What the last requests were based on.
     private var last:
-        (offset: Offset, troubled: [Int], incomplete: Set<TopicPartition>, time: MonotonicTime)?
+        (
+            offset: Offset, troubles: Troubles, incomplete: Set<TopicPartition>, acceptedCount: Int,
+            time: MonotonicTime
+        )?
+    /// Other brokers can take the place of at least one replica in trouble.
+    package private(set) var hasSuccessors = false
+    /// At least one of them has.
+    package private(set) var hasLeft = false
 
     private var loop: any EventLoop { cluster.loop }
 
@@ -53,74 +86,131 @@ package final class Withdrawals {
     }
 
     /// To be called whenever the metadata changes, and periodically.
-    ///
-    /// - Parameter troubled: indexes into `Storage.directories`.
-    package func reconcile(troubled: [Int]) {
-        self.troubled = troubled
+    package func reconcile(_ troubles: Troubles) {
+        self.troubles = troubles
         let incomplete = storage.incompleteReplicas
-        if troubled.isEmpty, incomplete.isEmpty {
+        if troubles == Troubles(), incomplete.isEmpty {
+            (accepted, hasLeft, hasSuccessors) = ([], false, false)
             if last.take() != nil { pause([]) }
             return
         }
         let image = cluster.newestImage
         if requestsInFlight > 0 { return }
-        if let last, last.offset == image.provenance.offset, last.troubled == troubled,
-            last.incomplete == incomplete,
+        if let last, last.offset == image.provenance.offset, last.troubles == troubles,
+            last.incomplete == incomplete, last.acceptedCount == accepted.count,
             loop.now < last.time.adding(milliseconds: Self.retryMilliseconds)
         {
             return
         }
-        last = (image.provenance.offset, troubled, incomplete, loop.now)
-
-        let minimum = partitions.view.now.settings.topicDefaults.minInSyncReplicas
-        var paused: Set<TopicPartition> = []
-        var leaving: [(topic: TopicID, partition: PartitionImage)] = []
-        for topic in image.topicsByName {
-            for partition in topic.partitions where partition.replicas.contains(node) {
-                let id = TopicPartition(topic: topic.name, partition: partition.index)
-                let hasBadDisk = !troubled.isEmpty && isTroubled(id)
-                guard hasBadDisk || incomplete.contains(id) else { continue }
-                let leaves = image.mayWithdraw(
-                    node, from: partition, of: topic.id, brokerMinimum: minimum)
-                if leaves { leaving.append((topic.id, partition)) }
-                if hasBadDisk, leaves || !partition.isr.contains(node) { paused.insert(id) }
-            }
-        }
+        let (paused, leaving) = plan(image, incomplete: incomplete)
+        last = (image.provenance.offset, troubles, incomplete, accepted.count, loop.now)
         pause(paused)
-        if !leaving.isEmpty { resumeMembers(of: paused) }
+        if leaving.isEmpty { return }
+        grace.set(after: Self.graceMilliseconds) { [self] in resumeMembers() }
         for start in stride(from: 0, to: leaving.count, by: Self.limit) {
             send(leaving[start...].prefix(Self.limit))
         }
     }
 
-    private func pause(_ ids: Set<TopicPartition>) {
-        grace.cancel()
-        partitions.control.pauseFetching(ids)
-    }
-
-    /// After the grace period, resumes those that are still in the in-sync set.
-    private func resumeMembers(of paused: Set<TopicPartition>) {
-        grace.set(after: Self.graceMilliseconds) { [self] in
-            let image = cluster.newestImage
-            pause(paused.filter { image.partition($0)?.isr.contains(node) != true })
+    /// Whether any write waits for the syncs of this directory.
+    package func hasSyncedReplica(in directory: Int) -> Bool {
+        let image = cluster.newestImage
+        return image.topicsByName.contains { topic in
+            isSynced(topic, in: image)
+                && topic.partitions.contains {
+                    let id = TopicPartition(topic: topic.name, partition: $0.index)
+                    return $0.replicas.contains(node) && isIn([directory], id)
+                }
         }
     }
 
-    /// A replica without a log counts too: its log may have found no room.
-    private func isTroubled(_ id: TopicPartition) -> Bool {
-        storage.directories.firstIndex { $0.log(id) != nil }.map(troubled.contains) ?? true
+    /// Finds the replicas that stop fetching and those that ask to leave, and updates what follows from them.
+    private func plan(
+        _ image: MetadataImage, incomplete: Set<TopicPartition>
+    ) -> (paused: Set<TopicPartition>, leaving: [(topic: TopicID, partition: PartitionImage)]) {
+        let minimum = partitions.view.now.settings.topicDefaults.minInSyncReplicas
+        var paused: Set<TopicPartition> = []
+        var leaving: [(topic: TopicID, partition: PartitionImage)] = []
+        let earlier = exchange(&accepted, with: [])
+        (hasLeft, hasSuccessors) = (false, false)
+        for topic in image.topicsByName {
+            let isSynced = !troubles.slow.isEmpty && self.isSynced(topic, in: image)
+            let directories = troubles.unwritable + (isSynced ? troubles.slow : [])
+            for partition in topic.partitions where partition.replicas.contains(node) {
+                let id = TopicPartition(topic: topic.name, partition: partition.index)
+                let isTroubled = troubles.isStopping || isIn(directories, id)
+                guard isTroubled || incomplete.contains(id) else { continue }
+                let request = Request(topic.id, partition)
+                if earlier.contains(request) { accepted.insert(request) }
+                let isOut = !partition.isr.contains(node) || earlier.contains(request)
+                let isNeeded = image.needs(
+                    node, for: partition, of: topic.id, brokerMinimum: minimum)
+                if !isOut, !isNeeded { leaving.append((topic.id, partition)) }
+                guard isTroubled, !isNeeded || isOut && troubles.isStopping else { continue }
+                paused.insert(id)
+                (hasLeft, hasSuccessors) = (hasLeft || isOut, true)
+            }
+        }
+        return (paused, leaving)
+    }
+
+    private func pause(_ ids: Set<TopicPartition>) {
+        grace.cancel()
+        paused = ids
+        partitions.control.pauseFetching(ids)
+    }
+
+    /// Resumes the replicas that are still in the in-sync set.
+    private func resumeMembers() {
+        let image = cluster.newestImage
+        pause(
+            paused.filter { id in
+                guard let topic = image.topic(named: id.topic), let partition = topic[id.partition]
+                else { return true }
+                return !partition.isr.contains(node)
+                    || accepted.contains(Request(topic.id, partition))
+            })
+    }
+
+    /// A replica without a log is in every directory: its log may have found no room.
+    private func isIn(_ directories: [Int], _ id: TopicPartition) -> Bool {
+        !directories.isEmpty
+            && storage.directories.firstIndex { $0.log(id) != nil }.map(directories.contains)
+                ?? true
+    }
+
+    private func isSynced(_ topic: TopicImage, in image: MetadataImage) -> Bool {
+        let own = image.configuration(of: ConfigResource(.topic, topic.name))
+        // Parsing all settings of all topics would hold up the control loop.
+        var overrides: [String: String] = [:]
+        for name in ["acknowledge.after.flush", "flush.messages"] { overrides[name] = own[name] }
+        let settings = TopicConfiguration(
+            overrides: overrides, broker: partitions.view.now.settings)
+        return settings.acknowledgesAfterFlush || settings.flushMessages < .max
     }
 
     private func send(_ leaving: ArraySlice<(topic: TopicID, partition: PartitionImage)>) {
         var request = AlterPartitionRequest(withdrawingFrom: leaving)
         (request.brokerId, request.brokerEpoch) = (node.rawValue, epoch.rawValue)
         requestsInFlight += 1
-        // The outcome arrives with the metadata.
         cluster.send(
             request,
-            partitions.control.scope.callback { [self] _ in
+            partitions.control.scope.callback { [self] result in
                 requestsInFlight -= 1
-                reconcile(troubled: troubled)
+                let results = ((try? result.get())?.topics ?? []).flatMap(\.partitions)
+                // The response has the order of the request.
+                for (asked, result) in zip(leaving, results)
+                where result.errorCode == 0
+                    && result.partitionIndex == asked.partition.index.rawValue
+                {
+                    accepted.insert(Request(asked.topic, asked.partition))
+                }
+                // If the partition has changed, the replica may be out already.
+                let isOutdated = results.contains {
+                    $0.errorCode == ErrorCode.invalidUpdateVersion.rawValue
+                }
+                if requestsInFlight == 0, !isOutdated { resumeMembers() }
+                reconcile(troubles)
             })
     }
 }

@@ -1,5 +1,6 @@
 package import ApusMetadata
 package import ApusPrimitives
+internal import ApusSettings
 package import ApusWireProtocol
 package import Synchronization
 
@@ -12,6 +13,8 @@ package final class Liveness: Sendable {
         case cutOff, stalled
         /// Every other broker refuses connections, so they have probably ended.
         case alone
+        /// It is stalled, and the controller has fenced it. While it is only `stalled`, it keeps the partitions that need it.
+        case fenced
     }
 
     private struct State {
@@ -32,6 +35,8 @@ package final class Liveness: Sendable {
     package let hasController = Atomic(false)
     private let fenced = Atomic(false)
     private let state = Guarded(State())
+    /// How long it has lately had to wait for its slowest part, on average.
+    package let meanWaitMilliseconds = Atomic<Int64>(0)
 
     package init() {}
 
@@ -43,6 +48,18 @@ package final class Liveness: Sendable {
     /// It also sends readers elsewhere that have read everything.
     @inline(__always) package var movesReaders: Bool {
         isSelfFenced && state.withLock { $0.doubts != [.alone] }
+    }
+
+    /// Whether another broker may lead the partition, given that this one has fenced itself.
+    package func mayHaveLost(_ partition: PartitionImage, of topic: TopicID, in view: ClusterView)
+        -> Bool
+    {
+        let node = view.settings.nodeID
+        guard partition.hasSuccessor(of: node) else { return false }
+        return state.withLock { $0.doubts != [.stalled] }
+            || !view.image.needs(
+                node, for: partition, of: topic,
+                brokerMinimum: view.settings.topicDefaults.minInSyncReplicas)
     }
 
     /// Returns whether this has changed `isSelfFenced`.

@@ -33,6 +33,12 @@ public final class BackgroundThreads: BackgroundWork {
     }
 }
 
+extension BackgroundThreads: CountingBackgroundWork {
+    package func finishedCount(of lane: BackgroundLane) -> Int {
+        lanes[lane.rawValue].finishedCount
+    }
+}
+
 /// The threads of one lane, and what waits for them.
 ///
 /// `work` is signalled once for each job, and in the end once for each thread. A thread sleeps until
@@ -43,6 +49,7 @@ private final class Lane: Sendable {
         var threads = 0
         /// Jobs that run.
         var running = 0
+        var finished = 0
     }
     private let state = Mutex(State())
     private let work = DispatchSemaphore(value: 0)
@@ -53,6 +60,8 @@ private final class Lane: Sendable {
         self.lane = lane
         self.limit = limit
     }
+
+    var finishedCount: Int { state.withLock { $0.finished } }
 
     func submit(_ job: @escaping @Sendable () -> Void) -> Bool {
         let isTaken = state.withLock { state in
@@ -103,7 +112,10 @@ private final class Lane: Sendable {
         }
         guard let next else { return false }
         next()
-        state.withLock { $0.running -= 1 }
+        state.withLock { state in
+            state.running -= 1
+            state.finished += 1
+        }
         return true
     }
 }

@@ -160,7 +160,10 @@ final class ProduceHandler: Sendable {
             let topic =
                 call.version >= 13 ? image.topic(data.topicId) : image.topic(named: data.name)
             return data.partitionData.contains {
-                topic?[PartitionIndex($0.index)]?.hasSuccessor(of: cluster.settings.nodeID) == true
+                guard let topic, let partition = topic[PartitionIndex($0.index)] else {
+                    return false
+                }
+                return view.liveness.mayHaveLost(partition, of: topic.id, in: cluster)
             }
         }
         guard mayHaveMoved else { return false }

@@ -36,6 +36,7 @@ struct ApiVersionsHandler: RequestHandler {
         }
         if request.includeDiskWait, let liveness = broker?.liveness {
             response.diskWaitSeconds = liveness.waitSeconds.load(ordering: .relaxed)
+            response.meanWaitMilliseconds = liveness.meanWaitMilliseconds.load(ordering: .relaxed)
             response.hasController = liveness.hasController.load(ordering: .relaxed)
         }
         let image = image()

@@ -63,9 +63,12 @@ package final class AnswerRules: Sendable {
     /// Whether the broker has fenced itself, and another one may lead a partition of the topic.
     func turnsAwayWriters(of topic: String) -> Bool {
         guard let view, view.liveness.isSelfFenced else { return false }
-        let (image, node) = (view.now.image, view.now.settings.nodeID)
+        let cluster = view.now
         // If the topic is missing here, the rest of the cluster may have created it.
-        return image.topic(named: topic)?.partitions.contains { $0.hasSuccessor(of: node) } ?? true
+        guard let known = cluster.image.topic(named: topic) else { return true }
+        return known.partitions.contains {
+            view.liveness.mayHaveLost($0, of: known.id, in: cluster)
+        }
     }
 
     var longest: Int { min(maximumBytes, maximumMemory) }

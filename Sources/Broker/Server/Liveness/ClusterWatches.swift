@@ -16,14 +16,16 @@ struct ClusterWatches: Sendable {
         _ network: any Network, epoch: BrokerEpoch
     ) {
         let configuration = partitions.view.now.settings
-        fencing = SelfFencing(member, partitions.view, network, log: storage.world.log)
+        fencing = SelfFencing(member, heartbeats, partitions.view, network, log: storage.world.log)
         work = WorkWatch(
             storage, member, heartbeats, fencing, partitions, loops: network.loops, epoch: epoch)
         lag = LagCheck(
             partitions, silenceSeconds: configuration.followerSilenceSeconds, loop: network.loops[0]
         )
-        fencing.start()
-        work.start()
+        if configuration.layers.values.bool("internal.self.healing.enable") {
+            fencing.start()
+            work.start()
+        }
         lag.start(every: configuration.replicaLagMilliseconds / 2)
     }
 

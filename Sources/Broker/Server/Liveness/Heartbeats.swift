@@ -10,7 +10,11 @@ internal import ApusWireProtocol
 /// failed, if the cordoned directories have changed, or if it has fenced or forgotten this broker.
 final class Heartbeats: Sendable {
     private final class State {
-        var awaitsResponse = false
+        /// When the oldest heartbeat without a response was sent.
+        var awaitedSince: MonotonicTime?
+        /// The last heartbeat that has ended got a response without an error.
+        var hasResponse = false
+        var isFenced = false
         /// The controller knows another process, or none, as this broker.
         var isStale = false
         var wantsFence = false
@@ -19,6 +23,8 @@ final class Heartbeats: Sendable {
     /// How long a broker that stops waits for the controller, in milliseconds.
     private static let farewellMilliseconds: Int64 = 5000
     private static let checkMilliseconds: Int64 = 50
+    /// A response that takes longer is overdue.
+    private static let responseMilliseconds: Int64 = 1000
 
     private let node: BrokerID
     private let epoch: BrokerEpoch
@@ -35,10 +41,20 @@ final class Heartbeats: Sendable {
     private var loop: any EventLoop { member.quorum.loop }
     private var state: State { bound.value }
 
-    /// The broker cannot follow the metadata, so it asks to be fenced. On the quorum's loop.
+    /// The broker is stalled, so it asks to be fenced unless a partition needs it. On the quorum's loop.
     var wantsFence: Bool {
         get { state.wantsFence }
         set { state.wantsFence = newValue }
+    }
+
+    /// The controller's last word is that the broker is fenced. On the quorum's loop.
+    var isFenced: Bool { state.isFenced }
+
+    /// The controller responds to heartbeats, and has not fenced the broker. On the quorum's loop.
+    var isAcknowledged: Bool {
+        state.hasResponse && !state.isFenced
+            && loop.now.milliseconds(since: state.awaitedSince ?? loop.now)
+                < Self.responseMilliseconds
     }
 
     init(
@@ -69,7 +85,7 @@ final class Heartbeats: Sendable {
     /// Neither the last heartbeat nor the quorum's Fetch got a response. If this broker can still send, more
     /// heartbeats would prolong its session, and its partitions would wait for it that much longer.
     private var hearsNothing: Bool {
-        state.awaitsResponse && !member.quorum.machine.hasLeader(at: loop.now)
+        state.awaitedSince != nil && !member.quorum.machine.hasLeader(at: loop.now)
     }
 
     /// Sends a heartbeat now. On the quorum's loop.
@@ -79,16 +95,18 @@ final class Heartbeats: Sendable {
         let hasNews =
             !offline().isEmpty || Set(cordons ?? []) != Set(known?.cordonedDirectories ?? [])
         if !scope.isOpen || member.controller.isActive && isWellKnown && !hasNews { return }
-        state.awaitsResponse = true
+        state.awaitedSince = state.awaitedSince ?? loop.now
         member.channel.ask(
             request,
             scope.callback { [self] result in
-                state.awaitsResponse = false
+                (state.awaitedSince, state.hasResponse) = (nil, false)
                 if case .success(let response) = result { note(response) }
             })
     }
 
     private func note(_ response: BrokerHeartbeatResponse) {
+        state.hasResponse = response.errorCode == 0
+        if state.hasResponse { state.isFenced = response.isFenced }
         let wasStale = state.isStale
         state.isStale = response.errorCode == ErrorCode.staleBrokerEpoch.rawValue
         if state.isStale, !wasStale {
@@ -109,7 +127,7 @@ final class Heartbeats: Sendable {
             node, epoch, applied: member.feed.offset)
         request.offlineLogDirs = offline()
         request.cordonedLogDirs = cordons
-        request.wantFence = wantsFence
+        (request.wantFence, request.staysIfNeeded) = (wantsFence, wantsFence)
         return request
     }
 

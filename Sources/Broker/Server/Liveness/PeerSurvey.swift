@@ -11,6 +11,14 @@ internal import ApusWireProtocol
 ///
 /// Kafka's brokers respond, and report neither a wait nor a controller. For the network's first loop only.
 final class PeerSurvey {
+    struct Outcome {
+        /// Those that responded in time.
+        var peers: [Fitness.Peer] = []
+        var silent: [BrokerID] = []
+        /// Every other broker refused the connection.
+        var allRefused = true
+    }
+
     /// How many other brokers are asked.
     private static let peerLimit = 32
     private static let timeoutMilliseconds: Int64 = 2000
@@ -29,32 +37,47 @@ final class PeerSurvey {
             loop: network.loops[0], clientID: "apus-survey-\(configuration.nodeID)")
     }
 
-    /// Calls `done` with the responses that came in time, and whether all brokers refused the connection. Does
-    /// nothing while an earlier survey runs.
-    func run(_ done: @escaping (_ responses: [ApiVersionsResponse], _ allRefused: Bool) -> Void) {
+    /// Does nothing while an earlier survey runs.
+    func run(_ done: @escaping (Outcome) -> Void) {
         if isRunning { return }
         // Fenced brokers too: the metadata may stand still for as long as the trouble lasts.
         let others = view.now.image.brokers.values.filter { $0.id != node }
             .sorted { ($0.isFenced ? 1 : 0, $0.id) < ($1.isFenced ? 1 : 0, $1.id) }
-        let links = others.prefix(Self.peerLimit).compactMap { peers.link(to: $0.id) }
-        if links.isEmpty { return done([], true) }
+        let links = others.prefix(Self.peerLimit).compactMap { broker in
+            peers.link(to: broker.id).map { (broker.id, $0) }
+        }
+        if links.isEmpty { return done(Outcome()) }
         isRunning = true
         var request = ApiVersionsRequest.ofThisNode
         request.includeDiskWait = true
-        var (open, refusals) = (links.count, 0)
-        var responses: [ApiVersionsResponse] = []
-        for link in links {
+        var outcome = Outcome()
+        for (id, link) in links {
             link.call(request, within: Self.timeoutMilliseconds) { [self] result in
-                if let response = try? result.get() { responses.append(response) }
-                if case .failure(.refused) = result { refusals += 1 }
-                open -= 1
-                if open > 0 { return }
+                switch result {
+                case .success(let response):
+                    outcome.peers.append(Fitness.Peer(id, response))
+                    outcome.allRefused = false
+                case .failure(.refused): outcome.silent.append(id)
+                case .failure:
+                    outcome.silent.append(id)
+                    outcome.allRefused = false
+                }
+                if outcome.peers.count + outcome.silent.count < links.count { return }
                 isRunning = false
-                done(responses, refusals == links.count)
+                done(outcome)
             }
         }
     }
 
     /// Closes the connections. A survey that runs ends with the responses that it has.
     func close() { peers.close() }
+}
+
+extension Fitness.Peer {
+    fileprivate init(_ id: BrokerID, _ response: ApiVersionsResponse) {
+        self.init(
+            id: id, waitSeconds: Int(response.diskWaitSeconds),
+            meanWaitMilliseconds: response.meanWaitMilliseconds,
+            hasController: response.hasController)
+    }
 }

@@ -17,7 +17,8 @@ internal import Synchronization
 ///
 /// It does so while it is *stalled* (`WorkWatch`) or *cut off*. Cut off means that it has had no controller for as long
 /// as the controller waits for a silent broker, and that either no other broker responds, or one that has a controller
-/// responds twice in a row. If the others have none either, nobody can have been elected.
+/// responds twice in a row. If the others have none either, nobody can have been elected. A broker that misses its
+/// controller because it waits for its own disk, or pauses, is not cut off while its heartbeats get responses.
 ///
 /// The check runs on a client loop, so that it also notices a quorum loop that stands still. It counts ticks.
 final class SelfFencing: Sendable {
@@ -31,8 +32,11 @@ final class SelfFencing: Sendable {
     }
 
     private static let tickMilliseconds: Int64 = 1000
+    /// From this mean wait on, the broker's own waits can explain a late Fetch of the metadata log.
+    private static let waitingMilliseconds: Int64 = 100
 
     private let member: MetadataMember
+    private let heartbeats: Heartbeats
     private let view: CurrentView
     private let network: any Network
     private let log: any LogSink
@@ -46,7 +50,11 @@ final class SelfFencing: Sendable {
 
     private var state: State { bound.value }
 
-    init(_ member: MetadataMember, _ view: CurrentView, _ network: any Network, log: any LogSink) {
+    init(
+        _ member: MetadataMember, _ heartbeats: Heartbeats, _ view: CurrentView,
+        _ network: any Network, log: any LogSink
+    ) {
+        self.heartbeats = heartbeats
         (self.member, self.view, self.network, self.log) = (member, view, network, log)
         let configuration = view.now.settings
         isEnabled = configuration.layers.values.bool("broker.self.fencing.enable")
@@ -69,7 +77,8 @@ final class SelfFencing: Sendable {
     func set(_ doubt: Liveness.Doubt, _ holds: Bool) {
         guard isEnabled, view.liveness.set(doubt, holds) else { return }
         guard holds else { return log(.info, "this broker takes writers again") }
-        let reason = "this broker is \(doubt == .stalled ? "stalled" : "cut off from its cluster")"
+        let isStalled = doubt == .stalled || doubt == .fenced
+        let reason = "this broker is \(isStalled ? "stalled" : "cut off from its cluster")"
         log(.warn, "\(reason): it disconnects writers, so that they find the new leaders")
         network.closeConnections(of: Set(view.now.settings.listeners.map(\.name)), reason)
     }
@@ -92,14 +101,15 @@ final class SelfFencing: Sendable {
         state.ticksWithoutController += 1
         // The quorum has taken some time to notice, and so will the survey.
         guard isEnabled, state.ticksWithoutController >= patienceTicks - 1 else { return }
-        state.survey.run { [self] responses, allRefused in
+        state.survey.run { [self] outcome in
             guard scope.isOpen, state.ticksWithoutController > 0,
                 !sawController.load(ordering: .relaxed)
             else { return }
             state.leftBehindCount =
-                responses.contains(where: \.hasController) ? state.leftBehindCount + 1 : 0
+                outcome.peers.contains(where: \.hasController) ? state.leftBehindCount + 1 : 0
             let isLeftBehind = state.leftBehindCount > (view.liveness.isSelfFenced ? 0 : 1)
-            setLink(allRefused ? .alone : responses.isEmpty || isLeftBehind ? .cutOff : nil)
+            let isCutOff = outcome.peers.isEmpty || isLeftBehind
+            setLink(outcome.allRefused ? .alone : isCutOff ? .cutOff : nil)
         }
     }
 
@@ -108,7 +118,9 @@ final class SelfFencing: Sendable {
         let quorum = member.quorum
         quorum.loop.execute { [self] in
             let hasLeader = quorum.machine.hasLeader(at: quorum.loop.now)
-            sawController.store(hasLeader, ordering: .relaxed)
+            let wait = view.liveness.meanWaitMilliseconds.load(ordering: .relaxed)
+            let isOnlyLate = wait >= Self.waitingMilliseconds && heartbeats.isAcknowledged
+            sawController.store(hasLeader || isOnlyLate, ordering: .relaxed)
             view.liveness.hasController.store(hasLeader, ordering: .relaxed)
             isAsking.store(false, ordering: .relaxed)
         }

@@ -2,66 +2,85 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
-/// Measures how long the threads that writes depend on take to run an empty job: every client loop, and some lanes.
+/// Measures how long the threads that a broker depends on take to run an empty job: every client loop, and some lanes.
 ///
-/// Each has one job under way at most. Time is counted in ticks. For the scope's loop only.
+/// Each has one job under way at most. A lane that finishes other jobs meanwhile is busy, and that is not a wait.
+/// For the scope's loop only.
 final class ThreadProbes {
     private final class Probe {
         let name: String
-        let isLoop: Bool
+        /// nil for a loop.
+        let lane: BackgroundLane?
+        let graceTicks: Int
         /// Returns false if the job is refused.
         let submit: (@escaping @Sendable () -> Void) -> Bool
-        /// Ticks since the unfinished job was submitted.
-        var age: Int?
+        var wait = Wait()
+        /// The jobs that the lane had finished at the last tick.
+        var finishedCount = 0
+
+        var overdueTicks: Int { max(wait.ticks - graceTicks, 0) }
 
         init(
-            _ name: String, isLoop: Bool, submit: @escaping (@escaping @Sendable () -> Void) -> Bool
+            _ name: String, lane: BackgroundLane? = nil, graceTicks: Int = 0,
+            submit: @escaping (@escaping @Sendable () -> Void) -> Bool
         ) {
-            (self.name, self.isLoop, self.submit) = (name, isLoop, submit)
+            (self.name, self.lane, self.graceTicks, self.submit) = (name, lane, graceTicks, submit)
         }
     }
 
-    /// Jobs of the other lanes may take long for good reasons, or clients decide how many there are.
-    private static let lanes: [(BackgroundLane, String)] = [
-        (.quorum, "quorum"), (.publication, "publication"), (.durability, "durability"),
+    /// One job of the other lanes may take long for good reasons. So may a round of housekeeping, but no write waits
+    /// for it.
+    private static let lanes: [(lane: BackgroundLane, graceTicks: Int)] = [
+        (.quorum, 0), (.publication, 0), (.durability, 0), (.producing, 0),
+        (.maintenance, 30 - Fitness.fenceTicks),
     ]
 
     private let scope: Scope
+    private let counter: (any CountingBackgroundWork)?
     private let probes: [Probe]
 
     init(loops: [any EventLoop], background: any BackgroundWork, in scope: Scope) {
         self.scope = scope
+        counter = background as? any CountingBackgroundWork
         probes =
             loops.enumerated().map { index, loop in
-                Probe("event loop \(index)", isLoop: true) {
+                Probe("event loop \(index)") {
                     loop.execute($0)
                     return true
                 }
             }
-            + Self.lanes.map { lane, name in
-                Probe("the \(name) lane", isLoop: false) { background.submit(to: lane, $0) }
+            + Self.lanes.map { lane, graceTicks in
+                Probe("the \(lane) lane", lane: lane, graceTicks: graceTicks) {
+                    background.submit(to: lane, $0)
+                }
             }
     }
 
-    /// The longest current wait for a loop.
-    var loopTicks: Int { probes.filter(\.isLoop).compactMap(\.age).max() ?? 0 }
+    var slowestLoop: Wait {
+        probes.filter { $0.lane == nil }.map(\.wait)
+            .max { ($0.milliseconds, $0.ticks) < ($1.milliseconds, $1.ticks) } ?? Wait()
+    }
 
-    /// The longest current wait for a loop or a lane.
-    var ticks: Int { probes.compactMap(\.age).max() ?? 0 }
+    /// The longest current wait for a lane.
+    var laneTicks: Int { probes.filter { $0.lane != nil }.map(\.overdueTicks).max() ?? 0 }
 
-    func stalls(ofAtLeast ticks: Int) -> [BrokerTrouble] {
-        probes.filter { $0.age ?? 0 >= ticks }.map {
-            BrokerTrouble(.stalled, $0.name, Int64($0.age ?? 0))
+    var stalls: [BrokerTrouble] {
+        probes.filter { $0.overdueTicks >= Fitness.hangTicks }.map {
+            BrokerTrouble(.stalled, $0.name, Int64($0.wait.ticks))
         }
     }
 
     func tick() {
         for probe in probes {
-            if let age = probe.age {
-                probe.age = age + 1
-            } else if probe.submit(scope.signal { probe.age = nil }) {
-                probe.age = 0
+            probe.wait.tick()
+            if let lane = probe.lane, let count = counter?.finishedCount(of: lane),
+                exchange(&probe.finishedCount, with: count) != count
+            {
+                probe.wait.excuse()
             }
+            if probe.wait.isRunning { continue }
+            let done = scope.signal { [loop = scope.loop] in probe.wait.end(at: loop.now) }
+            if probe.submit(done) { probe.wait.begin(at: scope.loop.now) }
         }
     }
 }

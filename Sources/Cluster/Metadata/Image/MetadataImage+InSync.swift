@@ -13,12 +13,23 @@ extension MetadataImage {
         _ broker: BrokerID, from partition: PartitionImage, of topic: TopicID,
         brokerMinimum: Int = 1, doubtful: Set<BrokerID> = []
     ) -> Bool {
+        partition.isr.contains(broker)
+            && !needs(
+                broker, for: partition, of: topic, brokerMinimum: brokerMinimum, doubtful: doubtful)
+    }
+
+    /// Whether the partition cannot do without the broker's replica: too few others are in sync to lead and to satisfy
+    /// acks=all. The replica itself need not be in sync. The parameters are those of `mayWithdraw`.
+    package func needs(
+        _ broker: BrokerID, for partition: PartitionImage, of topic: TopicID,
+        brokerMinimum: Int = 1, doubtful: Set<BrokerID> = []
+    ) -> Bool {
         let others = partition.isr.count {
             $0 != broker && !doubtful.contains($0) && isAble($0, for: partition)
         }
         let minimum =
             minimumInSync(of: topic) ?? configuredMinimumInSync(of: topic, or: brokerMinimum)
-        return partition.isr.contains(broker) && others >= max(minimum, 1)
+        return partition.replicas.contains(broker) && others < max(minimum, 1)
     }
 }
 

@@ -1,5 +1,5 @@
 internal import ApusMetadata
-internal import ApusPrimitives
+package import ApusPrimitives
 package import ApusWireProtocol
 
 extension ControllerMachine {
@@ -7,9 +7,12 @@ extension ControllerMachine {
     /// knows of its own registration, to lead none, or to stop.
     ///
     /// A broker that wants to stop leads nothing any more when this is committed, so it may stop at
-    /// once.
+    /// once. One that wants to be fenced but `staysIfNeeded` only leaves the in-sync sets, for as long as any
+    /// partition cannot do without it.
+    ///
+    /// - Parameter doubtful: brokers that have not been heard lately. They cannot take its place.
     package func brokerHeartbeat(
-        _ request: BrokerHeartbeatRequest
+        _ request: BrokerHeartbeatRequest, doubtful: Set<BrokerID> = []
     ) -> Decision<BrokerHeartbeatResponse> {
         var response = BrokerHeartbeatResponse()
         let (id, epoch) = (BrokerID(request.brokerId), BrokerEpoch(request.brokerEpoch))
@@ -22,18 +25,38 @@ extension ControllerMachine {
             let hasNoDirectory =
                 !broker.directories.isEmpty
                 && broker.directories.allSatisfy(request.offlineLogDirs.contains)
+            // A broker that is briefly unheard is no reason to unfence this one.
+            let stays =
+                request.wantFence && request.staysIfNeeded
+                && isNeeded(id, doubtful: broker.isFenced ? [] : doubtful)
             // Who has just lost a directory leads after the next heartbeat: only then is it known what it can lead.
             response.isFenced =
-                request.wantShutDown || request.wantFence || hasNoDirectory
+                request.wantShutDown || request.wantFence && !stays || hasNoDirectory
                 || broker.isFenced && (!response.isCaughtUp || !losses.isEmpty)
-            let change =
-                response.isFenced
-                ? try fenceBroker(id, epoch: epoch) : try unfenceBroker(id, epoch: epoch)
+            let change: Decision<Void>
+            if response.isFenced {
+                change = try fenceBroker(id, epoch: epoch)
+            } else if stays, broker.isActive, losses.isEmpty {
+                // Never beside the records of a loss, which change the same partitions.
+                change = withdrawSilentBroker(id, doubtful: doubtful)
+            } else {
+                change = try unfenceBroker(id, epoch: epoch)
+            }
             let cordons = cordoning(request.cordonedLogDirs, of: broker)
             return Decision(response, records: losses + cordons + change.records, isAtomic: false)
         } catch {
             response.errorCode = ErrorCode.staleBrokerEpoch.rawValue
             return Decision(response)
+        }
+    }
+
+    private func isNeeded(_ broker: BrokerID, doubtful: Set<BrokerID>) -> Bool {
+        image.topics.values.contains { topic in
+            topic.partitions.contains {
+                image.needs(
+                    broker, for: $0, of: topic.id, brokerMinimum: settings.minimumInSync,
+                    doubtful: doubtful)
+            }
         }
     }
 

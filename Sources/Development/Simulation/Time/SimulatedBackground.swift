@@ -10,9 +10,10 @@ package import ApusPrimitives
 /// job's end.
 ///
 /// `@unchecked Sendable`: the thread that runs the agenda and those of its jobs take turns.
-package final class SimulatedBackground: BackgroundWork, @unchecked Sendable {
+package final class SimulatedBackground: CountingBackgroundWork, @unchecked Sendable {
     private struct Lane {
         var running = 0
+        var finished = 0
         var waiting = Queue<Agenda.Job>()
     }
 
@@ -67,6 +68,10 @@ package final class SimulatedBackground: BackgroundWork, @unchecked Sendable {
         return true
     }
 
+    package func finishedCount(of lane: BackgroundLane) -> Int {
+        lanes[sharedThreads == nil ? lane.rawValue : 0].finished
+    }
+
     /// No job of the lane begins until `resume`, as if its threads were blocked.
     func stall(_ lane: BackgroundLane) { stalled = (lane, []) }
 
@@ -115,6 +120,7 @@ package final class SimulatedBackground: BackgroundWork, @unchecked Sendable {
     /// A thread of the lane is free.
     private func ended(_ lane: Int) {
         count -= 1
+        lanes[lane].finished += 1
         if let next = lanes[lane].waiting.popFirst() { return next() }
         lanes[lane].running -= 1
     }

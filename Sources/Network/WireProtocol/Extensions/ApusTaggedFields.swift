@@ -140,6 +140,22 @@ extension DescribeLogDirsResponse.DescribeLogDirsPartition {
     }
 }
 
+extension ApiVersionsResponse {
+    /// How long the broker has lately had to wait for its slowest part, on average, if `includeDiskWait` asks for it.
+    package var meanWaitMilliseconds: Int64? {
+        get { unknownTaggedFields.apusNumber }
+        set { unknownTaggedFields.apusNumber = newValue }
+    }
+}
+
+extension BrokerHeartbeatRequest {
+    /// Limits `wantFence` to the times when every partition can do without the broker.
+    package var staysIfNeeded: Bool {
+        get { unknownTaggedFields.apusField != nil }
+        set { unknownTaggedFields.apusField = newValue ? .empty : nil }
+    }
+}
+
 extension ListPartitionReassignmentsResponse {
     /// What the controller's balancer does or waits for, a sentence each. Empty while it is off.
     package var balancerStatus: [String] {
@@ -163,6 +179,8 @@ package struct BrokerTrouble: Sendable, Equatable {
         case expiringCertificate
         /// The name says what has stood still, and the number for how many seconds.
         case stalled
+        // The name says what is slow beside the other brokers, and the number its mean wait in milliseconds.
+        case slow, slowWithoutHarm
         /// The number is a broker that it cannot reach.
         case unreachableBroker
         /// The name is why the bucket fails, and the number the seconds that records have waited for it.

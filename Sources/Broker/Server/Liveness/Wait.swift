@@ -1,0 +1,30 @@
+internal import ApusPrimitives
+
+/// How long one probe after another takes. Performs no I/O.
+///
+/// An unfinished probe ages in ticks of a second, so that a paused process does not blame what it probes.
+struct Wait {
+    private var start: MonotonicTime?
+    /// The age of the unfinished probe; 0 if there is none.
+    private(set) var ticks = 0
+    /// What the last finished probe took.
+    private(set) var lastMilliseconds: Int64 = 0
+
+    var isRunning: Bool { start != nil }
+
+    /// The wait that the last tick has seen.
+    var milliseconds: Int64 { ticks > 0 ? Int64(ticks) * 1000 : lastMilliseconds }
+
+    mutating func begin(at now: MonotonicTime) { (start, ticks) = (now, 0) }
+
+    mutating func tick() { if isRunning { ticks += 1 } }
+
+    /// The probe waits in a queue that moves, so its wait so far does not count.
+    mutating func excuse() { ticks = 0 }
+
+    mutating func end(at now: MonotonicTime) {
+        guard let start = start.take() else { return }
+        lastMilliseconds = min(now.milliseconds(since: start), Int64(ticks + 1) * 1000)
+        ticks = 0
+    }
+}

@@ -1,0 +1,137 @@
+import ApusPrimitives
+import Testing
+
+@testable import ApusServer
+
+@Suite("A broker judges its waits beside those of its peers")
+struct FitnessTests {
+    /// Broker 1 of three, all of them voters, with one log directory.
+    private struct Broker {
+        var fitness = Fitness(directoryCount: 1, home: 0)
+        var peers = [2, 3].map { Fitness.Peer(id: BrokerID($0), meanWaitMilliseconds: 5) }
+        var silent: [BrokerID] = []
+        var isReplaced = false
+        private var disk = Wait()
+        private var (now, probeEnd): (Int64, Int64) = (0, 0)
+
+        private func time(_ milliseconds: Int64) -> MonotonicTime {
+            MonotonicTime(nanoseconds: 0).adding(milliseconds: milliseconds)
+        }
+
+        mutating func run(seconds: Int, syncs: Int64 = 5, late: Int64 = 0) {
+            for _ in 0..<seconds {
+                now += 1000 + late
+                if probeEnd < now { disk.end(at: time(probeEnd)) }
+                disk.tick()
+                if !disk.isRunning {
+                    disk.begin(at: time(now))
+                    probeEnd = now + syncs
+                }
+                fitness.tick(Fitness.Waits(disks: [disk], lateMilliseconds: late))
+                let survey = Fitness.Survey(
+                    ownTicks: fitness.longestTicks, peers: peers.filter { !silent.contains($0.id) },
+                    silent: silent, otherVoters: peers.map(\.id), majority: 2)
+                fitness.note(survey, isReplaced: isReplaced)
+            }
+        }
+
+        mutating func setPeers(mean: Int64?) {
+            for index in peers.indices { peers[index].meanWaitMilliseconds = mean }
+        }
+
+        /// The seconds with quick syncs until the disk is no longer slow.
+        mutating func recover() -> Int {
+            var seconds = 0
+            while fitness.limps(0), seconds < 1000 {
+                run(seconds: 1)
+                seconds += 1
+            }
+            return seconds
+        }
+    }
+
+    @Test("a disk is slow after a few slow syncs", arguments: [600, 1000, 3000] as [Int64])
+    func slowDisk(syncs: Int64) {
+        var broker = Broker()
+        broker.run(seconds: 7, syncs: syncs)
+        #expect(!broker.fitness.limps(0))
+        broker.run(seconds: 6, syncs: syncs)
+        #expect(broker.fitness.limps(0) && broker.fitness.reasonToResign != nil)
+        #expect(!broker.fitness.stutters && !broker.fitness.isStalled)
+    }
+
+    @Test("two pauses are no verdict, however long", arguments: [3000, 600_000] as [Int64])
+    func pauses(late: Int64) {
+        var broker = Broker()
+        broker.run(seconds: 2, late: late)
+        #expect(!broker.fitness.stutters)
+        broker.run(seconds: 1, late: late)
+        #expect(broker.fitness.stutters && !broker.fitness.limps(0))
+    }
+
+    @Test("a hang ends with its wait, and leaves no verdict")
+    func oneHang() {
+        var broker = Broker()
+        broker.run(seconds: 5, syncs: 30_000)
+        #expect(broker.fitness.hangs(0) && !broker.fitness.wantsFence)
+        broker.run(seconds: 5)
+        #expect(broker.fitness.wantsFence)
+        broker.run(seconds: 22)
+        #expect(!broker.fitness.hangs(0) && !broker.fitness.isStalled && !broker.fitness.limps(0))
+    }
+
+    @Test("each relapse doubles the back-off, until the disk has been well for long")
+    func backOff() {
+        var broker = Broker()
+        let seconds = [0, 0, 0, 700].map { wellSeconds in
+            broker.run(seconds: wellSeconds)
+            broker.run(seconds: 12, syncs: 900)
+            return broker.recover()
+        }
+        #expect(seconds == [21, 41, 81, 21])
+    }
+
+    @Test(
+        "no disk is slow beside peers that wait too, or do not say",
+        arguments: [800, nil] as [Int64?])
+    func saturatedMachine(mean: Int64?) {
+        var broker = Broker()
+        broker.setPeers(mean: mean)
+        for round in 0..<200 {
+            broker.run(seconds: 4, syncs: [3000, 20, 1500, 700][round % 4])
+            #expect(!broker.fitness.limps(0))
+        }
+    }
+
+    @Test("a slow disk is cleared when its peers become as slow")
+    func peersSlowDown() {
+        var broker = Broker()
+        broker.run(seconds: 20, syncs: 900)
+        broker.peers[0].meanWaitMilliseconds = 900
+        broker.run(seconds: 1, syncs: 900)
+        #expect(broker.fitness.limps(0))
+        broker.setPeers(mean: 900)
+        broker.run(seconds: 1, syncs: 900)
+        #expect(!broker.fitness.limps(0))
+    }
+
+    @Test("a voter that the quorum needs gives up nothing")
+    func neededVoter() {
+        var broker = Broker()
+        broker.silent = [BrokerID(3)]
+        broker.run(seconds: 30, syncs: 99_000)
+        #expect(!broker.fitness.hangs(0) && !broker.fitness.isStalled)
+        #expect(broker.fitness.reasonToResign == nil)
+    }
+
+    @Test("without a quorum it takes back what nobody has taken over", arguments: [false, true])
+    func takingBack(isReplaced: Bool) {
+        var broker = Broker()
+        broker.run(seconds: 10, syncs: 99_000)
+        (broker.silent, broker.isReplaced) = ([BrokerID(3)], isReplaced)
+        broker.run(seconds: 4)
+        #expect(broker.fitness.wantsFence && broker.fitness.reasonToResign == nil)
+        broker.run(seconds: 1)
+        #expect(broker.fitness.wantsFence == isReplaced)
+    }
+}
