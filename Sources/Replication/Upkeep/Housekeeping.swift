@@ -1,6 +1,7 @@
 internal import ApusLogEngine
 package import ApusNetworking
 internal import ApusPrimitives
+internal import ApusSettings
 
 /// Wakes the storage's housekeeping at a steady interval, on a background thread, one run at a
 /// time, and has what could not be opened tried again.
@@ -30,12 +31,20 @@ package final class Housekeeping: Sendable {
     /// - Parameter highWatermarkInterval: milliseconds between two checkpoints of the high watermarks, where
     ///   a restart goes back to them; nil without replicas elsewhere.
     package func start(highWatermarkInterval: Int64?) {
+        let heals = view.now.settings.layers.values.bool("internal.self.healing.enable")
         scope.execute { [self] in
-            repeatWork(every: intervalMilliseconds) { [self] in keepHouse() }
+            let files = heals ? FileWatch(storage: storage, view: view, scope: scope) : nil
+            files?.start()
+            // The files are compared with the more frequent work, so that no thread wakes for them alone.
+            repeatWork(every: intervalMilliseconds) { [self] in
+                if highWatermarkInterval == nil { files?.compare(after: intervalMilliseconds) }
+                keepHouse()
+            }
             guard let highWatermarkInterval else { return }
             repeatWork(every: highWatermarkInterval) { [storage] in
                 // `keepHouse` writes the same file, and says why it cannot.
                 for directory in storage.directories { try? directory.writeHighWatermarks() }
+                files?.compare(after: highWatermarkInterval)
             }
         }
     }

@@ -48,7 +48,7 @@ struct TroubleReport: Sendable {
         for (id, loss) in storage.directories.flatMap(\.losses) {
             guard let count = view.image.partition(id)?.replicas.count else { continue }
             if count > 1, loss.needsRefill { incomplete.append(id) }
-            if count == 1, loss.isCertain { lost.append(id) }
+            if count == 1, loss.isCertain || loss.isInterrupted { lost.append(id) }
         }
         let underMinimum = view.image.topicsByName.flatMap { topic in
             view.ledPartitions(of: topic.name).compactMap {

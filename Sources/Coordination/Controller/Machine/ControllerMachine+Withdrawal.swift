@@ -19,6 +19,12 @@ extension ControllerMachine {
             return try handover(
                 of: partition, of: topicID, by: sender, silent: silent, doubtful: doubtful)
         }
+        if asked.hasLostEnd {
+            guard image.mayDisqualify(sender, from: partition, doubtful: doubtful),
+                var change = loss(of: sender, by: partition)
+            else { throw Refusal(.invalidRequest, "No other replica is in sync.") }
+            return change.record(of: topicID, in: image, .lost(sender))
+        }
         guard image.mayWithdraw(sender, from: partition, of: topicID, doubtful: doubtful),
             var change = loss(of: sender, by: partition)
         else { throw Refusal(.invalidRequest, "Too few replicas would remain in sync.") }

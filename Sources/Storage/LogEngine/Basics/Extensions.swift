@@ -16,7 +16,9 @@ extension Offset {
 extension FileSystem {
     /// Removes the files that exist, in the given order.
     package func removeIfPresent(_ paths: [String]) throws(FileError) {
-        for path in paths where try attributes(path) != nil { try remove(path) }
+        for path in paths where try attributes(path) != nil {
+            do throws(FileError) { try remove(path) } catch  where error.isMissing {}
+        }
     }
 }
 

@@ -123,6 +123,9 @@ package struct LogCleaner {
         switch error {
         case .corrupt:
             setUncleanable(error)
+        // A broker's log adopts what has become of its files, and can be cleaned afterwards.
+        case .io(let cause) where context.blameLog(for: cause, isWrite: false):
+            endCleaning(.resting, nil)
         case .io(let cause) where !cause.isNoSpace:
             setUncleanable(error)
         default: endCleaning(.resting, nil)

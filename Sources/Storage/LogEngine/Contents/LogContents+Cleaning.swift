@@ -113,7 +113,9 @@ extension LogContents {
         guard let index = segmentIndex(for: made.baseOffset) else { return }
         segments[index] = Segment(
             baseOffset: made.baseOffset, directory: directory, size: made.size,
-            isTransactional: cleaned.hasAborted, recordTimes: segments[index].recordTimes,
-            created: made.created, jitter: made.jitter)
+            recordTimes: segments[index].recordTimes, created: made.created, jitter: made.jitter)
+        guard cleaned.hasAborted else { return }
+        segments[index].transactionIndex = IndexFile(
+            path: segments[index].path(.txnindex), count: made.transactionIndex?.knownCount)
     }
 }

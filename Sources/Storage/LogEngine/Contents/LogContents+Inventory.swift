@@ -3,10 +3,39 @@ internal import ApusPrimitives
 extension LogContents {
     /// An entry by which the next start finds the same gaps again.
     func inventoryEntry(gaplessFrom: Offset, _ loss: LogLoss) -> LogInventory.Entry {
-        LogInventory.Entry(
+        let loss = loss.isAccepted ? LogLoss() : loss
+        return LogInventory.Entry(
             start: loss.start?.lowerBound ?? startOffset, gaplessFrom: min(gaplessFrom, endOffset),
             fingerprint: loss.middle.isEmpty ? fingerprint : LogInventory.Entry.noFingerprint,
             epoch: epochs.epoch(of: recoveryPoint.advanced(by: -1)))
+    }
+
+    var transactionIndexes: [LogInventory.TransactionIndex] {
+        segments.compactMap { segment in
+            let size = segment.lacksAborted ? .max : segment.transactionIndex?.storedBytes ?? 0
+            guard size > 0 else { return nil }
+            return .init(segment: segment.baseOffset, segmentSize: segment.size, size: size)
+        }
+    }
+
+    /// Marks the segments that have fewer aborted transactions than they had. Returns whether there are any.
+    ///
+    /// - Parameter doubtful: segments that are marked unless they have a transaction index.
+    mutating func markMissingAborted(
+        _ expected: [LogInventory.TransactionIndex], doubtful: Set<Offset>
+    ) -> Bool {
+        for old in expected {
+            guard let index = index(ofSegmentAt: old.segment),
+                segments[index].size == old.segmentSize,
+                segments[index].transactionIndex?.storedBytes ?? 0 < old.size
+            else { continue }
+            segments[index].markAbortedMissing()
+        }
+        for index in segments.indices
+        where doubtful.contains(segments[index].baseOffset)
+            && segments[index].transactionIndex == nil
+        { segments[index].markAbortedMissing() }
+        return segments.contains(where: \.lacksAborted)
     }
 
     /// A hash of where the segments begin, and of the sizes of the closed ones. Never negative.

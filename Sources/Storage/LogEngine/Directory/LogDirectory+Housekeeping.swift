@@ -110,7 +110,7 @@ extension LogDirectory {
     }
 
     /// Flushes all logs, removes the journal, writes the checkpoints, and then writes the clean-shutdown marker. After an
-    /// error, or if a log is damaged, there is no marker and the next owner recovers.
+    /// error, or if a log is damaged or interrupted, there is no marker and the next owner recovers.
     ///
     /// The directory's lock is released in any case. A second call does nothing.
     ///
@@ -132,9 +132,14 @@ extension LogDirectory {
             // A later append would be unsynced when the marker is written.
             for log in all { log.endAppends() }
             // Logs that were never opened have nothing to write.
-            let open = all.filter(\.isOpen)
-            for log in open { try log.prepareToClose() }
-            if let failure = Log.flush(open).first { throw failure.error }
+            var open: [Log] = []
+            for log in all where log.isOpen {
+                do throws(LogError) {
+                    try log.prepareToClose()
+                    open.append(log)
+                } catch { try log.interrupt(ifToBlameFor: error) }
+            }
+            for (log, error) in Log.flush(open) { try log.interrupt(ifToBlameFor: error) }
             try commits.journal?.close()
             try replaceCheckpoints()
             // With the marker the next owner would trust the damaged files.

@@ -26,6 +26,63 @@ extension LogDirectory {
         }
     }
 
+    // MARK: Files that are changed by hand
+
+    /// Calls `body` when `adoptFileChanges` has work. It may be called under a log's lock, so it must not block or use a
+    /// log.
+    package func onSuspicion(_ body: @escaping @Sendable () -> Void) {
+        let hasSuspects = context.missingFiles.withLock { state in
+            state.observer = body
+            return !state.suspects.isEmpty
+        }
+        if hasSuspects { body() }
+    }
+
+    /// Compares the next logs with their files, until it has looked at about `fileCount` files or at every log. It reads
+    /// only names and sizes, and opens no log. Blocks.
+    package func compareWithFiles(fileCount: Int) {
+        guard context.inventory != nil, !isOffline, isLocked else { return }
+        if context.missingFiles.withLock({ $0.unvisited.isEmpty }) {
+            let all = logs.map(\.topicPartition).filter(LogInventory.covers)
+            context.missingFiles.withLock { $0.unvisited = all }
+        }
+        var left = fileCount
+        while left > 0, let id = context.missingFiles.withLock({ $0.unvisited.popLast() }) {
+            left -= log(id)?.compareWithFiles() ?? 0
+        }
+    }
+
+    /// Has the logs that are under suspicion act on what has become of their files. It may read whole segments. Blocks.
+    package func adoptFileChanges() {
+        let suspects = context.missingFiles.withLock { exchange(&$0.suspects, with: []) }
+        for id in suspects.sorted() where !isOffline && isLocked && context.isPresent {
+            do throws(LogError) {
+                guard let log = log(id) else {
+                    // Its creation has failed.
+                    changes.withLock { _ in
+                        if log(id) == nil { _ = context.takeFailedWrite(in: path + "/\(id)") }
+                    }
+                    continue
+                }
+                try log.adoptFileChanges()
+            } catch {
+                // The periodic comparison comes back to it.
+                context.world.log(.debug, "log \(id) cannot be compared with its files: \(error)")
+            }
+        }
+    }
+
+    /// Records the incarnation as intact again, once no log is interrupted any more. Blocks.
+    package func resume(_ incarnation: UUID128) {
+        func isWhole() -> Bool { !isOffline && !losses.values.contains(where: \.isInterrupted) }
+        guard context.missingFiles.withLock({ $0.hasForgottenIncarnations }), isLocked, isWhole()
+        else { return }
+        context.missingFiles.withLock { $0.hasForgottenIncarnations = false }
+        beginAfterLoss(incarnation)
+        // Another log may have been interrupted meanwhile.
+        if !isWhole() { context.forgetIncarnations() }
+    }
+
     /// As `begin`, after a loss was found: no earlier incarnation has all its records any more.
     package func beginAfterLoss(_ incarnation: UUID128) {
         try? context.world.files.remove(path + "/" + IntactIncarnations.fileName)

@@ -5,7 +5,8 @@ internal import Synchronization
 /// the files that wait for removal.
 ///
 /// Invariant: a directory that has failed stays offline. A failed sync may have lost earlier writes, so
-/// going on would acknowledge records that do not exist.
+/// going on would acknowledge records that do not exist. On a broker, a file that is missing from one log's directory
+/// fails only that log (`MissingFiles`).
 package final class DirectoryContext: Sendable {
     package let world: World
     package let path: String
@@ -27,6 +28,9 @@ package final class DirectoryContext: Sendable {
     private let failed = Atomic<Bool>(false)
     private let cause = Guarded<FileError?>(nil)
     private let fullDisk: FullDiskLine
+    let missingFiles = Guarded(MissingFiles())
+    /// Spares appends and reads the lock of `missingFiles`.
+    let hasFailedWrites = Atomic(false)
 
     /// - Parameters:
     ///   - volume: the directory's file system, if it can be synced as a whole.
@@ -57,8 +61,9 @@ package final class DirectoryContext: Sendable {
         }
     }
 
-    /// Takes the directory offline, and logs the first cause.
+    /// Takes the directory offline, and logs the first cause. If one log is to blame, it interrupts that log instead.
     func fail(_ error: FileError) -> LogError {
+        if blameLog(for: error, isWrite: true) { return .io(error) }
         let isFirst = cause.withLock { cause in
             if cause != nil { return false }
             cause = error
@@ -79,6 +84,7 @@ package final class DirectoryContext: Sendable {
     package func reading<Result>(_ body: () throws(FileError) -> Result) throws(LogError) -> Result
     {
         do { return try body() } catch {
+            if blameLog(for: error, isWrite: false) { throw .io(error) }
             if !error.isMissing, !error.isOutOfDescriptors { noteFailure(\.read) }
             throw .io(error)
         }
@@ -157,7 +163,9 @@ package final class DirectoryContext: Sendable {
                 do throws(FileError) {
                     try files.rename(path, to: path + ".deleted")
                 } catch  where error.isNoSpace {
-                    try files.remove(path)
+                    try files.removeIfPresent([path])
+                    continue
+                } catch  where error.isMissing {
                     continue
                 }
                 removals.add(.file(path + ".deleted"), due: due)

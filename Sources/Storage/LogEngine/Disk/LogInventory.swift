@@ -10,6 +10,9 @@ internal import Synchronization
 /// Kafka and earlier releases leave the file alone, so it may be out of date. They drop a log from
 /// `log-start-offset-checkpoint` if it starts with its first segment, and a line without that entry does not count.
 ///
+/// Further lines have the size of each transaction index. They count only for a segment whose size is unchanged. Their
+/// first number is negative, so earlier releases skip them.
+///
 /// Inputs: the file, each opening of a log, and each checkpoint. Callable from any thread.
 final class LogInventory: Sendable {
     struct Entry: Sendable, Equatable {
@@ -25,7 +28,18 @@ final class LogInventory: Sendable {
         static let noFingerprint: Int64 = -1
     }
 
+    /// What the transaction index of a segment had.
+    struct TransactionIndex: Sendable, Equatable {
+        let segment: Offset
+        let segmentSize: Int
+        /// In bytes; `Int.max` if it was waiting to be rebuilt.
+        let size: Int
+
+        static let lineMark: Int64 = -2
+    }
+
     private struct State {
+        var transactionIndexes: [TopicPartition: [TransactionIndex]] = [:]
         var entries: [TopicPartition: Entry] = [:]
         /// Logs that the file names without describing them.
         var undescribed: Set<TopicPartition> = []
@@ -87,6 +101,13 @@ final class LogInventory: Sendable {
                 throw .corrupt(file: file, position: 0, reason: "numbers expected")
             }
             let id = TopicPartition(topic: String(fields[0]), partition: PartitionIndex(index))
+            if numbers[0] == TransactionIndex.lineMark {
+                state.transactionIndexes[id, default: []].append(
+                    TransactionIndex(
+                        segment: Offset(max(numbers[1], 0)), segmentSize: Int(numbers[2]),
+                        size: Int(numbers[3])))
+                continue
+            }
             guard let start = starts[id], numbers[0] >= 0, numbers[1] >= 0 else {
                 state.undescribed.insert(id)
                 continue
@@ -117,13 +138,18 @@ final class LogInventory: Sendable {
     ) throws(LogError) {
         let withdrawals = stored.withLock { $0.withdrawals }
         let ids = try checkpointStarts().filter(Self.covers).sorted()
-        let entries = state.withLock { $0.entries }
+        let (entries, indexes) = state.withLock { ($0.entries, $0.transactionIndexes) }
         let content = CheckpointText.encode(
-            ids.map { id in
+            ids.flatMap { id in
                 let numbers = entries[id].map {
                     "\($0.start) \($0.gaplessFrom) \($0.fingerprint) \($0.epoch)"
                 }
-                return "\(id.topic) \(id.partition) \(numbers ?? "-1 -1 -1 -1")"
+                let more = (indexes[id] ?? []).map {
+                    "\(TransactionIndex.lineMark) \($0.segment) \($0.segmentSize) \($0.size)"
+                }
+                return ([numbers ?? "-1 -1 -1 -1"] + more).map {
+                    "\(id.topic) \(id.partition) \($0)"
+                }
             })
         try stored.withLock { (stored) throws(LogError) in
             guard stored.withdrawals == withdrawals, stored.content != content else { return }
@@ -166,7 +192,18 @@ final class LogInventory: Sendable {
 
     /// For logs that take the names of earlier ones.
     func forget(_ partitions: [TopicPartition]) {
-        for id in partitions { update(id) { entry, loss in (entry, loss) = (nil, LogLoss()) } }
+        for id in partitions {
+            update(id) { entry, loss in (entry, loss) = (nil, LogLoss()) }
+            note([], of: id)
+        }
+    }
+
+    func transactionIndexes(of partition: TopicPartition) -> [TransactionIndex] {
+        state.withLock { $0.transactionIndexes[partition] ?? [] }
+    }
+
+    func note(_ indexes: [TransactionIndex], of partition: TopicPartition) {
+        state.withLock { $0.transactionIndexes[partition] = indexes.isEmpty ? nil : indexes }
     }
 
     /// Those of deleted logs may be among them.

@@ -26,6 +26,12 @@ extension Log {
             case .unopened: break
             // The next start also needs this to tell flushed records from a torn write.
             case .damaged(_, let flushedUpTo): recoveryPoint = flushedUpTo
+            // By these the next start notices what the log has lost.
+            case .interrupted(let interruption):
+                return (
+                    interruption.flushedEnd, interruption.start,
+                    min(state.highWatermark ?? interruption.end, interruption.end)
+                )
             case .open, .closed: return nil
             }
             // Keep the values that the checkpoints have.
@@ -47,9 +53,10 @@ extension Log {
     /// The next owner may trust its files without recovery.
     package var isSound: Bool {
         state.withLock { state in
-            switch state.phase {
+            interruptIfWriteFailed(&state)
+            return switch state.phase {
             case .open, .closed: true
-            case .damaged: false
+            case .damaged, .interrupted: false
             // After a crash every log is opened, unless its files cannot be read or written.
             case .unopened: plan.isClean
             }
@@ -95,6 +102,7 @@ extension Log {
                 state.epochBefore = state.contents?.epochs.entries.last
                 state.contents = nil
                 state.phase = .unopened
+                state.wasClosed = true
                 state.quietUntil = until
             }
         }
@@ -138,11 +146,14 @@ extension Log {
             state.contents = nil
             state.phase = .closed
             state.isMoving = false
+            _ = context.takeFailedWrite(in: state.directory)
         }
     }
 
     /// Renames the log's directory and closes the log. If that fails, the log is unchanged. Calls throw
     /// `closed` meanwhile.
+    ///
+    /// A directory that is gone counts as renamed, unless the log is a copy that is to replace another.
     func renameAndClose(to target: String) throws(LogError) {
         state.withLock { $0.isEnding = true }
         try restructure { () throws(LogError) in
@@ -157,7 +168,13 @@ extension Log {
                 try epochFile.withLock { (_) throws(LogError) in
                     // A rename is atomic.
                     try context.writing { () throws(FileError) in
-                        try context.files.rename(directory, to: target)
+                        do throws(FileError) {
+                            try context.files.rename(directory, to: target)
+                        } catch {
+                            guard error.isMissing, !directory.hasSuffix("-future"),
+                                try context.files.attributes(context.path) != nil
+                            else { throw error }
+                        }
                     }
                 }
             } catch {

@@ -1,4 +1,5 @@
 package import ApusPrimitives
+internal import ApusRecordFormat
 
 /// Compares a log with what the inventory says that it had.
 extension Log {
@@ -8,7 +9,7 @@ extension Log {
     /// Offsets below the log's end whose records are lost, ascending. Cheap while the directory has none.
     package var gaps: [Range<Offset>] { context.inventory?.gaps(of: topicPartition) ?? [] }
 
-    /// Takes the log as it is from now on, because no other replica has what is missing.
+    /// Takes the log as it is from now on, because the leader has deleted what is missing, or an archive has it.
     package func acceptGaps() {
         context.inventory?.update(topicPartition) { entry, loss in
             if let start = loss.start { entry?.start = start.upperBound }
@@ -17,20 +18,22 @@ extension Log {
         }
     }
 
-    /// Has the next start take the log as it finds it: with its gaps, or with the files that were restored.
+    /// For a sole replica. Nothing waits for its gaps any more, and the next start takes the log as it finds it: with
+    /// them, or with the files that were restored.
     package func forgetGaps() {
         context.inventory?.update(topicPartition) { entry, loss in
-            if !loss.gaps.isEmpty { (entry, loss.start, loss.middle) = (nil, nil, []) }
+            if !loss.gaps.isEmpty { entry = nil }
+            if loss.isCertain { loss.isAccepted = true }
         }
     }
 
     /// For a log that has just been loaded.
-    ///
-    /// - Parameter isLeftByKafka: Kafka crashed here, perhaps before it had written a checkpoint.
-    func compareWithInventory(_ contents: inout LogContents, isLeftByKafka: Bool) throws(LogError) {
+    func compareWithInventory(_ contents: inout LogContents, _ loader: LogLoader) throws(LogError) {
         guard let inventory = context.inventory, LogInventory.covers(topicPartition) else { return }
+        let plan = loader.plan
+        // Kafka may have crashed before it had written a checkpoint.
         let expected =
-            isLeftByKafka
+            loader.wasLeftByKafka
             ? nil
             : inventory.expectation(
                 of: topicPartition, start: plan.startOffset, wasFlushed: plan.flushedUpTo != nil)
@@ -51,15 +54,28 @@ extension Log {
                 gaplessFrom = gaps.last?.upperBound ?? gaplessFrom
             }
         }
-        let missing = found.gaps + (end < plan.recoveryPoint ? [end..<plan.recoveryPoint] : [])
+        if end < plan.recoveryPoint { found.end = end..<plan.recoveryPoint }
+        let missing = found.gaps + (found.end.map { [$0] } ?? [])
+        let indexes = inventory.transactionIndexes(of: topicPartition)
+        if contents.markMissingAborted(indexes, doubtful: loader.doubtful) {
+            context.suspect(topicPartition)
+        }
+        inventory.note(contents.transactionIndexes, of: topicPartition)
         var isNews = false
         inventory.update(topicPartition) { entry, loss in
-            found.isCertain = loss.isCertain || !missing.isEmpty
+            // A sole replica's loss is still reported after the log has been closed and opened.
+            if loss.isAccepted, missing.isEmpty {
+                (found.start, found.middle, found.end) = (loss.start, loss.middle, loss.end)
+                found.isAccepted = true
+            }
             found.isShorter = end < max(plan.recoveryPoint, plan.highWatermark ?? .zero)
             isNews = !missing.isEmpty && found != loss
             (entry, loss) = (contents.inventoryEntry(gaplessFrom: gaplessFrom, found), found)
         }
-        guard isNews else { return }
+        if isNews { reportLoss(of: missing) }
+    }
+
+    func reportLoss(of missing: [Range<Offset>]) {
         let ranges = missing.map { "\($0.lowerBound) to \($0.upperBound.advanced(by: -1))" }
         context.world.log(
             .error,
@@ -72,23 +88,26 @@ extension Log {
     func noteUnreadable() {
         guard LogInventory.covers(topicPartition), let inventory = context.inventory else { return }
         inventory.update(topicPartition) { _, loss in
-            (loss.isUnreadable, loss.isCertain) = (true, true)
+            (loss.isUnreadable, loss.isInterrupted) = (true, false)
         }
         context.troubleObserver.withLock { $0 }()
     }
 
     /// Brings the log's entry up to date, and returns its start; nil without an entry.
     func updateInventory(_ inventory: LogInventory) -> Offset? {
-        state.withLock { state in
-            guard let contents = state.contents else { return }
-            inventory.update(topicPartition) { entry, loss in
-                guard let gaplessFrom = entry?.gaplessFrom else { return }
-                // What has been deleted since is not missed.
-                if let gap = loss.start, gap.upperBound < contents.startOffset { loss.start = nil }
-                loss.middle.removeAll { $0.upperBound <= contents.startOffset }
-                entry = contents.inventoryEntry(gaplessFrom: gaplessFrom, loss)
-            }
-        }
+        state.withLock { updateInventory(inventory, $0) }
         return inventory[topicPartition]?.start
+    }
+
+    func updateInventory(_ inventory: LogInventory, _ state: State) {
+        guard let contents = state.contents, LogInventory.covers(topicPartition) else { return }
+        var archived = Offset.zero
+        if case .head(let head) = state.archiveNote { archived = head.end }
+        inventory.note(contents.transactionIndexes, of: topicPartition)
+        inventory.update(topicPartition) { entry, loss in
+            loss.forgetPassed(by: contents.startOffset..<contents.endOffset, archived: archived)
+            guard let gaplessFrom = entry?.gaplessFrom else { return }
+            entry = contents.inventoryEntry(gaplessFrom: gaplessFrom, loss)
+        }
     }
 }

@@ -9,7 +9,8 @@ internal import Synchronization
 /// the machine.
 ///
 /// After a clean stop, a log opens its files at the first call that needs them. That call may throw
-/// `corrupt` or `io`. After a failed write or sync, every call throws `offline`.
+/// `corrupt` or `io`. After a failed write or sync, every call throws `offline`. While a broker's log is
+/// interrupted (`Interruption`), every call throws `io`.
 ///
 /// Locks, in order:
 /// 1. `restructuring` is held to rename, remove or truncate files. Its holder may wait for the disk.
@@ -64,6 +65,10 @@ package final class Log: Sendable {
         /// The log end offset, if opening found it below the checkpoints. The first append lowers them.
         var shortenedEnd: Offset?
         var archiveNote = ArchiveNote.unknown
+        /// Housekeeping has closed the log, so it has been compared with the checkpoints before.
+        var wasClosed = false
+        /// The sizes of files that have appeared in a gap without fitting it.
+        var unfitSegments: [Offset: Int] = [:]
 
         var highWatermark: Offset? {
             get { contents == nil ? highWatermarkBefore : contents?.highWatermark }
@@ -83,6 +88,7 @@ package final class Log: Sendable {
         case open
         /// `flushedUpTo` is the log's value for the recovery point's checkpoint.
         case damaged(LogError, flushedUpTo: Offset?)
+        indirect case interrupted(Interruption)
         case closed
     }
 
@@ -116,6 +122,9 @@ package final class Log: Sendable {
         while true {
             let result = try state.withLock { (state) throws(LogError) -> Result? in
                 try context.requireOnline()
+                if context.hasFailedWrites.load(ordering: .acquiring) {
+                    interruptIfWriteFailed(&state)
+                }
                 if state.isMoving { throw .closed(topicPartition) }
                 if state.contents == nil { _ = try open(&state) }
                 guard state.contents != nil, !(appending && state.refusesAppends) else {
@@ -163,30 +172,13 @@ package final class Log: Sendable {
                 highWatermark: state.highWatermarkBefore, now: context.world.clock.wall())
             do throws(LogError) {
                 var contents = try loader.load(isSynced: isSynced, scanned: scanned)
-                try compareWithInventory(&contents, isLeftByKafka: loader.wasLeftByKafka)
-                contents.apply(state.archiveNote)
-                if let begun = state.epochBefore.take(), begun.start == contents.endOffset {
-                    contents.epochs.find(begun.epoch, from: begun.start)
-                }
-                // What takes the place of lost records is not replicated.
-                let end = contents.endOffset
-                if let mark = contents.highWatermark, mark > end { contents.highWatermark = end }
-                state.restoredHighWatermark = state.restoredHighWatermark.map { min($0, end) }
-                if end < plan.recoveryPoint { state.shortenedEnd = end }
-                state.found = loader.isTrusted ? contents.version : nil
-                state.contents = contents
-                state.phase = .open
-                state.openingFailure = nil
+                try requireSameEnd(contents, &state)
+                try compareWithInventory(&contents, loader)
+                use(contents, isTrusted: loader.isTrusted, flushedEnd: plan.recoveryPoint, &state)
                 return loader.findings
             } catch .corrupt(let file, let position, let reason) {
                 let error = LogError.corrupt(file: file, position: position, reason: reason)
-                context.world.log(
-                    .error,
-                    "log \(topicPartition) is not usable: \(error); nothing was truncated: "
-                        + "restore its files from a copy, or move its directory away to start "
-                        + "with an empty log")
-                state.phase = .damaged(error, flushedUpTo: loader.flushedUpTo)
-                noteUnreadable()
+                noteDamaged(error, flushedUpTo: loader.flushedUpTo, &state)
                 throw error
             } catch {
                 logFailure(error, &state)
@@ -194,8 +186,39 @@ package final class Log: Sendable {
             }
         case .open: return []
         case .damaged(let error, _): throw error
+        case .interrupted(let interruption): throw .io(interruption.cause)
         case .closed: throw .closed(topicPartition)
         }
+    }
+
+    /// Puts loaded contents in use.
+    ///
+    /// - Parameter flushedEnd: no checkpoint of the log is above this offset.
+    func use(_ loaded: LogContents, isTrusted: Bool, flushedEnd: Offset, _ state: inout State) {
+        var contents = loaded
+        contents.apply(state.archiveNote)
+        if let begun = state.epochBefore.take(), begun.start == contents.endOffset {
+            contents.epochs.find(begun.epoch, from: begun.start)
+        }
+        // What takes the place of lost records is not replicated.
+        let end = contents.endOffset
+        if let mark = contents.highWatermark, mark > end { contents.highWatermark = end }
+        state.restoredHighWatermark = state.restoredHighWatermark.map { min($0, end) }
+        if end < flushedEnd { state.shortenedEnd = end }
+        state.found = isTrusted ? contents.version : nil
+        state.contents = contents
+        state.phase = .open
+        state.openingFailure = nil
+    }
+
+    func noteDamaged(_ error: LogError, flushedUpTo: Offset?, _ state: inout State) {
+        context.world.log(
+            .error,
+            "log \(topicPartition) is not usable: \(error); nothing was truncated: "
+                + "restore its files from a copy, or move its directory away to start "
+                + "with an empty log")
+        state.phase = .damaged(error, flushedUpTo: flushedUpTo)
+        noteUnreadable()
     }
 
     /// Logs why the log cannot be opened, once for each reason.

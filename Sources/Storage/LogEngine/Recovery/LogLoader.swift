@@ -41,6 +41,8 @@ struct LogLoader {
     /// The recovery point for the next start, if the log turns out to be damaged.
     var flushedUpTo: Offset?
     private(set) var findings: [RecoveryReport.Finding.Kind] = []
+    /// Segments with transaction markers that have come without any index.
+    private(set) var doubtful: Set<Offset> = []
 
     init(
         context: DirectoryContext, partition: TopicPartition, directory: String,
@@ -191,9 +193,12 @@ struct LogLoader {
             context.world.log(
                 .warn,
                 "log \(partition): the indexes of segment \(base) are missing, and are rebuilt")
+            var hasMarkers = false
             let scan = try contents.segments[index].scanForDamage(
                 trusted: base, before: contents.successor(ofSegment: index), context, configuration
-            ) { _ in }
+            ) { if $0.attributes.isControl { hasMarkers = true } }
+            // Its transaction index may have been removed with the others.
+            if hasMarkers, !found.transactional.contains(base) { doubtful.insert(base) }
             if let reason = scan.damage {
                 throw .corrupt(
                     file: contents.segments[index].path(.log), position: scan.end, reason: reason)

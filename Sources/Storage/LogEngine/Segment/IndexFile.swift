@@ -21,7 +21,12 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
     private(set) var needsSync = false
 
     /// An index whose file, if it has one, is read at first use.
-    init(path: String) { self.path = path }
+    ///
+    /// - Parameter count: the entries in the file. With it, a file that has lost some fails to be read.
+    init(path: String, count: Int? = nil) {
+        self.path = path
+        stored = count
+    }
 
     /// An index known to have no file yet.
     init(newAt path: String) {
@@ -30,6 +35,10 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
     }
 
     // MARK: Reading
+
+    /// The number of entries in the file; nil if it has not been read.
+    var knownCount: Int? { stored }
+    var storedBytes: Int? { stored.map { $0 * Entry.size } }
 
     /// The number of entries. A partial one at the end does not count.
     mutating func count(_ files: any FileSystem) throws(FileError) -> Int {
@@ -226,6 +235,14 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
         stored = count + pending.count
         newest = pending.last
         pending.removeAll()
+    }
+
+    /// Writes and syncs the file, renames it, and returns the index under its new name. The caller syncs the directory.
+    mutating func publish(as path: String, _ files: any FileSystem) throws(FileError) -> IndexFile {
+        try writePending(files)
+        try fileToSynchronize(files)?.synchronize()
+        try files.rename(self.path, to: path)
+        return IndexFile(path: path, count: stored)
     }
 
     /// Keeps only the first `count` entries, in memory and in the file. A partial entry is removed too.

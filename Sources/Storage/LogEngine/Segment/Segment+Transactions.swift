@@ -10,6 +10,8 @@ extension Segment {
     mutating func append(
         _ aborted: AbortedTransaction, _ files: any FileSystem
     ) throws(FileError) {
+        // The rebuilding will find the marker.
+        if lacksAborted { return }
         if transactionIndex == nil { transactionIndex = IndexFile(newAt: path(.txnindex)) }
         transactionIndex?.append(aborted)
         if transactionIndex?.isPendingFull == true { try writeAborted(files) }
@@ -21,19 +23,10 @@ extension Segment {
         try transactionIndex?.writePending(files)
     }
 
-    /// All aborted transactions whose markers are in this segment, in the order of the markers.
-    mutating func abortedTransactions(
-        _ context: DirectoryContext
-    ) throws(LogError) -> [AbortedTransaction] {
-        var all: [AbortedTransaction] = []
-        noteTouched()
-        try context.reading { () throws(FileError) in
-            try transactionIndex?.walk(context.files, from: 0) { entry in
-                all.append(entry)
-                return true
-            }
-        }
-        return all
+    /// Refuses to read aborted transactions until the index has been rebuilt.
+    mutating func markAbortedMissing() {
+        transactionIndex = IndexFile(newAt: path(.txnindex))
+        lacksAborted = true
     }
 
     /// Adds the aborted transactions that overlap `first..<end` to `found`. Returns true if no later
@@ -46,11 +39,20 @@ extension Segment {
         noteTouched()
         var isComplete = false
         try context.reading { () throws(FileError) in
-            let start = try transactionIndex?.split(context.files) { $0.lastOffset < first }.count
-            try transactionIndex?.walk(context.files, from: start ?? 0) { entry in
+            let start = try transactionIndex?.split(context.files) { $0.lastOffset < first }
+            // A write to a file that has been truncated by hand leaves zeros before its entries.
+            var hasZeros = start?.below?.lastOffset == .zero
+            try transactionIndex?.walk(context.files, from: start?.count ?? 0) { entry in
+                if entry.lastOffset == .zero { hasZeros = true }
                 if entry.firstOffset < end { found.append(entry) }
                 isComplete = entry.lastStableOffset >= end
                 return !isComplete
+            }
+            if hasZeros { lacksAborted = true }
+            if lacksAborted {
+                throw FileError(
+                    operation: "read the aborted transactions", path: path(.txnindex),
+                    code: FileError.shortRead)
             }
         }
         return isComplete
@@ -86,21 +88,19 @@ extension Segment {
     }
 
     /// Replaces the transaction index with a rebuilt one, durably and atomically. Below the recovery
-    /// point, a missing index would go unnoticed.
+    /// point, recovery does not rebuild it.
     mutating func adopt(
         _ index: IndexFile<AbortedTransaction>, _ files: any FileSystem
     ) throws(FileError) {
         var index = index
         let path = path(.txnindex)
+        lacksAborted = false
         if try index.count(files) == 0 {
             transactionIndex = nil
             if try files.attributes(path) != nil { try files.remove(path) }
             return
         }
-        try index.writePending(files)
-        try index.fileToSynchronize(files)?.synchronize()
-        try files.rename(index.path, to: path)
+        transactionIndex = try index.publish(as: path, files)
         try files.synchronizeDirectory(directory)
-        transactionIndex = IndexFile(path: path)
     }
 }

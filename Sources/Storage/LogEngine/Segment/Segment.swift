@@ -40,6 +40,10 @@ struct Segment: Sendable {
     private var needsSync = false
     /// The segment has been used since the last housekeeping.
     private(set) var wasTouched = true
+    /// The offset index and the time index wait to be rebuilt.
+    var lacksIndexes = false
+    /// The transaction index waits to be rebuilt, and reading it throws.
+    var lacksAborted = false
     var trusted: TrustedRanges
 
     /// A segment whose files exist. It has a transaction index if `isTransactional`.
