@@ -46,7 +46,7 @@ extension ClusterFacts {
                 Finding(
                     label: "incomplete", subject: "Broker \(broker)",
                     sentence: "broker \(broker) lacks records of \(incomplete.firstFew); it copies "
-                        + "them again once another broker leads"))
+                        + "them from a replica that has them, so start every broker that is down"))
         }
         if !lost.isEmpty {
             found.append(
@@ -69,6 +69,12 @@ extension [BrokerTrouble] {
 }
 
 extension BrokerTrouble {
+    /// The number as bytes, rounded up.
+    private var size: String {
+        let (unit, name): (Int64, String) = number > 1 << 20 ? (1 << 20, "MiB") : (1 << 10, "KiB")
+        return "\(number > 0 ? (number - 1) / unit + 1 : 0) \(name)"
+    }
+
     /// nil for the kinds that are reported for several partitions or brokers together.
     fileprivate func finding(of broker: BrokerID) -> Finding? {
         func finding(_ severity: Finding.Severity, _ label: String, _ sentence: String) -> Finding {
@@ -122,6 +128,16 @@ extension BrokerTrouble {
                 .warning, "dropped journal",
                 "the logs of broker \(broker) lack records of its journal, which it keeps in \(name); "
                     + "read that with apus log dump, then remove it")
+        case .strayLog:
+            finding(
+                .warning, "stray log",
+                "broker \(broker) keeps \(size) of a log that it no longer uses in \(name); remove that "
+                    + "once all replicas are in sync, unless you need its records (apus log dump)")
+        case .repairLacksRoom:
+            finding(
+                .problem, "no room to repair",
+                "the repair of \(place) waits for \(size) more free space; "
+                    + "add space, shorten retention or move replicas")
         case .refusedLog: finding(.problem, "name in use", "on broker \(broker), \(name)")
         case .newDirectory:
             finding(

@@ -31,6 +31,12 @@ struct TroubleReport: Sendable {
             found += directory.keptJournals.map {
                 BrokerTrouble($0.reason == .damaged ? .damagedJournal : .droppedJournal, $0.path)
             }
+            found += directory.strayLogs.map {
+                BrokerTrouble(.strayLog, $0.path, Int64($0.byteCount))
+            }
+            found += directory.roomShortages.prefix(Self.limit).map {
+                BrokerTrouble(.repairLacksRoom, "\(path)/\($0.partition)", Int64($0.byteCount))
+            }
             do throws(FileError) {
                 if try storage.world.files.attributes(path + "/meta.properties") == nil {
                     found.append(BrokerTrouble(.vanishedDirectory, path))

@@ -173,6 +173,10 @@ package struct BrokerTrouble: Sendable, Equatable {
         case refusedWrites, failedReads, vanishedDirectory, newDirectory
         // The name is the directory in which a start has kept a journal.
         case damagedJournal, droppedJournal
+        /// The name is the directory of a log that was set aside, and the number its size in bytes.
+        case strayLog
+        /// The name is the directory of a log, and the number the free bytes that its repair lacks.
+        case repairLacksRoom
         /// The name says which log cannot be created, and why.
         case refusedLog
         /// The name is a listener, and the number the seconds that its certificate has left.
