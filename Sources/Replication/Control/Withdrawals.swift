@@ -12,6 +12,9 @@ internal import ApusWireProtocol
 /// partition needs (`MetadataImage.needs`) goes on as usual, and comes back if it had left. Once its directory is well,
 /// a replica fetches and rejoins like any follower.
 ///
+/// A replica whose log is interrupted leaves even if it is needed, and does not stay eligible to lead, because it may have
+/// lost committed records.
+///
 /// A replica that the controller has not removed within a second fetches again, because acks=all waits
 /// for it. When all nodes share a slow disk, there may be no controller for as long as that lasts.
 ///
@@ -142,6 +145,14 @@ package final class Withdrawals {
                 guard isTroubled || incomplete.contains(id) else { continue }
                 let request = Request(topic.id, partition)
                 if earlier.contains(request) { accepted.insert(request) }
+                if isInterrupted(id) {
+                    // An idle fetch session would still tell the leader of the log's old end.
+                    paused.insert(id)
+                    if !earlier.contains(request), image.mayDisqualify(node, from: partition) {
+                        leaving.append((topic.id, partition))
+                    }
+                    continue
+                }
                 let isOut = !partition.isr.contains(node) || earlier.contains(request)
                 let isNeeded = image.needs(
                     node, for: partition, of: topic.id, brokerMinimum: minimum)
@@ -172,6 +183,10 @@ package final class Withdrawals {
             })
     }
 
+    private func isInterrupted(_ id: TopicPartition) -> Bool {
+        storage.directories.contains { $0.log(id)?.loss?.isInterrupted == true }
+    }
+
     /// A replica without a log is in every directory: its log may have found no room.
     private func isIn(_ directories: [Int], _ id: TopicPartition) -> Bool {
         !directories.isEmpty
@@ -192,6 +207,13 @@ package final class Withdrawals {
     private func send(_ leaving: ArraySlice<(topic: TopicID, partition: PartitionImage)>) {
         var request = AlterPartitionRequest(withdrawingFrom: leaving)
         (request.brokerId, request.brokerEpoch) = (node.rawValue, epoch.rawValue)
+        for (place, topic) in request.topics.enumerated() {
+            guard let name = cluster.newestImage.topic(topic.topicId)?.name else { continue }
+            for (number, asked) in topic.partitions.enumerated() {
+                request.topics[place].partitions[number].hasLostEnd = isInterrupted(
+                    TopicPartition(topic: name, partition: PartitionIndex(asked.partitionIndex)))
+            }
+        }
         requestsInFlight += 1
         cluster.send(
             request,
