@@ -41,6 +41,16 @@ internal import Testing
         #expect(refused.errors.contains("may not describe topic \"secret\""))
     }
 
+    @Test("a user who may not describe log directories is told that the brokers are not checked")
+    func uncheckedBrokers() async throws {
+        let broker = try TestBroker([
+            "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+        ])
+        let shown = await apus("cluster", at: broker.address)
+        #expect(shown.code == .success && shown.lines.last == "healthy, as far as could be checked")
+        #expect(shown.errors.contains("broker 1 is not checked"))
+    }
+
     @Test("the quorum's leader, epoch and voters are shown")
     func quorum() async throws {
         let broker = try TestBroker()

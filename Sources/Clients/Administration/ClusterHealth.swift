@@ -8,6 +8,8 @@ package struct ClusterHealth {
     package let brokers: [BrokerDescription]
     /// What the balancer does or waits for. That is not a matter of health.
     package let balancer: [String]
+    /// Whether every active broker has described its log directories, and with them what is wrong with it.
+    package let isChecked: Bool
     private let directories: [LogDirectoryUse]
     private let findings: [Finding]
 
@@ -30,6 +32,13 @@ package struct ClusterHealth {
         directories = reports.flatMap(\.directories)
         for report in reports { facts.addDirectories(report.response, of: report.broker) }
         facts.unreachable = failures.filter(\.isUnreachable).map { ("A broker", $0.description) }
+        isChecked = failures.isEmpty
+        if !isChecked, facts.unreachable.isEmpty {
+            let reporting = Set(reports.map(\.broker))
+            facts.uncheckedBrokers = brokers.filter { !$0.isFenced }.map(\.id).filter {
+                !reporting.contains($0)
+            }
+        }
         if facts.unreachable.isEmpty { facts.clocks = try await session.admin.clocks() }
         // Without a controller the metadata may name leaders that have been replaced.
         if facts.unreachable.isEmpty, facts.hasController {

@@ -61,7 +61,10 @@ struct ClusterStatus: ClusterCommand {
         }
         table.write(to: output)
         for sentence in health.balancer { output.write(line: "balancer: \(sentence)") }
-        if health.problems.isEmpty { output.write(line: "healthy", .green) }
+        if health.problems.isEmpty {
+            output.write(
+                line: health.isChecked ? "healthy" : "healthy, as far as could be checked", .green)
+        }
         for problem in health.problems { output.write(line: problem, .red) }
     }
 
