@@ -5,7 +5,9 @@
 /**
  * What was typed as the place to move to: the options of `apus`, and a partition's new offset.
  * @param {string} typed
- * @returns {{ words: string[], at?: number, offset: (p: Progress) => bigint } | null}
+ * @returns {{
+ *   words: string[], at?: number, isShift?: boolean, offset: (p: Progress) => bigint
+ * } | null}
  */
 function destination(typed) {
   if (typed === 'earliest') return { words: ['--to-earliest'], offset: p => p.start };
@@ -15,7 +17,8 @@ function destination(typed) {
   if (/^[+-]\d+$/.test(typed)) {
     return {
       words: ['--shift-by', String(BigInt(typed))],
-      offset: p => p.offset + BigInt(typed),
+      isShift: true,
+      offset: p => (p.offset == null ? undefined : p.offset + BigInt(typed)),
     };
   }
   const at = parseTime(typed);
@@ -41,6 +44,8 @@ async function planMove(name, { to, topic }) {
   if (target.at != null) await addOffsets(partitions, 'atTime', target.at);
   return partitions.map(p => {
     const wanted = target.offset(p);
+    if (target.isShift && p.offset == null && !p.isUnknown)
+      throw Error(`${idOf(p)} has no committed offset to shift.`);
     if ([wanted, p.start, p.end].includes(undefined))
       throw Error(`${idOf(p)} cannot be read now.`);
     return { ...p, target: smaller(larger(wanted, p.start), p.end) };
