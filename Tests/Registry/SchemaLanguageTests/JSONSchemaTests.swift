@@ -66,6 +66,8 @@ struct JSONSchemaTests {
             {@2020,'anyOf':[{'properties':{'a':{}}},{'properties':{'b':{'const':1}}}],'unevaluatedProperties':false} | {'a':1,'b':1} | {'b':2} | at /b
             {@2020,'prefixItems':[{}],'contains':{'const':2},'unevaluatedItems':false} | [1,2] | [1,2,3] | at /2
             {'$ref':'#/definitions/a~1%25','type':'null','definitions':{'a/%':{'type':'string'}}} | '' | null | expected string
+            {'$ref':'#/definitions/%+5','definitions':{'%+5':{'type':'string'},'\u0005':{}}} | '' | null | expected string
+            {'$ref':'#/definitions/%+5','definitions':{'\u0005':{'type':'string'}}} | '' | null | expected string
             {@2020,'$id':'http://h/a/b','$ref':'../c#x','$defs':{'c':{'$id':'/c','$anchor':'x','const':1}}} | 1 | 2 | expected one of
             {@2020,'$id':'o','$dynamicAnchor':'n','$ref':'l','maxItems':1,'$defs':{'l':{'$id':'l','$dynamicAnchor':'n','items':{'$dynamicRef':'#n'}}}} | [[1]] | [[1,2]] | at /0
             {'$ref':'http://json-schema.org/draft-07/schema#'} | {} | {'type':1} | expected a schema

@@ -201,7 +201,11 @@ struct JSONSchemaReader {
             return graph.nodes.append(
                 JSONSchemaNode(kinds: [.object, .boolean], metaSchema: draft))
         }
-        guard let target = try node(for: uri, in: resource) else {
+        var named = try node(for: uri, in: resource)
+        if named == nil {
+            named = try node(for: SchemaURI(reference.text, takesShortEscapes: true), in: resource)
+        }
+        guard let target = named else {
             throw invalid(reference.place, "'\(reference.text.abridged)' leads to nothing")
         }
         if reference.keyword != "$ref", graph.dynamicAnchors[resource][uri.fragment] == target {

@@ -9,14 +9,16 @@ struct SchemaURI {
 
     private static let slash = UInt8(ascii: "/")
 
-    init(_ text: String) {
+    /// A percent sign without two hexadecimal digits stands for itself.
+    ///
+    /// - Parameter takesShortEscapes: one digit is enough at the end or after a sign. Stored schemas may rely on that.
+    init(_ text: String, takesShortEscapes: Bool = false) {
         let parts = text.utf8.split(
             separator: UInt8(ascii: "#"), maxSplits: 1, omittingEmptySubsequences: false)
         resource = String(decoding: parts[0], as: UTF8.self)
-        // Stored schemas must keep their meaning. So an escape may have one digit at the end or after a
-        // sign, and any other percent sign stands for itself.
         let bytes = PercentEncoding.decoded(parts.dropFirst().joined()) { rest in
-            guard let byte = UInt8(String(decoding: rest.prefix(2), as: UTF8.self), radix: 16)
+            guard takesShortEscapes,
+                let byte = UInt8(String(decoding: rest.prefix(2), as: UTF8.self), radix: 16)
             else { return UInt8(ascii: "%") }
             rest = rest.dropFirst(2)
             return byte
