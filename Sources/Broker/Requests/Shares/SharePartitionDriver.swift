@@ -280,32 +280,4 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
             done((found ?? end)?.offset)
         }
     }
-
-    private func writeLetters(
-        _ ranges: [SharePartition.Undeliverable], _ settings: ShareGroupSettings
-    ) {
-        let letters = ranges.map {
-            DeadLetter(
-                first: $0.first, last: $0.last, deliveryCount: $0.deliveryCount,
-                cause: $0.failure)
-        }
-        let count = ranges.reduce(0) { $0 + Int($1.last.distance(from: $1.first)) + 1 }
-        let committed = Guarded(0)
-        context.deadLetters.write(letters, of: key, settings: settings) { more in
-            committed.withLock { $0 += more }
-        } _: { [self] refusal in
-            let written = committed.withLock { $0 }
-            context.totals.withLock {
-                $0.deadLetters += written
-                if refusal != nil { $0.failedDeadLetterWrites += 1 }
-            }
-            if let refusal {
-                context.world.log(
-                    .warn,
-                    "cannot write \(count - written) dead letters for \(partition.id) of share group "
-                        + "\(key.group.debugDescription), and will try again: \(refusal.message)")
-            }
-            advance { $0.didWriteLetters(ranges, count: written, error: refusal, at: $1) }
-        }
-    }
 }

@@ -1,6 +1,7 @@
 import ApusLogEngine
 import ApusLogShapes
 import ApusPrimitives
+import ApusRecordFormat
 import ApusTestSupport
 import ApusWireProtocol
 import LogCore
@@ -71,6 +72,37 @@ struct ShareShapeTests {
                     == model.stableEnd
             }
         }
+    }
+
+    @Test("offsets without a record get no letter", arguments: [false, true])
+    func emptyOffsets(copies: Bool) throws {
+        let queue = try ShareQueue(
+            [], ["metrics.listener=127.0.0.1:0", "log.cleaner.backoff.ms=10"])
+        try queue.createDeadLetterTopic()
+        try queue.nameDeadLetterTopic()
+        try queue.set("errors.deadletterqueue.copy.record.enable", "\(copies)")
+        var builder = RecordBatchBuilder(compression: .zstd)
+        for key in ["a", "b", "b", "b", "c", "b"] {
+            builder.append(timestamp: PosixClock().wall(), key: Bytes(key), value: Bytes(key))
+        }
+        // Compaction removes the whole second batch, and the first record of the third.
+        let batches = [try builder.build(), try batch(["x"]), try batch(["y", "z"])]
+        for bytes in batches { #expect(try queue.admin.produce("t", bytes).errorCode == 0) }
+        let worker = try queue.worker("1")
+        #expect(try worker.fetch().acquired == ["0-8×1"])
+        let settings: [(String, String?)] = [
+            ("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0"), ("segment.ms", "1"),
+        ]
+        #expect(try queue.admin.alter((2, "t"), settings).code == .noError)
+        try eventually {
+            _ = try queue.admin.produce("t", batch(["later"], key: "later"))
+            return try !queue.admin.values("t", from: 0).contains("y")
+        }
+        #expect(try worker.acknowledge(0...8, as: [3]) == .noError)
+        try eventually { try queue.storedStart() == 9 }
+        let letters = try queue.admin.values("dlq.t", from: 0)
+        #expect(copies ? letters == ["a", "c", "b", "z"] : letters.count == 4)
+        #expect(try queue.fixture.scrape()["kafka_server_share_dead_letters_total"] == 4)
     }
 
     /// Works until the stored start offset is `end`. Returns the deliveries by offset.

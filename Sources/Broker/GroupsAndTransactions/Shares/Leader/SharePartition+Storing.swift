@@ -184,8 +184,34 @@ extension SharePartition {
         effects.append(.writeLetters(letters, settings))
     }
 
+    /// Archives the offsets of an effect's `letters` that hold no record, and returns the others.
+    ///
     /// - Parameters:
-    ///   - letters: those of the effect.
+    ///   - empty: ascending.
+    ///   - deletedCount: how many of them were deleted, and may have had a record. They count as dropped.
+    package mutating func finish(
+        empty: [Offset], deletedCount: Int, among letters: [Undeliverable]
+    ) -> [Undeliverable] {
+        // The state may have been replaced meanwhile.
+        let spans = empty.map(\.rawValue).filter { $0 < window.end }.map {
+            ShareWindow.Span(first: $0, last: $0, change: ())
+        }
+        window.update(spans) { run, _ in if run.state == .archiving { run.settle(.archived) } }
+        tally.dropped.add(deletedCount, .deleted)
+        return letters.flatMap { letter in
+            let inside = empty.filter { letter.first <= $0 && $0 <= letter.last }
+            let firsts = [letter.first] + inside.map { $0.advanced(by: 1) }
+            let lasts = inside.map { $0.advanced(by: -1) } + [letter.last]
+            return zip(firsts, lasts).filter { $0 <= $1 }.map {
+                Undeliverable(
+                    first: $0, last: $1, deliveryCount: letter.deliveryCount,
+                    failure: letter.failure)
+            }
+        }
+    }
+
+    /// - Parameters:
+    ///   - letters: those of the effect, or what `finish(empty:)` has left of them.
     ///   - count: how many of their records, from the first on, have a committed letter. The others are retried.
     ///   - error: why there are others.
     package mutating func didWriteLetters(
