@@ -18,7 +18,7 @@ import Testing
         return cluster
     }
 
-    /// In sync, eligible, and who led last.
+    /// In sync, eligible, and last known to be eligible.
     private func state(_ cluster: Scenario) throws -> [[Int32]] {
         let partition = try cluster.partition("t")
         return [
@@ -76,7 +76,9 @@ import Testing
         #expect(try state(cluster) == [[0], [1], []])
         try start(0, cleanly: false, in: &cluster)
         #expect(try cluster.partition("t").leader == BrokerID(1))
-        #expect(try state(cluster) == [[1], [], []])
+        #expect(try state(cluster) == [[1], [], [0]])
+        #expect(cluster.join(2, "t") == 0)
+        #expect(try state(cluster) == [[1, 2], [], []])
     }
 
     @Test("where all have restarted uncleanly, nobody leads before their logs are compared")
@@ -86,7 +88,7 @@ import Testing
             let request = Scenario.registration(broker: id, incarnation: 2)
             cluster.commit(cluster.machine.registerBroker(request, cluster.context))
         }
-        #expect(try state(cluster) == [[], [], [2]])
+        #expect(try state(cluster) == [[], [], [2, 1]])
         for id in 0..<3 as Range<Int32> {
             #expect(cluster.machine.pendingElections.ready.isEmpty)
             let epoch = try #require(cluster.image.broker(BrokerID(id))).epoch
@@ -113,14 +115,17 @@ import Testing
         let epoch = try #require(cluster.image.broker(BrokerID(1))).epoch
         cluster.commit(try cluster.machine.unfenceBroker(BrokerID(1), epoch: epoch))
         #expect(try cluster.partition("t").leader == BrokerID(1))
-        #expect(try state(cluster) == [[1], [], []])
+        #expect(try state(cluster) == [[1], [], [0, 2]])
     }
 
-    @Test("another minimum takes eligibility away, and single brokers have none of their own")
-    func minimum() throws {
+    @Test(
+        "another minimum takes eligibility away, and single brokers have none of their own",
+        arguments: [false, true])
+    func minimum(restarts: Bool) throws {
         var cluster = try cluster()
         try cluster.fence(broker: 2)
         try cluster.fence(broker: 1)
+        if restarts { try start(1, cleanly: false, in: &cluster) }
         #expect(cluster.alter(2, "t", [("min.insync.replicas", 0, "1")]) == 0)
         #expect(try state(cluster) == [[0], [], []])
         #expect(cluster.alter(4, "0", [("min.insync.replicas", 0, "1")]) == 40)

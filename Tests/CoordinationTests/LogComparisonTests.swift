@@ -75,6 +75,49 @@ import Testing
         #expect(cluster.machine.pendingElections.ready.count == (id == 2 ? 0 : 1))
     }
 
+    /// A last epoch, an end offset, and the high watermark of a synced replica.
+    typealias Report = (epoch: Int32, end: Int64, synced: Int64?)
+
+    /// All lose their power, and broker 2 stays down. Only 1 left the in-sync set when it became too small.
+    private func leader(of reports: [Report], minimum: String = "2") throws -> Int32 {
+        var cluster = try cluster([0, 1, 2])
+        #expect(cluster.alter(2, "t", [("min.insync.replicas", 0, minimum)]) == 0)
+        for id: Int32 in [0, 1] { try cluster.start(broker: id, incarnation: 2) }
+        try cluster.fence(broker: 2)
+        var comparisons = cluster.machine.pendingElections.partial
+        for place in comparisons.indices {
+            for (id, report) in zip(Int32(0)..., reports) {
+                comparisons[place].ends[BrokerID(id)] = ReplicaLogEnd(
+                    lastEpoch: LeaderEpoch(report.epoch), offset: Offset(report.end))
+                comparisons[place].syncedHighWatermarks[BrokerID(id)] = report.synced.map {
+                    Offset($0)
+                }
+            }
+        }
+        cluster.commit(cluster.machine.electBest(after: comparisons))
+        #expect(try cluster.partition("t").leaderRecoveryState == .recovered)
+        #expect(try cluster.imageOfReader() == cluster.image)
+        return try cluster.partition("t").leader.rawValue
+    }
+
+    @Test("a replica leads beside one that is down only if it is certain to have all records")
+    func synced() throws {
+        #expect(try leader(of: [(0, 8, 5), (0, 9, 5)]) == 1)
+        #expect(try leader(of: [(0, 8, 5), (1, 9, 5)]) == 1)
+        // The longer log continues the certain one.
+        #expect(try leader(of: [(0, 9, 5), (0, 8, 5)]) == 0)
+        // It may have diverged from it.
+        #expect(try leader(of: [(1, 9, 5), (0, 8, 5)]) == -1)
+        // One of the two is not synced, has not responded, or lacks committed records.
+        #expect(try leader(of: [(0, 9, 5), (0, 9, nil)]) == -1)
+        #expect(try leader(of: [(0, 9, nil), (0, 9, 5)]) == -1)
+        #expect(try leader(of: [(0, 9, 5)]) == -1)
+        #expect(try leader(of: [(0, 9, 7), (0, 6, 5)]) == -1)
+        #expect(try leader(of: [(0, 6, 5), (0, 9, 7)]) == -1)
+        // The third may have committed alone.
+        #expect(try leader(of: [(0, 9, 5), (0, 9, 5)], minimum: "1") == -1)
+    }
+
     @Test("an only replica leads as soon as it is back")
     func onlyReplica() throws {
         #expect(try afterPowerLoss(of: [1]).partition("t").leader == BrokerID(1))

@@ -240,6 +240,7 @@ extension PartitionSet {
     /// As `Partition.replaceLog`, for a `Replacement`. Afterwards the replica fetches again, and the controller learns
     /// where it is.
     func replaceLog(of partition: Partition, by next: (Log) -> Log) {
+        storage.withdrawSynced([partition.id])
         if partition.replaceLog(by: next) { replaced.withLock { $0.append(partition) } }
     }
 }

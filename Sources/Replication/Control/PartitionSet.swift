@@ -96,6 +96,7 @@ package final class PartitionSet: Sendable {
         let topics =
             changes.hasBrokerSettings
             ? Array(image.topicsByName) : ids.compactMap { image.topic($0) }
+        storage.withdrawUnsynced(topics, image, settings)
         let moved = topics.flatMap { giveUp($0, after: before.image, from: &replicas) }
         let missing = topics.flatMap { update($0, image, settings, &replicas) }
         backlog.withLock { for name in missing { $0.open(name) } }
@@ -139,6 +140,7 @@ package final class PartitionSet: Sendable {
     func follow(_ partitions: [Partition], without removed: [Partition] = []) {
         control.follow(partitions, without: removed.map(\.id))
         archives?.update(partitions, removed: removed.map(\.id))
+        storage.addSynced(partitions, view.now.image, node: node)
     }
 
     /// Proposes that replicas leave the in-sync sets of this broker's partitions that lag for too long.

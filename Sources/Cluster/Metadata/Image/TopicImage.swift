@@ -86,7 +86,7 @@ package struct PartitionImage: Equatable, Sendable {
     package var partitionEpoch: PartitionEpoch
     /// KIP-966: replicas out of sync that still have everything up to the high watermark.
     package var eligibleLeaderReplicas: [BrokerID]
-    /// Who led last, while nobody leads.
+    /// Replicas that would be eligible had they not restarted uncleanly. While nobody leads, the last leader comes first.
     package var lastKnownEligibleLeaderReplicas: [BrokerID]
 
     /// The log directory of the broker's replica; nil where it has none.

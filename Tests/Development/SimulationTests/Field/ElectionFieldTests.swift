@@ -88,7 +88,11 @@ import Testing
             field.node(id).losePower(.nothing)
             if id == 3 { try field.until("3 is out") { try field.partition().isr.count == 2 } }
         }
-        for (id, backup) in zip([4, 5] as [Int32], backups) { field.node(id).restore(backup) }
+        for (id, backup) in zip([4, 5] as [Int32], backups) {
+            field.node(id).restore(backup)
+            // As the runbook says. With this file, two copies from the last run look like a power cut.
+            field.node(id).change { $0.remove("/data/apus-synced") }
+        }
         try field.start([4, 5])
         try field.scene.pass(milliseconds: 5000)
         #expect(try field.partition().leader == .none)
