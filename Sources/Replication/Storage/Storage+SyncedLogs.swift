@@ -35,7 +35,7 @@ extension Storage {
             })
     }
 
-    /// Call it before a log is replaced, too. Blocks if one of them was listed.
+    /// Call it too before a log is replaced, or goes on without its end. Blocks if one of them was listed.
     func withdrawSynced(_ ids: [TopicPartition]) {
         for logs in syncedLogs { logs.withdraw(ids) }
     }

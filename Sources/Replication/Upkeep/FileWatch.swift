@@ -107,6 +107,7 @@ final class FileWatch: Sendable {
                 else { continue }
                 let end = Self.lostEnd(
                     of: partition, on: now.settings.nodeID, isTiered: topic.archive != nil)
+                if end != .refused { storage.withdrawSynced([id]) }
                 // The log says why it cannot be used.
                 try? log.reopen(
                     lostEnd: end == .refetched && !settled.contains(id) ? .refused : end)

@@ -41,7 +41,7 @@ extension ControllerMachine {
             let isClean = image.broker(id)?.epoch.rawValue == request.previousBrokerEpoch
             records =
                 if !isClean {
-                    leadershipRecords(.lost(id), without: id)
+                    leadershipRecords(.restarted(id), without: id)
                 } else if settings.isAlone, let renewals = renewals(of: id, in: record.logDirs) {
                     renewals
                 } else { leadershipRecords(return: id, context) }
@@ -265,7 +265,7 @@ extension ControllerMachine {
     }
 
     /// What becomes of a partition whose replica on `broker` cannot be used any more; nil where that changes nothing.
-    /// To be recorded while the broker is `going` or `lost`.
+    /// To be recorded while the broker is `going`, `lost` or `restarted`.
     func loss(of broker: BrokerID, by partition: PartitionImage) -> PartitionChange? {
         guard partition.isr.contains(broker) || partition.eligibleLeaderReplicas.contains(broker)
         else { return nil }

@@ -117,7 +117,7 @@ struct PartitionChange {
         if after.isr.count < minimum, after.isr.allSatisfy(eligible.contains) {
             let earlier = before.isr.count < minimum ? known : []
             restarted = after.replicas.filter {
-                eligible.contains($0) ? passing.isLost($0) : earlier.contains($0)
+                eligible.contains($0) ? passing.hasRestarted($0) : earlier.contains($0)
             }
         }
         if after.leader == .none {
@@ -171,8 +171,10 @@ struct PartitionChange {
 /// A broker that goes or comes with the records that are being made: the image does not say it yet.
 enum PassingBroker {
     case going(BrokerID)
-    /// As `going`, and what it had last may be lost: it did not stop cleanly.
+    /// As `going`, and its replica has lost records, or its log directory.
     case lost(BrokerID)
+    /// As `going`, and what it had not flushed may be lost: it did not stop cleanly.
+    case restarted(BrokerID)
     case coming(BrokerID)
 }
 
@@ -183,14 +185,18 @@ extension PassingBroker? {
     ) -> Bool {
         guard let broker = image.broker(id), broker.hasOnline(directory) else { return false }
         switch self {
-        case .going(id)?, .lost(id)?: return false
+        case .going(id)?, .lost(id)?, .restarted(id)?: return false
         case .coming(id)?: return true
         default: return broker.isActive
         }
     }
 
     fileprivate func isLost(_ id: BrokerID) -> Bool {
-        if case .lost(id)? = self { true } else { false }
+        if case .lost(id)? = self { true } else { hasRestarted(id) }
+    }
+
+    fileprivate func hasRestarted(_ id: BrokerID) -> Bool {
+        if case .restarted(id)? = self { true } else { false }
     }
 }
 
