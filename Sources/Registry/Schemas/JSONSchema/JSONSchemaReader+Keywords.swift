@@ -56,7 +56,7 @@ extension JSONSchemaReader {
         let draft = members["$schema"]?.text.flatMap(JSONSchemaDraft.init) ?? outer.draft
         var names: [String] = []
         let counts = draft >= .v2019 || members["$ref"] == nil || places[place].parent == nil
-        if counts, let id = members[draft == .v4 ? "id" : "$id"]?.text.map(SchemaURI.init) {
+        if counts, let id = members[draft == .v4 ? "id" : "$id"]?.text.map({ SchemaURI($0) }) {
             if !id.resource.isEmpty {
                 try budget.spend((id.resource.utf8.count + outer.uri.utf8.count) / 4)
                 let uri = id.resource(from: outer.uri)
