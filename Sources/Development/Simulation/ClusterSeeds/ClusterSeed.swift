@@ -64,7 +64,10 @@ package final class ClusterSeed: NodesSeed {
         self.incident = incident ?? drawn
         let retention =
             self.incident == .wrongClock && !isBalanced
-            ? ["log.retention.ms=\(7 * Self.day)", "log.retention.check.interval.ms=1000"] : []
+            ? [
+                "log.retention.ms=\(7 * Self.day)", "log.retention.check.interval.ms=1000",
+                "offsets.retention.check.interval.ms=1000",
+            ] : []
         var random = SeededRandom(seed: seed)
         let lag = [1000, 5000, 30_000][random.below(3)]
         let session = [1000, 3000, 9000][random.below(3)]
