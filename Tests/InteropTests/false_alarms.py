@@ -25,6 +25,8 @@ ALARMS = {
     "fencings": "it is fenced",
     "disks that hang": "does not respond: its replicas leave",
     "stalled threads": "stands still: its replicas leave",
+    "slow disks": "is much slower than its peers",
+    "pausing brokers": "this broker keeps pausing",
     "silent followers": "do not fetch",
     "handovers": "no follower fetches",
     "unreachable brokers": "cannot reach broker",
