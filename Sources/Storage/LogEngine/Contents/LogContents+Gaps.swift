@@ -99,6 +99,7 @@ extension LogContents {
     mutating func trimIndexes(before piece: GapPiece) throws(LogError) -> [any File] {
         let base = piece.segment.segment.baseOffset
         guard let index = segmentIndex(for: base), segments[index].baseOffset < base,
+            !segments[index].lacksIndexes,
             case let end = try soundEnd(ofSegment: index), end > segments[index].baseOffset
         else { return [] }
         try context.writing { () throws(FileError) in
@@ -125,10 +126,14 @@ extension LogContents {
     /// - Parameter lostStart: the gap before the first segment, if the log has one.
     mutating func insert(_ piece: GapPiece, lostStart: Range<Offset>?, now: Timestamp) {
         let made = piece.segment.segment
-        let segment = Segment(
+        var segment = Segment(
             baseOffset: made.baseOffset, directory: directory, size: made.size,
-            isTransactional: piece.segment.hasAborted, recordTimes: .unread(modified: now),
+            recordTimes: .unread(modified: now),
             created: made.created, jitter: made.jitter)
+        if piece.segment.hasAborted {
+            segment.transactionIndex = IndexFile(
+                path: segment.path(.txnindex), count: made.transactionIndex?.knownCount)
+        }
         segments.removeAll { $0.baseOffset == made.baseOffset }
         segments.insert(segment, at: segmentIndex(for: made.baseOffset).map { $0 + 1 } ?? 0)
         // Otherwise the start has been moved up on purpose.

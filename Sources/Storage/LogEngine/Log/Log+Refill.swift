@@ -96,6 +96,8 @@ extension Log {
                 guard piece.offsets.upperBound == gap.upperBound else { return }
                 try contents.replayProducers(across: piece, now: now)
             }
+            // Transaction indexes after the gap may be waiting to be rebuilt.
+            context.suspect(topicPartition)
             return true
         }
     }
