@@ -92,6 +92,7 @@ package final class Withdrawals {
     package func reconcile(_ troubles: Troubles) {
         self.troubles = troubles
         let incomplete = storage.incompleteReplicas
+        if !incomplete.isEmpty { partitions.context.fillGaps(of: incomplete) }
         if troubles == Troubles(), incomplete.isEmpty {
             (accepted, hasLeft, hasSuccessors) = ([], false, false)
             if last.take() != nil { pause([]) }
@@ -156,7 +157,11 @@ package final class Withdrawals {
                 let isOut = !partition.isr.contains(node) || earlier.contains(request)
                 let isNeeded = image.needs(
                     node, for: partition, of: topic.id, brokerMinimum: minimum)
-                if !isOut, !isNeeded { leaving.append((topic.id, partition)) }
+                if !isOut, !isNeeded {
+                    leaving.append((topic.id, partition))
+                    // This also takes an idle replica with a gap out of its fetch session.
+                    paused.insert(id)
+                }
                 guard isTroubled, !isNeeded || isOut && troubles.isStopping else { continue }
                 paused.insert(id)
                 (hasLeft, hasSuccessors) = (hasLeft || isOut, true)
