@@ -139,7 +139,8 @@ private final class BrokerLog {
         #expect(rig.gaps == [0..<8, 11..<12])
     }
 
-    @Test("a segment that is put back is served again", arguments: [0, 4] as [Int64], [false, true])
+    @Test(
+        "a segment that is put back is served again", arguments: [0, 4] as [Int64], [false, true])
     func putBack(base: Int64, restarts: Bool) throws {
         let rig = try BrokerLog()
         let (path, away) = (rig.path(base, .log), rig.scene.directory.path + "/away")
@@ -175,7 +176,8 @@ private final class BrokerLog {
         let index = try rig.files.readAll(rig.path(4, .index), limit: 1000).array
         try rig.log.advanceLogStart(to: Offset(4))
         try rig.log.roll(now: rig.scene.now)
-        let paths = [(0, .log), (4, .index), (8, .timeindex), (8, .snapshot), (16, .log)].map(rig.path)
+        let paths = [(0, .log), (4, .index), (8, .timeindex), (8, .snapshot), (16, .log)].map(
+            rig.path)
         for path in paths { try rig.files.remove(path) }
         rig.compare()
         #expect(rig.log.loss == nil)
@@ -192,7 +194,9 @@ private final class BrokerLog {
     func transactionIndex(base: Int64, how: (isRemoved: Bool, isStopped: Bool)) throws {
         let rig = try BrokerLog()
         let path = rig.path(base, .txnindex)
-        func harm() throws { try how.isRemoved ? rig.files.remove(path) : rig.truncate(path, to: 0) }
+        func harm() throws {
+            try how.isRemoved ? rig.files.remove(path) : rig.truncate(path, to: 0)
+        }
         if how.isStopped { try rig.restart(harm) } else { try harm() }
         // An open file that was removed can still be read.
         #expect((try? rig.log.committedValues()) ?? BrokerLog.committed == BrokerLog.committed)
@@ -219,7 +223,11 @@ private final class BrokerLog {
         arguments: [Log.LostEnd.refetched, .skipped], [false, true])
     func lostEnd(end: Log.LostEnd, losesAll: Bool) throws {
         let rig = try BrokerLog()
-        if losesAll { try rig.removeDirectory() } else { try rig.truncate(rig.path(12, .log), to: 9) }
+        if losesAll {
+            try rig.removeDirectory()
+        } else {
+            try rig.truncate(rig.path(12, .log), to: 9)
+        }
         rig.compare()
         try rig.log.reopen(lostEnd: .refused)
         #expect(logError { try rig.log.append("refused") } != nil)

@@ -8,7 +8,8 @@ import Testing
 
 @Suite("Files of a replica are changed by hand while its broker runs")
 struct RunningReplicaTests {
-    private func harm(_ name: String, _ harm: FileBreakage.Harm = .removed, on node: SimulatedNode) {
+    private func harm(_ name: String, _ harm: FileBreakage.Harm = .removed, on node: SimulatedNode)
+    {
         node.change { FileKind("/data/watched-0/\(name)").suffer(harm, on: &$0) }
     }
 
@@ -27,7 +28,9 @@ struct RunningReplicaTests {
 
     @Test(
         "an idle replica gets its records back without a restart",
-        arguments: [("oldest.log", true), ("middle.log", false), ("newest.log", false), ("*", true)])
+        arguments: [
+            ("oldest.log", true), ("middle.log", false), ("newest.log", false), ("*", true),
+        ])
     func healed(name: String, leads: Bool) throws {
         let cluster = try WatchedCluster()
         let topic = try WatchedTopic(in: cluster, on: cluster.brokers)
