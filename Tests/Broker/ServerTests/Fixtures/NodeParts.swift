@@ -112,7 +112,7 @@ final class BrokerParts {
         try MetadataImage(clusterID: "").applying(registrations, at: .zero, epoch: .zero)
     }
 
-    private func publish(_ records: [MetadataRecord]) throws {
+    func publish(_ records: [MetadataRecord]) throws {
         let next = replay.published.provenance.offset.advanced(by: 1)
         try replay.replay(records, at: next, epoch: .zero)
         let changes = replay.takeChanges()
