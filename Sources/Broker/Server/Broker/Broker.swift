@@ -155,6 +155,8 @@ package final class Broker: Sendable {
             throttles.use($0)
         }
         let clock = ClusterClock(configuration, view: partitions.view, network: peers, world: world)
+        member.feed.watch(
+            PublishedWork(isDone: { publication.isSettled }, whenDone: publication.whenSettled))
         let succession = Succession(node: configuration.nodeID, epoch: epoch, failed: failed)
         let cursors = CursorAdoption(
             configuration: configuration, storage: storage, view: partitions.view,
