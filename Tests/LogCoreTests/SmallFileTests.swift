@@ -120,7 +120,9 @@ import Testing
         #expect(try scene.content("leader-epoch-checkpoint").text == "0\n3\n0 0\n1 1\n2 2\n")
     }
 
-    @Test("logs that are made again are taken out of the checkpoints together")
+    @Test(
+        "logs are deleted together, and taken out of the checkpoints together when they are made again"
+    )
     func manyMadeAgain() throws {
         let scene = try Scene()
         scene.faults.plan.withLock { $0.hasVolume = true }
@@ -132,7 +134,13 @@ import Testing
         }
         for log in try directory.createLogs(new) { try log.append("old") }
         try directory.writeCheckpoints()
-        for log in new { try directory.deleteLog(log.partition) }
+        let waits = Atomic(0)
+        scene.faults.plan.withLock {
+            $0.onDiskWait = { if $0 == directory.path { waits.add(1, ordering: .relaxed) } }
+        }
+        #expect(directory.deleteLogs(new.map(\.partition)).isEmpty)
+        let directorySyncs = waits.load(ordering: .relaxed)
+        #expect(directorySyncs == 1)
         let before = scene.faults.syncs.load(ordering: .relaxed)
         let logs = try directory.createLogs(new)
         // One for each checkpoint: the directories are synced with the file system.
