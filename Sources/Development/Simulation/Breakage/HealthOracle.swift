@@ -3,7 +3,7 @@ internal import ApusPrimitives
 
 /// The second oracle: the health check names a node exactly when clients suffer or a copy is missing.
 ///
-/// It finds *harm* without asking a server. Clients suffer if a write, or a reading from the start, takes 2 s. A copy
+/// It finds *harm* without asking a server. Clients suffer if a write, or a reading from the start, takes a second. A copy
 /// is missing if a node is down, or its disk lacks a record that was acknowledged 2 s ago.
 ///
 /// - Once harm has lasted for `noticing`, each health check names a node that is to blame.
@@ -36,9 +36,8 @@ final class HealthOracle: @unchecked Sendable {
     private var wronglyNamed: [Int: MonotonicTime] = [:]
 
     // All in milliseconds.
-    private static let interval: Int64 = 1000
-    /// A longer wait is suffering, and a longer lag is a missing copy.
-    private static let threshold: Int64 = 2000
+    private static let (clientInterval, interval): (Int64, Int64) = (100, 1000)
+    private static let (longestWait, longestLag): (Int64, Int64) = (1000, 2000)
     /// Harm that pauses no longer than this goes on.
     private static let longestBreak: Int64 = 2000
     private static let noticing = WatchedCluster.promise
@@ -52,24 +51,31 @@ final class HealthOracle: @unchecked Sendable {
         self.trial = trial
         suspects = Party(nodes: trial.suspects)
         stopped = Party(nodes: trial.stoppedNode.map { [$0.id] } ?? [])
-        lookForHarm()
+        watchClients()
+        watchDisks()
     }
 
     // MARK: Harm
 
     func lacksCopy(_ broker: SimulatedNode) -> Bool {
-        let before = now.adding(milliseconds: -Self.threshold)
+        let before = now.adding(milliseconds: -Self.longestLag)
         return !trial.topic.offsets(missingOn: broker, acknowledgedBefore: before).isEmpty
     }
 
-    private func lookForHarm() {
-        let now = now
-        if let since = trial.clients.waitingSince, now.milliseconds(since: since) >= Self.threshold
+    private func watchClients() {
+        if let since = trial.clients.waitingSince,
+            now.milliseconds(since: since) >= Self.longestWait
         {
             suspects.note("clients have suffered", from: since, to: now)
             sufferingMilliseconds += now.milliseconds(since: max(since, lastSuffering))
             lastSuffering = now
         }
+        cluster.scene.agenda.after(milliseconds: Self.clientInterval) { [weak self] in
+            self?.watchClients()
+        }
+    }
+
+    private func watchDisks() {
         for node in cluster.nodes {
             let isBroker = cluster.brokers.contains { $0 === node }
             guard !node.isUp || isBroker && lacksCopy(node) else { continue }
@@ -81,7 +87,7 @@ final class HealthOracle: @unchecked Sendable {
             }
         }
         cluster.scene.agenda.after(milliseconds: Self.interval) { [weak self] in
-            self?.lookForHarm()
+            self?.watchDisks()
         }
     }
 
