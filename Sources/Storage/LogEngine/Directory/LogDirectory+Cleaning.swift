@@ -37,13 +37,14 @@ extension LogDirectory {
         var due: [(log: Log, range: CleaningRange)] = []
         let compacted = logs {
             guard case .resting = $0.cleaningState else { return false }
-            // A gap may have had the marker that aborts a record, or the record that a tombstone deletes.
-            return $0.isClaimed && $0.configuration.cleanup.contains(.compact) && $0.gaps.isEmpty
+            return $0.isClaimed && $0.configuration.cleanup.contains(.compact)
         }
         for log in compacted {
             do throws(LogError) {
                 let range = try log.cleaningRange(now: now)
-                if range.isDue(log.configuration) { due.append((log, range)) }
+                // A gap may have had the marker that aborts a record, or the record that a tombstone deletes.
+                // It is known only once the log has been opened.
+                if range.isDue(log.configuration), log.gaps.isEmpty { due.append((log, range)) }
             } catch .corrupt(let file, let position, let reason) {
                 LogCleaner(log).setUncleanable(
                     .corrupt(file: file, position: position, reason: reason))
