@@ -77,8 +77,8 @@ import Testing
         try start(0, cleanly: false, in: &cluster)
         #expect(try cluster.partition("t").leader == BrokerID(1))
         #expect(try state(cluster) == [[1], [], [0]])
-        #expect(cluster.join(2, "t") == 0)
-        #expect(try state(cluster) == [[1, 2], [], []])
+        #expect(cluster.join(0, "t") == 0)
+        #expect(try state(cluster) == [[1, 0], [], []])
     }
 
     @Test("where all have restarted uncleanly, nobody leads before their logs are compared")
@@ -115,7 +115,7 @@ import Testing
         let epoch = try #require(cluster.image.broker(BrokerID(1))).epoch
         cluster.commit(try cluster.machine.unfenceBroker(BrokerID(1), epoch: epoch))
         #expect(try cluster.partition("t").leader == BrokerID(1))
-        #expect(try state(cluster) == [[1], [], [0, 2]])
+        #expect(try state(cluster) == [[1], [], [2]])
     }
 
     @Test(

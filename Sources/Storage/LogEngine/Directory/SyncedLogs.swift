@@ -87,12 +87,12 @@ package final class SyncedLogs: Sendable {
     /// The caller promises that the log has all committed records, and that nothing is confirmed before it is on
     /// disk until `withdraw` has returned. A log of another directory is ignored.
     package func add(_ log: Log) {
-        guard directory.log(log.topicPartition) === log else { return }
+        let (id, topicID) = (log.topicPartition, log.topicID)
+        guard directory.log(id) === log else { return }
         state.withLock { state in
-            if state.entries[log.topicPartition]?.topicID == log.topicID { return }
+            if state.entries[id]?.topicID == topicID { return }
             state.additionCount += 1
-            state.entries[log.topicPartition] = Entry(
-                topicID: log.topicID, addition: state.additionCount)
+            state.entries[id] = Entry(topicID: topicID, addition: state.additionCount)
             state.isDue = true
         }
     }
