@@ -47,8 +47,8 @@ struct LeaderRoleTests {
             return role.fetched(by: id, progress, at: now, mayJoin: mayJoin)
         }
 
-        func join(_ id: BrokerID) -> [BrokerID]? {
-            role.proposeJoining(id, mayJoin: mayJoin)?.inSync
+        func join(_ id: BrokerID, isWelcome: Bool = true) -> [BrokerID]? {
+            role.proposeJoining(id, mayJoin: mayJoin, isWelcome: isWelcome)?.inSync
         }
 
         func leaving() -> [BrokerID]? {
@@ -59,12 +59,52 @@ struct LeaderRoleTests {
             _ = role.timePassed(minimum: minimum, at: now, mayJoin: mayJoin)
         }
 
-        func decided(_ inSync: [BrokerID], partitionEpoch: Int32 = 8) {
+        func decided(_ inSync: [BrokerID], partitionEpoch: Int32 = 8, minimum: Int = 1) {
             let assignment = LeaderRole.Assignment(
                 replicas: [one, two, three], inSync: inSync,
                 partitionEpoch: PartitionEpoch(partitionEpoch))
-            _ = role.use(assignment, minimum: 1, at: now, mayJoin: mayJoin)
+            _ = role.use(assignment, minimum: minimum, at: now, mayJoin: mayJoin)
         }
+    }
+
+    @Test("a follower that is not welcome holds up no commit, and joins only when a member lags")
+    func unwelcomeFollower() {
+        let (one, two, three) = (Self.one, Self.two, Self.three)
+        let leader = Leader([one, two, three], inSync: [one, two], minimum: 2)
+        leader.time = 5000
+        for id in [two, three] { leader.fetch(by: id, at: 10) }
+        #expect(leader.join(three, isWelcome: false) == nil)
+        leader.append(upTo: 11)
+        leader.fetch(by: two, at: 11)
+        #expect(leader.highWatermark == 11)
+        leader.append(upTo: 12)
+        leader.time += 2001
+        leader.fetch(by: three, at: 12)
+        #expect(leader.join(three, isWelcome: false) == [one, two, three])
+    }
+
+    @Test("a silent follower that was only about to join holds up no commit")
+    func silentCandidate() {
+        let leader = Leader([Self.one, Self.two], inSync: [Self.one])
+        leader.fetch(by: Self.two, at: 10)
+        leader.append(upTo: 11)
+        #expect(leader.highWatermark == 10)
+        leader.role.stopAwaiting([Self.two])
+        leader.passTime()
+        #expect(leader.highWatermark == 11)
+    }
+
+    @Test("the leader knows whether it has taken records with too few replicas in sync")
+    func growthBelowMinimum() {
+        let replicas = [Self.one, Self.two, Self.three]
+        #expect(Leader(replicas, inSync: [Self.one], minimum: 2).role.commits.hasGrownBelowMinimum)
+        let leader = Leader(replicas, inSync: replicas, minimum: 2)
+        leader.append(upTo: 11)
+        leader.decided([Self.one], minimum: 2)
+        #expect(!leader.role.commits.hasGrownBelowMinimum)
+        leader.append(upTo: 12)
+        leader.decided([Self.one], partitionEpoch: 9, minimum: 2)
+        #expect(leader.role.commits.hasGrownBelowMinimum)
     }
 
     @Test("followers are asked about in the order of the assignment, so that a seed replays")

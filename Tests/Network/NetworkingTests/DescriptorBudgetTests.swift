@@ -13,5 +13,7 @@ struct DescriptorBudgetTests {
         #expect(clients.crowded == nodes.crowded && clients.crowded >= limit / 16 * 7)
         #expect(clients.crowded < clients.full && clients.full < nodes.full)
         #expect(limit - nodes.full >= limit / 4 + min(limit / 8, 32))
+        // Clients and the logs together leave numbers that a node can get.
+        #expect(clients.full + limit / 4 + clients.trials < clients.exhausted)
     }
 }

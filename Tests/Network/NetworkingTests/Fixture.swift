@@ -76,6 +76,7 @@ final class Fixture: Sendable {
         loops: Int = 1, limits: ConnectionLimits = ConnectionLimits(),
         memory: NetworkMemory = NetworkMemory(),
         clock: any Clock = PosixClock(), isUnlimited: Bool = false,
+        keepsPlacesForNodes: Bool = false,
         _ configure: (inout ConnectionOptions) -> Void = { _ in },
         onFrame: @escaping ScriptedHandler.OnFrame
     ) throws {
@@ -87,6 +88,7 @@ final class Fixture: Sendable {
             count: loops, name: "test", world: world, limits: limits, memory: memory)
         var options = ListenerOptions()
         options.isUnlimited = isUnlimited
+        options.keepsPlacesForNodes = keepsPlacesForNodes
         configure(&options.connection)
         // The handlers know this, not the fixture, which is not complete yet.
         let ends = Ends()
