@@ -88,7 +88,7 @@ struct FollowerHistoryTests {
         var link = Link()
         link.isInSync = false
         for _ in 0..<3 {
-            link.pass(6, fetching: false)
+            link.pass(5, fetching: false)
             #expect(link.isSilent)
             #expect(link.recover() == 0)
         }

@@ -50,11 +50,11 @@ package struct FollowerHistory: Sendable {
         fading = []
         for id in Set(ticks.keys).union(records.keys) {
             let isInSync = inSync.contains(id)
-            // A follower with nothing to ask for sends a Fetch only once a second.
-            let count = (ticks[id] ?? 0) - (isInSync ? 0 : 1)
+            let count = ticks[id] ?? 0
             if count < Self.pauseTicks {
                 noteFetch(by: id)
-            } else {
+            } else if isInSync || count > Self.pauseTicks {
+                // One with nothing to ask for fetches only once a second, so it may miss a tick.
                 notePause(by: id, of: count, isInSync: isInSync)
                 if count == silenceTicks - 1 { fading.insert(id) }
             }
