@@ -32,7 +32,7 @@ struct ClockReadingsTests {
             let (asked, theirs) = (now, lead.map(wall) ?? .none)
             elapsed += delay
             readings.received(
-                theirs, from: BrokerID(Int32(index)), asked: asked, own: wall(own), at: now)
+                theirs, from: BrokerID(Int32(index)), asked: asked, at: now)
         }
 
         /// `earliest` and `stamp`; nil while the time is unconfirmed.
@@ -43,10 +43,12 @@ struct ClockReadingsTests {
         }
     }
 
-    @Test("one wrong clock of three or more is outvoted", arguments: [day, -day], 2...6)
+    @Test(
+        "of three or more clocks, a wrong one counts only on its own broker, on the safe side",
+        arguments: [day, -day], 2...6)
     func outvoted(lead: Int64, others: Int) {
         let right = [Int64](repeating: 0, count: others)
-        #expect(Broker(own: lead, others: right).time == [0, 0])
+        #expect(Broker(own: lead, others: right).time == [min(lead, 0), max(lead, 0)])
         #expect(Broker(others: [lead] + right.dropFirst()).time == [0, 0])
     }
 
@@ -59,7 +61,7 @@ struct ClockReadingsTests {
     }
 
     @Test(
-        "after a jump both times count, until new readings say which is right",
+        "after a jump both times count, until the other clocks have jumped too",
         arguments: [day, -day])
     func jump(lead: Int64) {
         for theirs in [0, lead] {
@@ -67,8 +69,13 @@ struct ClockReadingsTests {
             (broker.own, broker.elapsed) = (lead, 30_000)
             #expect(broker.time == [min(lead, 0), max(lead, 0)])
             for index in 0..<2 { broker.read(theirs, from: index) }
-            #expect(broker.time == [theirs, theirs])
+            #expect(broker.time == [min(lead, theirs), max(lead, theirs)])
         }
+    }
+
+    @Test("a right clock counts against a wrong majority", arguments: [day, -day])
+    func majority(lead: Int64) {
+        #expect(Broker(others: [lead, lead]).time == [min(lead, 0), max(lead, 0)])
     }
 
     @Test("a clock that is corrected counts at once")
@@ -112,7 +119,7 @@ struct ClockReadingsTests {
         var broker = Broker(own: Self.day, others: [0, 0])
         broker.meet(0, isAlone: false)
         broker.elapsed = 2 * ClockReadings.patience
-        #expect(broker.time == [0, 0])
+        #expect(broker.time == [0, Self.day])
         broker.meet(0)
         #expect(broker.time == [Self.day, Self.day])
     }

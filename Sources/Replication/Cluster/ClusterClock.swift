@@ -62,12 +62,12 @@ package final class ClusterClock: Sendable {
         peers.link(to: broker)?.call(request, within: Self.timeoutMilliseconds) { [self] result in
             guard let response = try? result.get() else { return retryIfUnconfirmed() }
             let (own, now) = (world.clock.wall(), world.clock.monotonic())
-            let time = view.clocks.readings.withLock { readings in
+            let median = view.clocks.readings.withLock { readings in
                 readings.received(
-                    Timestamp(response.wallClockMs), from: broker, asked: asked, own: own, at: now)
-                return readings.time(own: own, at: now)
+                    Timestamp(response.wallClockMs), from: broker, asked: asked, at: now)
+                return readings.median(own: own, at: now)
             }
-            if time.isConfirmed { warnIfOff(own, time) }
+            warnIfOff(lead: -median.upperBound, lag: median.lowerBound)
         }
     }
 
@@ -84,15 +84,13 @@ package final class ClusterClock: Sendable {
     }
 
     /// Only a clock that most others contradict is off.
-    private func warnIfOff(_ own: Timestamp, _ time: ClusterTime) {
-        let (lead, lag) = (
-            own.rawValue - time.stamp.rawValue, time.earliest.rawValue - own.rawValue
-        )
+    private func warnIfOff(lead: Int64, lag: Int64) {
         let isOff = max(lead, lag) > Self.warningLimit
         guard !state.withLock({ exchange(&$0.hasWarned, with: isOff) }), isOff else { return }
         world.log(
             .warn,
             "this broker's clock is \(max(lead, lag) / 1000) s \(lead > lag ? "ahead of" : "behind") the other "
-                + "brokers'; retention and expiry use their time until the clock is corrected")
+                + "brokers'; retention and expiry go by the earlier time until the clock is corrected"
+        )
     }
 }

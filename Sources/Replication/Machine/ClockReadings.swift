@@ -10,17 +10,14 @@ package import ApusPrimitives
 /// |---|---|
 /// | no other broker, or only Kafka's, which do not tell their time | this broker's |
 /// | other brokers, but no reading yet | unconfirmed; after `patience`, this broker's |
-/// | readings | the median of all clocks. Of an even number, the span between the two in the middle |
+/// | readings | the span from this broker's time to the median of all clocks, or to both in the middle |
 ///
-/// If this broker's clock has jumped since a reading, the other one may have jumped too. That reading then
-/// spans both times. So one wrong clock never makes `earliest` too late, or `stamp` too early.
+/// So `earliest` is too late only if this broker's clock and most of all are ahead, and `stamp` is too early
+/// only if they are behind.
 package struct ClockReadings: Sendable {
-    /// Each value is a time of day minus the monotonic time, in milliseconds.
-    private struct Reading {
-        /// The other clock was read at some moment between the request and the response.
-        let theirs: ClosedRange<Int64>
-        let own: Int64
-    }
+    /// A time of day minus the monotonic time, in milliseconds. It is a range, because the other clock was
+    /// read at some moment between the request and the response.
+    private typealias Reading = ClosedRange<Int64>
 
     /// Clocks agree if they differ by at most this many milliseconds.
     package static let tolerance: Int64 = 1000
@@ -59,8 +56,7 @@ package struct ClockReadings: Sendable {
 
     /// - Parameter wall: the time in a response, which is negative if the broker does not tell it.
     package mutating func received(
-        _ wall: Timestamp, from broker: BrokerID, asked: MonotonicTime, own: Timestamp,
-        at now: MonotonicTime
+        _ wall: Timestamp, from broker: BrokerID, asked: MonotonicTime, at now: MonotonicTime
     ) {
         guard peers.contains(broker) else { return }
         // The upper bound keeps the arithmetic from overflowing.
@@ -68,8 +64,7 @@ package struct ClockReadings: Sendable {
             timeless.insert(broker)
             return
         }
-        let theirs = Self.offset(wall, now)...Self.offset(wall, min(asked, now))
-        readings[broker] = Reading(theirs: theirs, own: Self.offset(own, now))
+        readings[broker] = Self.offset(wall, now)...Self.offset(wall, min(asked, now))
     }
 
     /// It allocates nothing while the clocks agree.
@@ -80,24 +75,23 @@ package struct ClockReadings: Sendable {
                 || (!timeless.isEmpty && peers.allSatisfy(timeless.contains))
             return isSole ? ClusterTime(soleClock: own) : .unconfirmed(own)
         }
-        let offset = Self.offset(own, now)
-        if readings.values.allSatisfy({ Self.span(of: $0, beside: offset) == offset...offset }) {
-            return ClusterTime(earliest: own, stamp: own)
-        }
-        let spans = readings.values.map { Self.span(of: $0, beside: offset) } + [offset...offset]
-        let earliest = spans.map(\.lowerBound).sorted()[(spans.count - 1) / 2]
-        let latest = spans.map(\.upperBound).sorted()[spans.count / 2]
+        let median = median(own: own, at: now)
         return ClusterTime(
-            earliest: Timestamp(own.rawValue + (earliest - offset)),
-            stamp: Timestamp(own.rawValue + (latest - offset)))
+            earliest: Timestamp(own.rawValue + min(median.lowerBound, 0)),
+            stamp: Timestamp(own.rawValue + max(median.upperBound, 0)))
     }
 
-    /// Where another broker's clock may be now.
-    private static func span(of reading: Reading, beside own: Int64) -> ClosedRange<Int64> {
-        let (low, high) = (reading.theirs.lowerBound, reading.theirs.upperBound)
-        if low - tolerance <= own, own <= high + tolerance { return own...own }
-        let hasJumped = abs(own - reading.own) > tolerance
-        return hasJumped ? min(low, own)...max(high, own) : reading.theirs
+    /// How many milliseconds the median of all clocks is ahead of this broker's.
+    package func median(own: Timestamp, at now: MonotonicTime) -> ClosedRange<Int64> {
+        let offset = Self.offset(own, now)
+        func lead(of reading: Reading) -> ClosedRange<Int64> {
+            let (low, high) = (reading.lowerBound - offset, reading.upperBound - offset)
+            return low <= Self.tolerance && high >= -Self.tolerance ? 0...0 : low...high
+        }
+        if readings.values.allSatisfy({ lead(of: $0) == 0...0 }) { return 0...0 }
+        let leads = readings.values.map(lead) + [0...0]
+        let low = leads.map(\.lowerBound).sorted()[(leads.count - 1) / 2]
+        return low...leads.map(\.upperBound).sorted()[leads.count / 2]
     }
 
     private static func offset(_ wall: Timestamp, _ time: MonotonicTime) -> Int64 {
