@@ -176,8 +176,9 @@ struct WholeReplicaTests {
         try commit("last")
         try cluster.stop([leader])
         leader.change { FileKind("/data/__consumer_offsets-0/oldest.*").suffer(.removed, on: &$0) }
-        // The followers cannot catch up, so it goes on leading.
+        // The followers cannot catch up, so it goes on leading. It cannot refill its log from them either.
         for other in others {
+            cluster.scene.fabric.close(from: leader.host, to: other.host, port: 9092)
             cluster.scene.fabric.close(from: other.host, to: leader.host, port: 9092)
         }
         try start(cluster.brokers, of: cluster)

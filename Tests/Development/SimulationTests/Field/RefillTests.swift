@@ -1,0 +1,163 @@
+import ApusHealth
+import ApusMetadata
+import ApusPrimitives
+import ApusWireProtocol
+import Testing
+
+@testable import ApusSimulation
+
+@Suite("A replica fetches only what it lacks, from whichever replica has it")
+struct RefillTests {
+    /// Removes the segments at these places of the node's log.
+    private func remove(_ places: [Int], on node: SimulatedNode) {
+        node.change { disk in
+            let segments = disk.segments(in: WatchedTopic.directory)
+            for place in places { disk.remove(segments[place]) }
+        }
+    }
+
+    private func start(_ nodes: [SimulatedNode], of cluster: WatchedCluster) throws {
+        for node in nodes { node.start() }
+        try cluster.scene.within(30_000, "the nodes start") { nodes.allSatisfy(\.isUp) }
+    }
+
+    private func waitFor(_ label: String, in cluster: WatchedCluster) throws {
+        try cluster.until { () throws(Violation) in
+            try cluster.findings().contains { $0.label == label } ? nil : "no finding \"\(label)\""
+        }
+    }
+
+    private func hasStray(_ cluster: WatchedCluster) -> Bool {
+        cluster.brokers.contains { $0.content.paths.contains { $0.contains("-stray/") } }
+    }
+
+    @Test(
+        "all replicas become whole when each lacks other segments",
+        arguments: [[[0], [1], [2]], [[0, 2], [0, 1], [1, 2]]], [false, true])
+    func eachLacksAnother(lost: [[Int]], isKilled: Bool) throws {
+        let cluster = try WatchedCluster(settings: [WatchedTopic.transactionSetting])
+        let topic = try WatchedTopic(in: cluster, on: cluster.brokers)
+        for _ in 0..<4 {
+            try topic.write(3)
+            try topic.writeInTransaction()
+        }
+        // A killed node keeps only the segments after a gap that a checkpoint knows to be flushed.
+        try cluster.stop(cluster.brokers)
+        if isKilled {
+            try start(cluster.brokers, of: cluster)
+            try topic.write()
+            for node in cluster.brokers { node.kill() }
+        }
+        for (node, places) in zip(cluster.brokers, lost) { remove(places, on: node) }
+        try start(cluster.brokers, of: cluster)
+        try topic.write()
+        try cluster.waitUntilHealthy()
+        for broker in cluster.brokers { try topic.requireCommittedRecords(on: broker) }
+        #expect(!hasStray(cluster))
+    }
+
+    @Test("writes go on, and no gap is given up, while the replica that has the records is down")
+    func sourceIsDown() throws {
+        let cluster = try WatchedCluster(.dedicated)
+        let topic = try WatchedTopic(in: cluster, on: cluster.brokers)
+        let (harmed, whole) = (Array(cluster.brokers[..<2]), cluster.brokers[2])
+        try topic.write(14)
+        try cluster.stop([whole])
+        for node in harmed {
+            try cluster.stop([node])
+            remove([1], on: node)
+            try start([node], of: cluster)
+            try topic.write()
+        }
+        try cluster.scene.pass(milliseconds: 12_000)
+        for node in harmed {
+            let code = try topic.fetch(from: 4, on: node)?.errorCode
+            #expect(code == ErrorCode.kafkaStorageError.rawValue)
+        }
+        try start([whole], of: cluster)
+        try cluster.waitUntilHealthy()
+        for broker in cluster.brokers { try topic.requireRecords(on: broker) }
+    }
+
+    @Test("a follower that lags does not copy its leader's gap", arguments: [0, 1])
+    func laggingFollower(place: Int) throws {
+        let cluster = try WatchedCluster(.dedicated)
+        let topic = try WatchedTopic(in: cluster, on: cluster.brokers, minimumInSync: 1)
+        let (leader, lagging, whole) = (cluster.brokers[0], cluster.brokers[1], cluster.brokers[2])
+        try topic.write(2)
+        try cluster.stop([lagging])
+        try topic.write(12)
+        try cluster.stop([whole])
+        remove([place], on: leader)
+        try waitFor("incomplete", in: cluster)
+        try start([lagging], of: cluster)
+        try topic.write()
+        try cluster.scene.pass(milliseconds: 12_000)
+        #expect(topic.partition?.isr.count == 1)
+        try start([whole], of: cluster)
+        try cluster.waitUntilHealthy()
+        for broker in cluster.brokers { try topic.requireRecords(on: broker) }
+    }
+
+    @Test("a middle segment that every replica lacks is given up")
+    func lostEverywhere() throws {
+        let cluster = try WatchedCluster()
+        let topic = try WatchedTopic(in: cluster, on: cluster.brokers)
+        try topic.write(14)
+        try cluster.stop(cluster.brokers)
+        for node in cluster.brokers { remove([1], on: node) }
+        try start(cluster.brokers, of: cluster)
+        try cluster.waitUntilHealthy()
+        for broker in cluster.brokers {
+            #expect(try topic.read(from: 0, on: broker) == 4)
+            try topic.requireRecords(on: broker, from: 8)
+        }
+        #expect(!hasStray(cluster))
+    }
+
+    @Test("a repair without room waits and says so", arguments: [false, true])
+    func noRoom(isUnreadable: Bool) throws {
+        let cluster = try WatchedCluster(.dedicated)
+        let topic = try WatchedTopic(in: cluster, on: cluster.brokers)
+        let node = cluster.brokers[2]
+        try topic.write(14)
+        try cluster.stop([node])
+        if isUnreadable {
+            node.change { FileKind("/data/watched-0/newest.log").suffer(.zeroed, on: &$0) }
+        } else {
+            remove([1], on: node)
+        }
+        // Enough to run, but less than a twentieth of the disk.
+        let disk = SimulatedDisk(node.content)
+        let ballast = Bytes([UInt8](repeating: 1, count: 4 << 20))
+        try disk.replaceDurably("/data/ballast", with: ballast, directory: "/data")
+        node.change { $0 = disk.state }
+        node.trouble(spare: 200_000, slowSyncs: nil)
+        try start([node], of: cluster)
+        try waitFor("no room to repair", in: cluster)
+        #expect(!node.hasRunOutOfRoom && !hasStray(cluster))
+        node.change { $0.remove("/data/ballast") }
+        try cluster.waitUntilHealthy()
+        try topic.requireRecords(on: node)
+        let strays = try cluster.findings().filter { $0.label == "stray log" }
+        #expect(
+            strays.map { $0.sentence.contains("/data/watched-0.") } == (isUnreadable ? [true] : []))
+    }
+
+    @Test("a replica that has compacted past its gap copies the whole log")
+    func compacted() throws {
+        let cluster = try WatchedCluster(settings: ["log.cleaner.backoff.ms=300"])
+        let topic = try WatchedTopic(
+            in: cluster, on: cluster.brokers,
+            settings: [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0")])
+        let node = cluster.brokers[2]
+        try topic.write(18)
+        try cluster.scene.pass(milliseconds: 1000)
+        try cluster.stop([node])
+        remove([1], on: node)
+        try start([node], of: cluster)
+        try waitFor("stray log", in: cluster)
+        try cluster.waitUntilHealthy()
+        try topic.requireRecords(on: node)
+    }
+}
