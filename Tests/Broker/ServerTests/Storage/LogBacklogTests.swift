@@ -3,12 +3,14 @@ import ApusPrimitives
 import ApusTestSupport
 import ApusWireProtocol
 import Dispatch
+import Glibc
 import Synchronization
 import Testing
 
 @testable import ApusMetadata
 @testable import ApusReplication
 @testable import ApusRequests
+@testable import ApusServer
 
 @Suite("File work on many logs keeps its order, and metadata goes on beside it")
 struct LogBacklogTests {
@@ -55,6 +57,22 @@ struct LogBacklogTests {
         func logs(of topic: String) -> [Log] {
             broker.node.storage.directories.flatMap(\.logs).filter {
                 $0.topicPartition.topic == topic
+            }
+        }
+    }
+
+    /// Can lose the batches that the publication lane hands over, as a crash would. Snapshots are still written.
+    private final class LosingBatches: BackgroundWork {
+        private let inner = BackgroundThreads()
+        private let publisher = Mutex<pthread_t?>(nil)
+        let isLosing = Atomic(false)
+
+        func submit(to lane: BackgroundLane, _ job: @escaping @Sendable () -> Void) -> Bool {
+            let isBatch = lane == .maintenance && publisher.withLock { $0 } == pthread_self()
+            if isBatch, isLosing.load(ordering: .relaxed) { return true }
+            return inner.submit(to: lane) { [self] in
+                if lane == .publication { publisher.withLock { $0 = pthread_self() } }
+                job()
             }
         }
     }
@@ -110,6 +128,30 @@ struct LogBacklogTests {
         try scene.settle()
         let log = try scene.view.partition("big", 0).currentLog
         #expect(log.configuration.fileDeleteDelayMilliseconds == 123)
+    }
+
+    @Test("a deletion that is cut short is finished at the next start, though snapshots were due")
+    func cutShort() throws {
+        let background = LosingBatches()
+        let fixture = try BrokerFixture(
+            ["metadata.log.max.record.bytes.between.snapshots=1"], background: background)
+        func logCount() throws -> Int {
+            try PosixFileSystem().list("\(fixture.directory)/data").count {
+                $0.hasPrefix("big-") && !$0.hasSuffix("-delete")
+            }
+        }
+        do {
+            let client = try fixture.connect()
+            try client.createTopic("big", partitions: 65)
+            #expect(try logCount() == 65)
+            background.isLosing.store(true, ordering: .relaxed)
+            _ = try client.send(DeleteTopicsRequest.with { $0.topicNames = ["big"] }, version: 4)
+            try eventually { fixture.broker.image.topic(named: "big") == nil }
+        }
+        fixture.stop()
+        #expect(try logCount() == 65)
+        try fixture.restart()
+        #expect(try logCount() == 0)
     }
 
     @Test("a batch has a limit, and one kind of work")

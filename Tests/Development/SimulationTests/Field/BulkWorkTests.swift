@@ -11,15 +11,14 @@ struct BulkWorkTests {
     private struct Field {
         let cluster: WatchedCluster
         let topic: WatchedTopic
-        let controller: SimulatedNode
         let leader: SimulatedNode
         let caller: Caller
 
-        init(settings: [String] = []) throws {
-            cluster = try WatchedCluster(settings: settings)
+        init() throws {
+            cluster = try WatchedCluster()
             let controller = try #require(try cluster.activeController())
             let others = cluster.brokers.filter { $0 !== controller }
-            (self.controller, leader) = (controller, others[0])
+            leader = others[0]
             topic = try WatchedTopic(in: cluster, on: others + [controller])
             try topic.write()
             caller = Caller(cluster.scene, to: controller)
@@ -67,27 +66,5 @@ struct BulkWorkTests {
         #expect(scene.agenda.now.milliseconds(since: start) < 6000)
         for node in field.cluster.brokers { node.repair() }
         try field.waitUntil("big-69", exists: !isDeleting)
-    }
-
-    @Test("a deletion that a crash cuts short is finished, even where snapshots are due")
-    func crash() throws {
-        let field = try Field(settings: ["metadata.log.max.record.bytes.between.snapshots=1"])
-        defer { field.caller.stop() }
-        let (scene, node) = (field.cluster.scene, field.leader)
-        _ = try field.caller.call(
-            CreateTopicsRequest("old", partitions: 1, replicas: 3), version: 5)
-        try field.waitUntil("old-0", exists: true)
-        node.slowDisk(syncMilliseconds: 200)
-        // The deletion waits for these logs.
-        field.caller.send(field.creation(of: "big"), version: 5)
-        try scene.pass(milliseconds: 1000)
-        field.caller.send(DeleteTopicsRequest("old"), version: 4)
-        try scene.pass(milliseconds: 6000)
-        try #require(node.image?.topic(named: "old") == nil && field.hasLog("old-0", on: node))
-        node.kill()
-        node.repair()
-        node.start()
-        try scene.within(WatchedCluster.patience, "the node starts") { node.isUp }
-        #expect(!field.hasLog("old-0", on: node))
     }
 }
