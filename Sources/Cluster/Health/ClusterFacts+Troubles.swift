@@ -9,7 +9,8 @@ extension ClusterFacts {
         } + linkFindings + archiveFindings
     }
 
-    /// Blames the broker that several cannot reach, and otherwise the one that reports it.
+    /// Blames the broker that cannot be reached if several say so, or if it is known to stand still. Otherwise blames
+    /// the one that reports it.
     private var linkFindings: [Finding] {
         var reporters: [Int64: [BrokerID]] = [:]
         for (broker, all) in troubles {
@@ -19,12 +20,20 @@ extension ClusterFacts {
         }
         return reporters.sorted { $0.key < $1.key }.map { target, brokers in
             let names = brokers.sorted().map { "\($0)" }.joined(separator: ", ")
+            let blamesTarget = brokers.count > 1 || standsStill(target)
             return Finding(
-                label: "link down", subject: "Broker \(brokers.count > 1 ? "\(target)" : names)",
+                label: "link down", subject: "Broker \(blamesTarget ? "\(target)" : names)",
                 sentence:
                     "broker\(brokers.count > 1 ? "s" : "") \(names) cannot reach broker \(target); check the "
                     + "network, the inter-broker listener and its logins")
         }
+    }
+
+    private func standsStill(_ broker: Int64) -> Bool {
+        unreachable.contains { $0.subject == "Broker \(broker)" }
+            || troubles.contains { id, all in
+                Int64(id.rawValue) == broker && all.contains { $0.kind == .stalled }
+            }
     }
 
     var minimumFindings: [Finding] {
