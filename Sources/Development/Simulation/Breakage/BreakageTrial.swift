@@ -6,6 +6,7 @@ internal import ApusPrimitives
 final class BreakageTrial: @unchecked Sendable {
     let target: BreakageTarget
     let terms: BreakageTerms
+    let heals: Bool
     let cluster: WatchedCluster
     let topic: WatchedTopic
     let victim: SimulatedNode
@@ -51,6 +52,7 @@ final class BreakageTrial: @unchecked Sendable {
         _ target: BreakageTarget, terms: BreakageTerms = BreakageTerms(), heals: Bool = true,
         trace: (@Sendable (String) -> Void)? = nil
     ) throws(Violation) {
+        self.heals = heals
         let healing = heals ? [] : Self.withoutHealing
         let cluster = try WatchedCluster(
             target.layout, settings: Self.settings + healing, trace: trace)

@@ -6,7 +6,8 @@ internal import ApusPrimitives
 /// It finds *harm* without asking a server. Clients suffer if a write, or a reading from the start, takes a second. A copy
 /// is missing if a node is down, or its disk lacks a record that was acknowledged 2 s ago.
 ///
-/// - Once harm has lasted for `noticing`, each health check names a node that is to blame.
+/// - Once harm has lasted for `noticing`, each health check names a node that is to blame, up to `catchingUp`
+///   before its end.
 /// - A node that is to blame may be named until `BreakageTerms.clearing` after the last harm. With `mayBeNamed`, the
 ///   fault itself counts as harm for this rule.
 /// - No other node is named for longer than `confusion`.
@@ -17,6 +18,8 @@ final class HealthOracle: @unchecked Sendable {
     private struct Party {
         let nodes: [Int]
         var harm: (what: String, start: MonotonicTime, end: MonotonicTime)?
+        /// The first of the checks in a row that should have named one of them.
+        var unnamedSince: MonotonicTime?
 
         mutating func note(_ what: String, from start: MonotonicTime, to end: MonotonicTime) {
             let earlier = harm.flatMap {
@@ -41,6 +44,8 @@ final class HealthOracle: @unchecked Sendable {
     /// Harm that pauses no longer than this goes on.
     private static let longestBreak: Int64 = 2000
     private static let noticing = WatchedCluster.promise
+    /// A node whose trouble is over needs a moment to catch up, and is not named meanwhile.
+    private static let catchingUp: Int64 = 2000
     /// While a link goes down or a controller is elected, it may be unclear which node is at fault.
     private static let confusion: Int64 = 10_000
 
@@ -97,8 +102,8 @@ final class HealthOracle: @unchecked Sendable {
     func problems() throws(Violation) -> [Finding] {
         let asked = now
         let problems = try cluster.problems()
-        try requireNamed(\.suspects, in: problems, asked: asked)
-        try requireNamed(\.stopped, in: problems, asked: asked)
+        try requireNamed(&suspects, in: problems, asked: asked)
+        try requireNamed(&stopped, in: problems, asked: asked)
         for node in cluster.nodes.map(\.id) {
             guard let finding = problems.first(where: { $0.names(node) && !isLostVote($0) }),
                 !mayName(node, at: asked)
@@ -122,21 +127,24 @@ final class HealthOracle: @unchecked Sendable {
     }
 
     private func requireNamed(
-        _ party: KeyPath<HealthOracle, Party>, in problems: [Finding], asked: MonotonicTime
+        _ party: inout Party, in problems: [Finding], asked: MonotonicTime
     ) throws(Violation) {
-        let (nodes, answered) = (self[keyPath: party].nodes, now)
-        guard let harm = self[keyPath: party].harm,
-            asked.milliseconds(since: harm.start) >= Self.noticing,
-            answered.milliseconds(since: harm.end) <= Self.interval,
-            !problems.contains(where: { nodes.contains(where: $0.names) })
-        else { return }
+        let nodes = party.nodes
         // Without a quorum, nobody knows which of the dedicated controllers are missing.
         let hasBroker = cluster.brokers.contains { nodes.contains($0.id) }
-        if !hasBroker, problems.contains(where: { $0.label == "no controller" }) { return }
-        // The harm may have ended just before the check, and only the next look can tell.
-        try cluster.scene.pass(milliseconds: Self.interval)
+        let isNamed = problems.contains {
+            nodes.contains(where: $0.names) || !hasBroker && $0.label == "no controller"
+        }
+        guard !isNamed, let harm = party.harm,
+            asked.milliseconds(since: harm.start) >= Self.noticing
+        else {
+            party.unnamedSince = nil
+            return
+        }
+        let since = party.unnamedSince.flatMap { $0 > harm.start ? $0 : nil } ?? now
+        party.unnamedSince = since
         try require(
-            self[keyPath: party].harm?.end == harm.end,
+            harm.end.milliseconds(since: since) <= Self.catchingUp,
             "\(harm.what) for \(asked.milliseconds(since: harm.start)) ms, and the health check names "
                 + "none of \(nodes): \(problems.map(\.sentence))")
     }
