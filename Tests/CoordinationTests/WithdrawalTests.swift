@@ -15,11 +15,13 @@ struct WithdrawalTests {
 
     /// - Parameter known: the partition as the broker knows it; its newest state by default.
     private func withdraw(
-        _ id: Int32, in scenario: inout Scenario, knowing known: PartitionImage? = nil
+        _ id: Int32, in scenario: inout Scenario, knowing known: PartitionImage? = nil,
+        hasLostEnd: Bool = false
     ) throws -> ErrorCode? {
         var topic = AlterPartitionRequest.TopicData()
         topic.topicId = try #require(scenario.image.topic(named: "t")).id
         topic.partitions = [.init(withdrawingFrom: try known ?? scenario.partition("t"))]
+        topic.partitions[0].hasLostEnd = hasLostEnd
         var request = AlterPartitionRequest()
         (request.brokerId, request.topics) = (id, [topic])
         request.brokerEpoch = try #require(scenario.image.broker(BrokerID(id))).epoch.rawValue
@@ -49,6 +51,10 @@ struct WithdrawalTests {
         try #require(!scenario.image.hasEligibleLeaders)
         #expect(try withdraw(0, in: &scenario) == .noError)
         #expect(try withdraw(2, in: &scenario) == .invalidRequest)
+        // One that has lost its end leaves anyway, unless it is the last.
+        #expect(try withdraw(1, in: &scenario, hasLostEnd: true) == .noError)
+        #expect(try withdraw(2, in: &scenario, hasLostEnd: true) == .invalidRequest)
+        #expect(try scenario.partition("t").leader == BrokerID(2))
     }
 
     @Test("a late request does not remove a replica that has rejoined")

@@ -98,8 +98,36 @@ private final class BrokerLog {
         #expect(logError { try rig.log.append("refused") } != nil)
         #expect(rig.log.loss?.isInterrupted == true)
         try other.append("kept")
-        try rig.restart()
-        #expect(try rig.directory.log(other.topicPartition)?.values() == ["kept"])
+        try rig.directory.close()
+        #expect(try rig.scene.open().log(other.topicPartition)?.values() == ["kept"])
+    }
+
+    @Test("a copy whose directory is gone fails its move, and nothing else")
+    func copy() throws {
+        let rig = try BrokerLog()
+        let copy = try rig.directory.createCopy(
+            .init(
+                partition: rig.scene.partition, topicID: rig.log.topicID,
+                configuration: rig.scene.configuration))
+        try copy.append("a")
+        try TemporaryDirectory.remove(copy.directoryPath)
+        _ = logError { _ = try rig.directory.adopt(copy, of: rig.log) }
+        rig.directory.discard(copy, of: rig.log)
+        try rig.log.append("new")
+        #expect(rig.log.loss == nil)
+    }
+
+    @Test("compaction waits for a transaction index, and goes on once that is rebuilt")
+    func compaction() throws {
+        let rig = try BrokerLog()
+        try rig.restart { try rig.files.remove(rig.path(4, .txnindex)) }
+        rig.log.configuration.cleanup = .compact
+        let cleaner = LogCleaner(rig.log)
+        _ = logError { try cleaner.clean(CleaningResources(), now: rig.scene.now) }
+        rig.compare()
+        #expect(try cleaner.clean(CleaningResources(), now: rig.scene.now) != nil)
+        rig.compare()
+        #expect(rig.log.loss == nil)
     }
 
     @Test("a stop goes on after a log whose directory is gone, and the next start misses it")
