@@ -161,6 +161,12 @@ package final class PartitionSet: Sendable {
                 + "replicas of \(lagging.sorted().firstFew); see `apus topic describe`")
     }
 
+    /// From now on, `damage` fills the logs' gaps, and repairs the damage that uploads find.
+    package func use(_ damage: DamageWatch) {
+        damage.fillGaps(foundIn: context)
+        archives?.use(damage)
+    }
+
     /// Ends fetching, proposals, reports, moves and uploads. The network may be shut down after `done`.
     package func stop(_ done: @escaping @Sendable () -> Void = {}) {
         archives?.stop()

@@ -27,13 +27,13 @@ package final class DamageWatch: Sendable {
             Refills(view: view, reader: reader, world: world, scope: scope), on: scope.loop)
     }
 
-    /// From now on, it fills the gaps that are found in the logs of these partitions.
-    package func fillGaps(of partitions: PartitionSet) {
+    /// From now on, it fills the gaps that are found in the logs of a broker's partitions.
+    func fillGaps(foundIn context: PartitionContext) {
         let fill: @Sendable (Set<TopicPartition>) -> Void = { [weak self] ids in
             guard let self else { return }
             scope.execute { [refills] in refills.value.add(ids) }
         }
-        partitions.context.whenGapsAreFound.withLock { $0 = fill }
+        context.whenGapsAreFound.withLock { $0 = fill }
     }
 
     package func start() { scope.execute { [repairs] in repairs.value.start() } }

@@ -212,6 +212,15 @@ import Testing
         }
     }
 
+    @Test("records that are deleted while they are missing stay deleted")
+    func deletedInGap() throws {
+        try withLog(on: SimulatedDisk(try without([0]))) { log in
+            try log.advanceLogStart(to: Offset(2))
+            try fillGaps(of: log)
+            #expect(try log.logStartOffset == Offset(2) && log.gaps.isEmpty)
+        }
+    }
+
     @Test("a truncation into a gap ends the log before it")
     func truncation() throws {
         try withLog(on: SimulatedDisk(try without([3, 9]))) { log in

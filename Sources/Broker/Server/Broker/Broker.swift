@@ -136,7 +136,6 @@ package final class Broker: Sendable {
         damage = DamageWatch(
             configuration, view: partitions.view, network: peers, world: world,
             meter: metrics?.meters.damage)
-        damage.fillGaps(of: partitions)
         let coordinators = Coordinators(
             configuration, view: partitions.view, network: peers, world: world,
             controller: member.channel, memory: memory, damage: damage)
@@ -207,7 +206,7 @@ package final class Broker: Sendable {
                 ? configuration.highWatermarkCheckpointMilliseconds : nil)
         compaction.start(beside: moves)
         damage.start()
-        partitions.archives?.use(damage)
+        partitions.use(damage)
         heartbeats =
             configuration.canHavePeers
             ? Heartbeats(

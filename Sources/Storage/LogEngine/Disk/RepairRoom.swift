@@ -64,3 +64,12 @@ package struct RepairRoom: Sendable {
             .sorted { $0.partition < $1.partition }
     }
 }
+
+extension DirectoryContext {
+    /// nil if the directory cannot be listed. Blocks.
+    func sizeOfFiles(in directory: String) -> Int? {
+        (try? world.files.list(directory))?.reduce(0) { sum, name in
+            sum + ((try? world.files.attributes(directory + "/" + name))?.size ?? 0)
+        }
+    }
+}

@@ -33,12 +33,3 @@ extension Log {
     /// The size of the log's files, also if it cannot be opened.
     package var sizeOfFiles: Int { context.sizeOfFiles(in: directoryPath) ?? 0 }
 }
-
-extension DirectoryContext {
-    /// nil if the directory cannot be listed. Blocks.
-    func sizeOfFiles(in directory: String) -> Int? {
-        (try? world.files.list(directory))?.reduce(0) { sum, name in
-            sum + ((try? world.files.attributes(directory + "/" + name))?.size ?? 0)
-        }
-    }
-}

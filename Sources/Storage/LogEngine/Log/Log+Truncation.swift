@@ -8,6 +8,8 @@ extension Log {
     package func advanceLogStart(to offset: Offset) throws(LogError) {
         try withContents { (contents, _) throws(LogError) in
             try contents.advanceStart(to: offset)
+            // Otherwise a refill would bring deleted records back.
+            if !gaps.isEmpty { acceptGaps(below: offset) }
         }
     }
 
