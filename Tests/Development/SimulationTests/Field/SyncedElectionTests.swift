@@ -77,8 +77,11 @@ import Testing
         field.node(5).losePower(.nothing)
         try write(3..<6, field)
         for id: Int32 in [3, 4] { field.node(id).losePower(.nothing) }
+        // The controllers need a third vote to change the setting.
+        try field.start([5])
         try field.until("nobody leads") { try field.partition().leader == .none }
         try set(isSynced: true, field)
+        field.node(5).losePower(.nothing)
         try field.start([3, 4])
         try requireNoLeader(field)
     }
