@@ -17,6 +17,8 @@ struct Fitness {
         var disks: [Wait]
         /// Of the slowest client loop.
         var loop = Wait()
+        /// Of the lane in which flushes run. It delays the writes that a slow disk delays, so it counts for each disk.
+        var flushLane = Wait()
         /// Ticks for which a lane has finished no job, or the metadata log has had no room.
         var stalledTicks = 0
         /// By how much the tick itself is late. That is how a process sees its own pauses.
@@ -76,13 +78,18 @@ struct Fitness {
 
     mutating func tick(_ seen: Waits) {
         waits = seen
+        var slowDiskWait: Int64 = 0
         for index in disks.indices {
-            disks[index].addSecond(waiting: seen.disks[index].milliseconds)
+            let wait = max(seen.disks[index].milliseconds, seen.flushLane.milliseconds)
+            disks[index].addSecond(waiting: wait)
+            if disks[index].isSlow { slowDiskWait = max(slowDiskWait, wait) }
         }
-        loops.addSecond(waiting: seen.loop.milliseconds)
+        // A disk that blocks writes stops threads only while they write, so their quiet proves nothing afterwards.
+        loops.addSecond(waiting: max(seen.loop.milliseconds, loops.isSlow ? slowDiskWait : 0))
         let late = max(seen.lateMilliseconds, 0)
         for second in 1...min(1 + late / 1000, Self.longestPause) {
-            pauses.addSecond(waiting: min(second * 1000, late))
+            pauses.addSecond(
+                waiting: max(min(second * 1000, late), pauses.isSlow ? slowDiskWait : 0))
         }
         if longestTicks < Self.hangTicks { othersWork = false }
         if !needsSurvey { doubtCount = nil }

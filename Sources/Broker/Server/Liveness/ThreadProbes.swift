@@ -61,6 +61,8 @@ final class ThreadProbes {
             .max { ($0.milliseconds, $0.ticks) < ($1.milliseconds, $1.ticks) } ?? Wait()
     }
 
+    var durabilityLane: Wait { probes.first { $0.lane == .durability }?.wait ?? Wait() }
+
     /// The longest current wait for a lane.
     var laneTicks: Int { probes.filter { $0.lane != nil }.map(\.overdueTicks).max() ?? 0 }
 
@@ -76,7 +78,7 @@ final class ThreadProbes {
             if let lane = probe.lane, let count = counter?.finishedCount(of: lane),
                 exchange(&probe.finishedCount, with: count) != count
             {
-                probe.wait.excuse()
+                probe.wait.excuse(at: scope.loop.now)
             }
             if probe.wait.isRunning { continue }
             let done = scope.signal { [loop = scope.loop] in probe.wait.end(at: loop.now) }

@@ -20,7 +20,9 @@ struct Wait {
     mutating func tick() { if isRunning { ticks += 1 } }
 
     /// The probe waits in a queue that moves, so its wait so far does not count.
-    mutating func excuse() { ticks = 0 }
+    mutating func excuse(at now: MonotonicTime) {
+        if isRunning { (start, ticks, lastMilliseconds) = (now, 0, 0) }
+    }
 
     mutating func end(at now: MonotonicTime) {
         guard let start = start.take() else { return }

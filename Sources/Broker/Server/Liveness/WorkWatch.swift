@@ -151,7 +151,7 @@ final class WorkWatch: Sendable {
         }
         state.threads.tick()
         let waits = Fitness.Waits(
-            disks: disks, loop: state.threads.slowestLoop,
+            disks: disks, loop: state.threads.slowestLoop, flushLane: state.threads.durabilityLane,
             stalledTicks: max(state.stalledTicks, state.threads.laneTicks),
             lateMilliseconds: scope.loop.now.milliseconds(since: due))
         state.fitness.tick(waits)

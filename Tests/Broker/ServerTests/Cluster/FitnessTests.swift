@@ -69,6 +69,16 @@ struct FitnessTests {
         #expect(broker.fitness.stutters && !broker.fitness.limps(0))
     }
 
+    @Test("a broker that paused stays out for as long as its disk is slow")
+    func pausesFromDisk() {
+        var broker = Broker()
+        broker.run(seconds: 3, late: 3000)
+        broker.run(seconds: 60, syncs: 2000)
+        #expect(broker.fitness.stutters)
+        broker.run(seconds: 25)
+        #expect(!broker.fitness.stutters)
+    }
+
     @Test("a hang ends with its wait, and leaves no verdict")
     func oneHang() {
         var broker = Broker()
