@@ -213,16 +213,13 @@ package final class Broker: Sendable {
                 node: configuration.nodeID, epoch: epoch,
                 interval: configuration.quorum.heartbeatMilliseconds, member: member,
                 offline: { [storage] in storage.offlineDirectoryIDs },
-                cordoned: { [storage, view = partitions.view] in
-                    storage.cordonedPlaces(view.now.settings).map { storage.directoryIDs[$0] }
-                        .filter { !storage.offlineDirectoryIDs.contains($0) }
-                }, log: world.log) : nil
+                cordoned: Self.cordonedDirectories(of: storage, partitions.view), log: world.log)
+            : nil
         heartbeats?.start()
         watches = heartbeats.map {
             ClusterWatches(storage, member, $0, partitions, network, epoch: epoch)
         }
-        self.clusterID = clusterID
-        nodeID = configuration.nodeID
+        (self.clusterID, nodeID) = (clusterID, configuration.nodeID)
         listeners = zip(configuration.listeners, bound).map { listener, bound in
             ListenerAddress(name: listener.name, host: listener.host, port: bound.endpoint.port)
         }
@@ -287,6 +284,16 @@ extension Broker {
         let listen = Once { for listener in listeners { listener.listen() } }
         member.feed.follow { _, image in
             if image.broker(node)?.incarnationID == incarnation { listen.run() }
+        }
+    }
+
+    /// Tells the ids of the log directories that are cordoned and online.
+    private static func cordonedDirectories(
+        of storage: Storage, _ view: CurrentView
+    ) -> @Sendable () -> [UUID128] {
+        {
+            storage.cordonedPlaces(view.now.settings).map { storage.directoryIDs[$0] }
+                .filter { !storage.offlineDirectoryIDs.contains($0) }
         }
     }
 
