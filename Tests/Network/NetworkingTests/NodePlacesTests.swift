@@ -54,6 +54,17 @@ struct NodePlacesTests {
         #expect(fixture.log.lines.count { $0.contains("refused the connection") } == 1)
     }
 
+    @Test("has room for another trial whenever one has ended")
+    func manyTrials() throws {
+        let fixture = try listener(limits: ConnectionLimits(maximum: 0))
+        let budget = DescriptorBudget(limit: PosixFileSystem().descriptorLimit, isForNodes: false)
+        for _ in 0...2 * budget.trials {
+            try fixture.connect().close()
+            try #require(fixture.ends.tally.wait())
+        }
+        _ = try connect(to: fixture, as: Self.node)
+    }
+
     @Test("keeps the limit of an address for nodes too")
     func address() throws {
         let fixture = try listener(limits: ConnectionLimits(maximum: 0, maximumPerAddress: 0))

@@ -77,7 +77,7 @@ package final class EventLoopGroup: Network {
         let listener = SocketListener(
             name: name, endpoint: Endpoint(host: endpoint.host, port: address.endpoint.port),
             descriptor: descriptor, loop: home, limits: limits, options: options,
-            descriptors: descriptors,
+            descriptors: descriptors, places: places,
             makeRoom: { [epollLoops] in
                 for loop in epollLoops { loop.execute { loop.closeIdlest(of: name) } }
             },

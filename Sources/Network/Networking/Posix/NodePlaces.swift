@@ -15,13 +15,23 @@ final class NodePlaces: Sendable {
     /// For the partly received requests of nodes.
     let memory: FrameMemory
     private let free: Mutex<Int>
+    /// How many more sockets may be accepted for a trial. Other loops close the oldest ones, which takes a moment.
+    private let freeTrials: Atomic<Int>
 
     /// - Parameter frameBytes: what the partly received requests of clients may take.
     init(_ descriptors: DescriptorBudget, frameBytes: Int) {
         trials = NewestConnections(limit: descriptors.trials)
         memory = FrameMemory(limit: frameBytes / 8)
         free = Mutex(descriptors.places)
+        freeTrials = Atomic(2 * descriptors.trials)
     }
+
+    var hasRoomForTrial: Bool { freeTrials.load(ordering: .relaxed) > 0 }
+
+    /// Only on the listener's loop, and only if `hasRoomForTrial`.
+    func trialBegan() { freeTrials.subtract(1, ordering: .relaxed) }
+
+    func trialEnded() { freeTrials.add(1, ordering: .relaxed) }
 
     /// Returns false if all places are taken.
     func take() -> Bool {

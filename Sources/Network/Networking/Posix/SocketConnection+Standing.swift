@@ -11,7 +11,8 @@ extension SocketConnection {
 
     /// Keeps a connection that the limits refuse until it is known whether it is a node's. On the loop, after `start`.
     func beginTrial(refusal: String) {
-        guard let places, !isClosed else { return }
+        guard let places else { return }
+        if isClosed { return places.trialEnded() }
         let end = home.now.adding(milliseconds: NodePlaces.trialMilliseconds)
         let timer = home.schedule(at: end) { [weak self] in self?.identify(asNode: false) }
         standing = .onTrial(refusal: refusal, timer)
@@ -43,6 +44,7 @@ extension SocketConnection {
         case .onTrial(_, let timer):
             home.cancel(timer)
             places?.trials.remove(self)
+            places?.trialEnded()
         case .node: places?.release()
         }
     }

@@ -32,7 +32,7 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
     private let home: EpollLoop
     private let limits: ConnectionLimits
     private let isUnlimited: Bool
-    private let holdsTrials: Bool
+    private let places: NodePlaces?
     private let descriptors: DescriptorBudget
     private let makeRoom: @Sendable () -> Void
     private var nextRoomMaking = MonotonicTime(nanoseconds: .min)
@@ -52,6 +52,7 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
     init(
         name: String, endpoint: Endpoint, descriptor: CInt, loop: EpollLoop,
         limits: ConnectionLimits, options: ListenerOptions, descriptors: DescriptorBudget,
+        places: NodePlaces?,
         makeRoom: @escaping @Sendable () -> Void,
         accepted: @escaping @Sendable (CInt, Endpoint, String?, @escaping HandlerFactory) -> Void
     ) {
@@ -60,7 +61,7 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
         self.descriptor = descriptor
         home = loop
         self.limits = limits
-        (isUnlimited, holdsTrials) = (options.isUnlimited, options.keepsPlacesForNodes)
+        (isUnlimited, self.places) = (options.isUnlimited, places)
         pendingBacklog = Mutex(options.backlog)
         self.descriptors = descriptors
         self.makeRoom = makeRoom
@@ -189,17 +190,18 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
             nextRoomMaking = home.now.adding(milliseconds: Self.pauseMilliseconds)
             makeRoom()
         }
+        let mayTry = places?.hasRoomForTrial == true
         var trial: String?
         if socket >= descriptors.full {
             let reason = "the node needs the remaining file descriptors itself (ulimit -n)"
-            guard holdsTrials, socket < descriptors.exhausted else {
+            guard mayTry, socket < descriptors.exhausted else {
                 logRefusal(of: peer, reason)
                 return System.close(socket)
             }
             trial = reason
         }
         var refusal = acquire(peer, isOnTrial: trial != nil)
-        if holdsTrials, let first = refusal, first.isForLackOfRoom {
+        if mayTry, let first = refusal, first.isForLackOfRoom {
             (trial, refusal) = ("\(first)", acquire(peer, isOnTrial: true))
         }
         if let refusal {
@@ -209,6 +211,7 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
             }
             return System.close(socket)
         }
+        if trial != nil { places?.trialBegan() }
         if let makeHandler { accepted(socket, peer, trial, makeHandler) }
     }
 
