@@ -46,7 +46,8 @@ struct BreakageJudgement {
     }
 
     private func checkBrokenCluster() throws(Violation) {
-        let broken = trial.suspects + (trial.stoppedNode.map { [$0.id] } ?? [])
+        // One broker has to be left to ask.
+        let broken = (trial.stoppedNode.map { [$0.id] } ?? []) + trial.suspects
         cluster.avoided = Array(broken.prefix(2))
         clients.limit = { [writes = terms.writes] timings in
             let promise = WatchedCluster.promise

@@ -4,10 +4,17 @@ internal import ApusPrimitives
 struct BesideStoppedNode: Breakage {
     let base: any Breakage
     let peer: Int
+    let runningPeers: [Int]
 
     var name: String { "beside stopped node \(peer), \(base.name)" }
 
-    var terms: BreakageTerms { base.terms.with { ($0.duration, $0.writes) = (30_000, .mayStop) } }
+    var terms: BreakageTerms {
+        base.terms.with {
+            ($0.duration, $0.writes) = (30_000, .mayStop)
+            // With two nodes left, each is as cut off as the other.
+            if base is LinkBreakage { $0.otherSuspects = runningPeers }
+        }
+    }
 
     static func all(like trial: BreakageTrial) -> [any Breakage] {
         let processes: [ProcessBreakage] = [
@@ -18,7 +25,8 @@ struct BesideStoppedNode: Breakage {
         if trial.target.hasReplica { bases.append(RunningFileBreakage("oldest.*", .removed)) }
         // Dedicated peers differ too little to try both.
         return trial.peers.suffix(trial.target.layout == .combined ? 2 : 1).flatMap { peer in
-            bases.map { Self(base: $0, peer: peer.id) }
+            let others = trial.peers.filter { $0 !== peer }.map(\.id)
+            return bases.map { Self(base: $0, peer: peer.id, runningPeers: others) }
         }
     }
 
