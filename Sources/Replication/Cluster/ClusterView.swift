@@ -81,3 +81,16 @@ package final class CurrentView: Sendable {
     package var numbered: (view: ClusterView, number: UInt64) { newest.withLock { $0 } }
     package func publish(_ next: ClusterView) { newest.withLock { $0 = (next, $0.number + 1) } }
 }
+
+extension ClusterView {
+    /// Whether another broker may lead the partition, given that this one has fenced itself.
+    package func mayHaveLost(_ partition: PartitionImage, of topic: TopicID, _ liveness: Liveness)
+        -> Bool
+    {
+        guard partition.hasSuccessor(of: settings.nodeID) else { return false }
+        return !liveness.isOnlyStalled
+            || !image.needs(
+                settings.nodeID, for: partition, of: topic,
+                brokerMinimum: settings.topicDefaults.minInSyncReplicas)
+    }
+}

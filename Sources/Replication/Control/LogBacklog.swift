@@ -1,11 +1,5 @@
 internal import ApusPrimitives
 
-/// The log of one replica. Its name alone may be that of an earlier or a later topic.
-struct LogName: Sendable, Equatable {
-    let partition: TopicPartition
-    let topicID: TopicID
-}
-
 /// Orders the file work on a broker's set of logs, and cuts it into short batches. Performs no I/O.
 ///
 /// States: *idle*, *waiting* (there is work, and none of it runs), *running* one batch, and *abandoned*. Inputs: logs

@@ -1,6 +1,5 @@
 package import ApusMetadata
 package import ApusPrimitives
-internal import ApusSettings
 package import ApusWireProtocol
 package import Synchronization
 
@@ -50,17 +49,8 @@ package final class Liveness: Sendable {
         isSelfFenced && state.withLock { $0.doubts != [.alone] }
     }
 
-    /// Whether another broker may lead the partition, given that this one has fenced itself.
-    package func mayHaveLost(_ partition: PartitionImage, of topic: TopicID, in view: ClusterView)
-        -> Bool
-    {
-        let node = view.settings.nodeID
-        guard partition.hasSuccessor(of: node) else { return false }
-        return state.withLock { $0.doubts != [.stalled] }
-            || !view.image.needs(
-                node, for: partition, of: topic,
-                brokerMinimum: view.settings.topicDefaults.minInSyncReplicas)
-    }
+    /// It has fenced itself for no other reason than a stall, so the controller has not fenced it.
+    var isOnlyStalled: Bool { state.withLock { $0.doubts == [.stalled] } }
 
     /// Returns whether this has changed `isSelfFenced`.
     package func set(_ doubt: Doubt, _ holds: Bool) -> Bool {

@@ -57,7 +57,7 @@ extension OffsetFetchRequest: GuardedRequest {
             response.topics = Self.refusals(topics ?? [], .groupAuthorizationFailed)
             return .refused(response)
         }
-        // Whoever names a topic hears that it is refused: without a word he would begin anew.
+        // A client that names a topic gets an error for it. Otherwise it would reset its offsets.
         let ofOne = refuseTopics(access)
         let refused = access.takeRefused(from: &groups, .describe) { .group($0.groupId) }
         let ofGroups = Dictionary(

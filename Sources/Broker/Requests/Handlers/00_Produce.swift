@@ -163,7 +163,7 @@ final class ProduceHandler: Sendable {
                 guard let topic, let partition = topic[PartitionIndex($0.index)] else {
                     return false
                 }
-                return view.liveness.mayHaveLost(partition, of: topic.id, in: cluster)
+                return cluster.mayHaveLost(partition, of: topic.id, view.liveness)
             }
         }
         guard mayHaveMoved else { return false }

@@ -67,7 +67,7 @@ package final class AnswerRules: Sendable {
         // If the topic is missing here, the rest of the cluster may have created it.
         guard let known = cluster.image.topic(named: topic) else { return true }
         return known.partitions.contains {
-            view.liveness.mayHaveLost($0, of: known.id, in: cluster)
+            cluster.mayHaveLost($0, of: known.id, view.liveness)
         }
     }
 

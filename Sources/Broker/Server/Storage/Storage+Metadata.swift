@@ -9,7 +9,7 @@ internal import LogCore
 extension Storage {
     /// The directory at `path`, where the cluster's metadata log is or, in a new cluster, is to be.
     ///
-    /// The metadata must not begin anew beside logs that are there: their topics would be unknown.
+    /// The metadata must not start empty beside existing logs: their topics would be unknown.
     /// Those of an embedded store are adopted.
     ///
     /// - Parameter isCopy: this node is only a broker, and fetches what its log lacks from the quorum.
