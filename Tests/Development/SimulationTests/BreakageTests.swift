@@ -31,7 +31,7 @@ struct BreakageTests {
             "slow, pauses of 3000 ms",
             "beside stopped node",
             "during bulk deletion, killed",
-            "nearly full, stop alone, /data/watched-0/oldest.*",
+            "nearly full, stop alone, /data/watched-0/middle.*",
             "synced, slow, syncs of 3000 ms",
             "synced, a power cut, and the node was stopped before",
             "running, /data/watched-0/oldest.* removed",

@@ -19,7 +19,8 @@ struct NearlyFull: Breakage {
 
     static func all(like trial: BreakageTrial) -> [any Breakage] {
         guard trial.target.hasReplica else { return [] }
-        let files = ["oldest.*", "middle.log", "*"].flatMap { name -> [any Breakage] in
+        // The oldest segment has far smaller records than the rest, so a refill overestimates its size.
+        let files = ["middle.*", "middle.log", "*"].flatMap { name -> [any Breakage] in
             let running = RunningFileBreakage(name, .removed)
             return [
                 running,
