@@ -13,7 +13,7 @@ internal import ApusWireProtocol
 /// While a broker is unreachable, it joins no in-sync set here that can do without it. So no election gives it a
 /// partition that its followers could not fetch.
 ///
-/// While the fetcher has nothing to ask for, as on a full disk, the probe is an empty Fetch at each tick. Otherwise the
+/// While the fetcher has nothing to ask for, as on a full or slow disk, the probe is an empty Fetch at each tick. Otherwise the
 /// leader would take this broker for one that cannot reach it (`Handovers`).
 ///
 /// For its fetcher's loop only.

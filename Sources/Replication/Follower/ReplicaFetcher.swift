@@ -208,11 +208,16 @@ final class ReplicaFetcher {
             })
     }
 
-    /// nil while a request is under way, or a commit may wait for this broker: then its silence must show.
+    /// nil while a request is under way, or a commit may wait for this broker: then its silence must show. A wait
+    /// for a slow disk is not silence, because the broker judges that itself, beside its peers.
     private func idleFetch() -> FetchRequest? {
-        guard requestsInFlight == 0, !followed.isEmpty, case let image = view.now.image,
-            followed.keys.allSatisfy({ image.partition($0)?.isr.contains(own.id) != true })
-        else { return nil }
+        guard requestsInFlight == 0, !followed.isEmpty else { return nil }
+        let (image, isSlow) = (view.now.image, view.liveness.hasWaitedLately)
+        let isExcused = followed.keys.allSatisfy {
+            isSlow && followed[$0]?.phase == .busy
+                || image.partition($0)?.isr.contains(own.id) != true
+        }
+        guard isExcused else { return nil }
         var request = FetchRequest()
         request.setSender(own)
         request.sessionEpoch = -1

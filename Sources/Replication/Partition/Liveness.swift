@@ -41,6 +41,9 @@ package final class Liveness: Sendable {
 
     // MARK: This broker
 
+    /// The broker's own waits can explain a late Fetch.
+    package var hasWaitedLately: Bool { meanWaitMilliseconds.load(ordering: .relaxed) >= 100 }
+
     /// The broker sends writers elsewhere.
     @inline(__always) package var isSelfFenced: Bool { fenced.load(ordering: .relaxed) }
 

@@ -32,8 +32,6 @@ final class SelfFencing: Sendable {
     }
 
     private static let tickMilliseconds: Int64 = 1000
-    /// From this mean wait on, the broker's own waits can explain a late Fetch of the metadata log.
-    private static let waitingMilliseconds: Int64 = 100
 
     private let member: MetadataMember
     private let heartbeats: Heartbeats
@@ -118,8 +116,7 @@ final class SelfFencing: Sendable {
         let quorum = member.quorum
         quorum.loop.execute { [self] in
             let hasLeader = quorum.machine.hasLeader(at: quorum.loop.now)
-            let wait = view.liveness.meanWaitMilliseconds.load(ordering: .relaxed)
-            let isOnlyLate = wait >= Self.waitingMilliseconds && heartbeats.isAcknowledged
+            let isOnlyLate = view.liveness.hasWaitedLately && heartbeats.isAcknowledged
             sawController.store(hasLeader || isOnlyLate, ordering: .relaxed)
             view.liveness.hasController.store(hasLeader, ordering: .relaxed)
             isAsking.store(false, ordering: .relaxed)
