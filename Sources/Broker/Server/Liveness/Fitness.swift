@@ -8,8 +8,8 @@ internal import ApusPrimitives
 /// - *hung*: one wait has lasted four seconds, and most peers wait less than half as long. That ends with the wait.
 /// - *slow*: waits keep coming (`WaitMemory`). That ends after a back-off.
 ///
-/// Invariant: the broker gives up nothing until a survey shows a quorum that can commit without it. If that quorum is
-/// lost before another broker has taken over, it takes everything back.
+/// Invariant: the broker gives up nothing until a survey shows a quorum that can commit. Its own vote counts only while
+/// its metadata log does not wait. If that quorum is lost before another broker has taken over, it takes everything back.
 struct Fitness {
     /// What one tick has seen.
     struct Waits {
@@ -21,6 +21,8 @@ struct Fitness {
         var flushLane = Wait()
         /// Ticks for which a lane has finished no job, or the metadata log has had no room.
         var stalledTicks = 0
+        /// The metadata log waits for its lane, or for room.
+        var isMetadataLogHeldUp = false
         /// By how much the tick itself is late. That is how a process sees its own pauses.
         var lateMilliseconds: Int64 = 0
     }
@@ -42,11 +44,13 @@ struct Fitness {
         var silent: [BrokerID] = []
         var otherVoters: [BrokerID]
         var majority: Int
+        var isVoter = true
 
         /// Only a peer's contact with a controller says anything about voters that are not brokers.
-        var canCommitWithoutThisNode: Bool {
+        func canCommit(withOwnVote: Bool) -> Bool {
             let unable = silent + peers.filter { $0.waitSeconds >= Fitness.hangTicks }.map(\.id)
-            return otherVoters.count { !unable.contains($0) } >= majority
+            let own = withOwnVote && isVoter ? 1 : 0
+            return own + otherVoters.count { !unable.contains($0) } >= majority
                 && peers.contains { $0.hasController || $0.meanWaitMilliseconds == nil }
         }
     }
@@ -67,6 +71,8 @@ struct Fitness {
     private(set) var othersWork = false
     /// Surveys without a quorum since the last one with a quorum; nil while the broker may give up nothing.
     private var doubtCount: Int?
+    /// By the last survey, the quorum can do without this node.
+    private var isVoteSpare = false
 
     init(directoryCount: Int, home: Int) {
         self.home = home
@@ -109,7 +115,8 @@ struct Fitness {
         for index in disks.indices { disks[index].compare(with: means) }
         loops.compare(with: means)
         pauses.compare(with: means)
-        if survey.canCommitWithoutThisNode {
+        isVoteSpare = survey.canCommit(withOwnVote: false)
+        if survey.canCommit(withOwnVote: canVote) {
             doubtCount = 0
         } else if let count = doubtCount {
             doubtCount = isReplaced || count + 1 < Self.patience ? count + 1 : nil
@@ -156,13 +163,17 @@ struct Fitness {
 
     /// Why the node should not be the active controller; nil if it may.
     var reasonToResign: String? {
-        guard doubtCount == 0 else { return nil }
+        guard doubtCount == 0, isVoteSpare else { return nil }
         if hangs(home) { return "its disk does not respond" }
         if wantsFence { return "it is stalled" }
         return limps(home) || stutters ? "it is much slower than the other nodes" : nil
     }
 
     private var givesWay: Bool { othersWork && hasSuccessor }
+    private var canVote: Bool {
+        waits.disks[home].milliseconds < WaitMemory.slowMilliseconds && !waits.isMetadataLogHeldUp
+            && !disks[home].needsComparison
+    }
     private var memories: [WaitMemory] { disks + [loops, pauses] }
     /// The longest current wait for something that the whole broker needs.
     private var stoppedTicks: Int {

@@ -61,7 +61,7 @@ final class ThreadProbes {
             .max { ($0.milliseconds, $0.ticks) < ($1.milliseconds, $1.ticks) } ?? Wait()
     }
 
-    var durabilityLane: Wait { probes.first { $0.lane == .durability }?.wait ?? Wait() }
+    func wait(for lane: BackgroundLane) -> Wait { probes.first { $0.lane == lane }?.wait ?? Wait() }
 
     /// The longest current wait for a lane.
     var laneTicks: Int { probes.filter { $0.lane != nil }.map(\.overdueTicks).max() ?? 0 }

@@ -7,7 +7,7 @@
 /// takes three waits to become suspect. A slow part starts with the points of its back-off, and is well at none.
 struct WaitMemory {
     /// A second with a shorter wait is not slow.
-    private static let slowMilliseconds: Int64 = 500
+    static let slowMilliseconds: Int64 = 500
     /// The later seconds of a longer wait neither add nor take points.
     private static let countedMilliseconds: Int64 = 4000
     private static let (slowPoints, suspectPoints, mostPoints) = (4, 36, 48)

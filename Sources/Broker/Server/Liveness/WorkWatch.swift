@@ -151,8 +151,10 @@ final class WorkWatch: Sendable {
         }
         state.threads.tick()
         let waits = Fitness.Waits(
-            disks: disks, loop: state.threads.slowestLoop, flushLane: state.threads.durabilityLane,
+            disks: disks, loop: state.threads.slowestLoop,
+            flushLane: state.threads.wait(for: .durability),
             stalledTicks: max(state.stalledTicks, state.threads.laneTicks),
+            isMetadataLogHeldUp: state.stalledTicks + state.threads.wait(for: .quorum).ticks > 0,
             lateMilliseconds: scope.loop.now.milliseconds(since: due))
         state.fitness.tick(waits)
         publish(fitness)
@@ -187,14 +189,14 @@ final class WorkWatch: Sendable {
             let survey = Fitness.Survey(
                 ownTicks: wait, peers: result.peers, silent: result.silent,
                 otherVoters: quorum.machine.otherVoters.map(\.id),
-                majority: quorum.machine.voters.majority)
+                majority: quorum.machine.voters.majority, isVoter: quorum.machine.isVoter)
             let isReplaced = withdrawals.value.hasLeft || heartbeats.isFenced
             state.fitness.note(survey, isReplaced: isReplaced)
             if wait == Fitness.hangTicks, !fitness.othersWork || !fitness.hasSuccessor {
                 storage.world.log(
                     .warn,
                     "a log directory or a thread has not responded for \(wait) s; this broker keeps its "
-                        + "partitions until most other brokers, and a quorum without it, are known to work"
+                        + "partitions until most other brokers, and a quorum, are known to work"
                 )
             }
             reconcile()

@@ -134,6 +134,14 @@ struct FitnessTests {
         #expect(broker.fitness.reasonToResign == nil)
     }
 
+    @Test("one whose vote still works gives up its partitions, but does not resign")
+    func workingVote() {
+        var broker = Broker()
+        broker.silent = [BrokerID(3)]
+        broker.run(seconds: 3, late: 3000)
+        #expect(broker.fitness.stutters && broker.fitness.reasonToResign == nil)
+    }
+
     @Test("without a quorum it takes back what nobody has taken over", arguments: [false, true])
     func takingBack(isReplaced: Bool) {
         var broker = Broker()

@@ -92,6 +92,30 @@ struct SlowNodeTests {
         #expect(try field.blame() == [.warning])
     }
 
+    @Test("disks that are slow alike move nothing")
+    func slowAlike() throws {
+        let field = try Field(.dedicated, isSynced: true)
+        let before = field.topic.partition
+        for broker in field.cluster.brokers { broker.slowDisk(syncMilliseconds: 3000) }
+        field.cluster.avoided = []
+        for second in 0..<40 {
+            field.cluster.send(field.topic.nextRequest().request, version: 9)
+            try field.scene.pass(milliseconds: 1000)
+            try #require(field.topic.partition == before, "after \(second) s")
+        }
+    }
+
+    @Test("beside a stopped node, one with a stalled loop still votes, and so hands over")
+    func neededVoter() throws {
+        let cluster = try WatchedCluster()
+        let controller = try #require(try cluster.activeController())
+        let others = cluster.brokers.filter { $0 !== controller }
+        let topic = try WatchedTopic(in: cluster, on: others + [controller], minimumInSync: 1)
+        try cluster.stop([others[1]])
+        others[0].stall(loop: 1)
+        try cluster.scene.within(6000, "another leads") { topic.leader === controller }
+    }
+
     @Test("a slow replica that has left comes back when acks=all needs it")
     func needed() throws {
         let field = try Field(.dedicated, isSynced: true)
