@@ -53,6 +53,7 @@ extension PartitionSet {
         let now = view.now
         var replicas = now.replicas
         let opened = install(outcome, now.image, now.settings, &replicas)
+        for partition in opened { partition.noteLateOpening() }
         if !outcome.logs.isEmpty {
             view.publish(ClusterView(image: now.image, settings: now.settings, replicas: replicas))
         }

@@ -19,8 +19,10 @@ struct RefusedBatches: Sendable {
     /// Errors that say nothing about the batch.
     static let codes: [ErrorCode] = [.kafkaStorageError, .notEnoughReplicas, .notLeaderOrFollower]
     private static let (limit, milliseconds): (Int, Int64) = (16, 10_000)
+    /// For how long after a log's opening the batches may arrive that were in flight behind a refused one.
+    private static let openingMilliseconds: Int64 = 2000
 
-    /// The earliest batch of each producer.
+    /// The earliest batch of each producer. An entry without a producer stands for the first batch of each.
     private var entries: [Entry] = []
     /// The last refusal that found no room. It stands for every producer.
     private var overflow: Entry?
@@ -28,7 +30,9 @@ struct RefusedBatches: Sendable {
     var isEmpty: Bool { entries.isEmpty }
 
     mutating func note(_ header: RecordBatchHeader, _ code: ErrorCode, at now: MonotonicTime) {
-        if header.baseSequence < 0 || self.code(before: header, at: now) != nil { return }
+        if header.baseSequence < 0 || entry(of: header.producerID, before: header, at: now) != nil {
+            return
+        }
         forget(header.producerID, at: now)
         let entry = Entry(
             producer: header.producerID, epoch: header.producerEpoch, sequence: header.baseSequence,
@@ -36,19 +40,35 @@ struct RefusedBatches: Sendable {
         if entries.count < Self.limit { entries.append(entry) } else { overflow = entry }
     }
 
+    /// Batches may have been refused before the replica had a log, when there was no place to note them.
+    mutating func noteOpening(at now: MonotonicTime) {
+        entries.append(
+            Entry(
+                producer: .none, epoch: .none, sequence: 0, code: .notLeaderOrFollower,
+                end: now.adding(milliseconds: Self.openingMilliseconds)))
+    }
+
     /// Forgets the producer's batch, and those that are too old.
     mutating func forget(_ producer: ProducerID, at now: MonotonicTime) {
-        entries.removeAll { $0.producer == producer || $0.end <= now }
+        entries.removeAll { $0.producer == producer && producer != .none || $0.end <= now }
     }
 
     /// The error that an earlier batch of the same producer got.
     func code(before header: RecordBatchHeader, at now: MonotonicTime) -> ErrorCode? {
+        let own = entry(of: header.producerID, before: header, at: now)
+        return (own ?? entry(of: .none, before: header, at: now))?.code
+    }
+
+    private func entry(
+        of producer: ProducerID, before header: RecordBatchHeader, at now: MonotonicTime
+    ) -> Entry? {
         entries.first { entry in
             // Sequence numbers wrap around, so half of them count as ahead.
             let ahead = (header.baseSequence &- entry.sequence) & .max
-            return entry.producer == header.producerID && entry.epoch == header.producerEpoch
+            return entry.producer == producer
+                && (producer == .none || entry.epoch == header.producerEpoch)
                 && now < entry.end && header.baseSequence >= 0 && ahead > 0 && ahead <= .max / 2
-        }?.code
+        }
     }
 
     func overflowCode(at now: MonotonicTime) -> ErrorCode? {
@@ -86,6 +106,9 @@ extension Partition {
         else { return }
         withState { $0.refused.note(header, refusal.code, at: context.clock.monotonic()) }
     }
+
+    /// The metadata has named this replica for a while, and producers have been refused meanwhile.
+    func noteLateOpening() { withState { $0.refused.noteOpening(at: context.clock.monotonic()) } }
 
     /// The error to repeat for records that are out of order because earlier ones were refused.
     package func earlierRefusal(before records: Bytes) -> Refusal? {

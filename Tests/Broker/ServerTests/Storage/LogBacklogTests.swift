@@ -1,5 +1,6 @@
 import ApusLogEngine
 import ApusPrimitives
+import ApusRecordFormat
 import ApusTestSupport
 import ApusWireProtocol
 import Dispatch
@@ -20,7 +21,9 @@ struct LogBacklogTests {
         let broker: BrokerParts
         var view: ClusterView { broker.partitions.view.now }
 
-        init() throws { broker = try BrokerParts(background: lane) }
+        init(clock: MovableClock = MovableClock()) throws {
+            broker = try BrokerParts(background: lane, clock: clock)
+        }
 
         /// Broker 1 has the first `own` partitions, and leads them. There are more than the publication lane takes on itself.
         func createBig(_ id: TopicID, own: Int32 = 65) throws {
@@ -128,6 +131,32 @@ struct LogBacklogTests {
         try scene.settle()
         let log = try scene.view.partition("big", 0).currentLog
         #expect(log.configuration.fileDeleteDelayMilliseconds == 123)
+    }
+
+    @Test("a batch does not overtake one that came before its log was open")
+    func earlyBatch() throws {
+        let scene = try Scene(clock: MovableClock(isFrozen: true))
+        func produce(_ sequence: Int32, by producer: Int64 = 7) -> ErrorCode {
+            var builder = RecordBatchBuilder(
+                producer: .init(
+                    id: ProducerID(producer), epoch: ProducerEpoch(0), baseSequence: sequence))
+            let now = scene.broker.clock.wall()
+            builder.append(timestamp: now, key: nil, value: Bytes("\(sequence)"))
+            guard let records = try? builder.build() else { return .unknownServerError }
+            do throws(Refusal) {
+                _ = try scene.view.partition("big", 0).append(records, acks: -1, now: now)
+                return .noError
+            } catch {
+                return error.code
+            }
+        }
+        try scene.createBig(first)
+        #expect(produce(0) == .notLeaderOrFollower)
+        try scene.settle()
+        #expect([1, 0, 1].map { produce($0) } == [.notLeaderOrFollower, .noError, .noError])
+        // A producer that has outlived an earlier topic of this name has to wait only briefly.
+        scene.broker.clock.advance(milliseconds: 2000)
+        #expect(produce(40, by: 8) == .noError)
     }
 
     @Test("a deletion that is cut short is finished at the next start, though snapshots were due")
