@@ -8,8 +8,8 @@ internal import ApusWireProtocol
 /// - In any role it fetches the lost records from a replica that has them (`Refills`).
 /// - As a follower it does not fetch meanwhile, so it stays out of the in-sync set, unless acks=all needs it.
 /// - It leads only if no whole replica can, and hands over once others are in sync (`Withdrawals`). Until then it
-///   keeps consumers and followers from skipping a gap, coordinators from loading, and followers from deleting
-///   what it lacks.
+///   keeps consumers and followers from skipping a gap, coordinators from loading, its archive from growing, and
+///   followers from deleting what it lacks.
 /// - A sole replica serves what it has.
 extension Partition {
     /// Those that another replica may be able to fill.
@@ -67,7 +67,7 @@ extension Partition {
             found.mayDiffer = state.tier != nil || state.log.isCompacted
             // Readers get what comes before the first segment from the archive anyway.
             found.isArchived =
-                gap.lowerBound < state.tier?.head?.end ?? .zero
+                gap.upperBound <= state.tier?.head?.end ?? .zero
                 && gap.upperBound != (try? state.log.logStartOffset)
             (found.isDispensable, found.hasWaited) = (isDispensable(&state), hasWaited)
             return found

@@ -193,4 +193,32 @@ struct UploadTests {
         job()
         #expect(leader.takeReports().count == 1)
     }
+
+    @Test("an upload waits for lost records that may come back", arguments: [0, 3] as [Int64])
+    func lostSegment(base: Int64) throws {
+        let (scene, id) = (Scene(), TopicPartition(topic: "t", partition: PartitionIndex(0)))
+        let files = scene.world.files
+        let directory = try LogDirectory.open("/logs", world: scene.world, keepsInventory: true)
+        _ = try files.open("/logs/meta.properties", .create)
+        let log = try directory.createLog(
+            id, topicID: .random(scene.world.random), configuration: LogConfiguration())
+        let leader = try Leader(scene, log: log)
+        for _ in 0..<3 {
+            try log.roll(now: scene.clock.wall())
+            try leader.append(3)
+        }
+        func move(_ path: String, to target: String) throws {
+            try files.rename(path, to: target)
+            directory.compareWithFiles(fileCount: 100)
+            directory.adoptFileChanges()
+        }
+        let path = "/logs/t-0/" + LogFileName.name(Offset(base), .log)
+        try move(path, to: "/away")
+        try? leader.upload()
+        #expect(leader.head.end <= Offset(base))
+        try move("/away", to: path)
+        leader.elect()
+        try leader.upload()
+        #expect(try leader.offsets() == Array(0..<9))
+    }
 }

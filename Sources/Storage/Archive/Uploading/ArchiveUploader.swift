@@ -186,6 +186,7 @@ package final class ArchiveUploader: Sendable {
 
     private func measure(_ offsets: Range<Offset>) throws(LogError) -> UploadMachine.Measure {
         let stored = try log.firstStoredOffset
+        try log.requireNoGap(from: offsets.lowerBound, upTo: offsets.upperBound)
         let (first, bound) = (max(offsets.lowerBound, stored), offsets.upperBound)
         var age: Int64 = 0
         if let region = try log.storedRegion(from: first, upTo: bound),

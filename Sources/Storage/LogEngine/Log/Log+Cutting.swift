@@ -11,14 +11,26 @@ extension Log {
         }
     }
 
+    /// What is archived is final, so an upload must not skip records that may come back.
+    ///
+    /// - Throws: `corrupt` if the log has a gap among these offsets.
+    package func requireNoGap(from offset: Offset, upTo bound: Offset) throws(LogError) {
+        guard let gap = gaps.first(where: { offset < $0.upperBound && $0.lowerBound < bound })
+        else { return }
+        throw .corrupt(
+            file: "log \(topicPartition)", position: 0,
+            reason: "offset \(gap.lowerBound) is missing, and another replica may have it")
+    }
+
     /// Whole batches of one segment, from the one that reaches `offset` up to the one that reaches `bound`.
     /// nil if there are none.
     ///
-    /// - Throws: `offsetOutOfRange` if the segment of `offset` has been deleted.
+    /// - Throws: `offsetOutOfRange` if the segment of `offset` has been deleted; as `requireNoGap`.
     package func storedRegion(from offset: Offset, upTo bound: Offset) throws(LogError)
         -> FileRegion?
     {
         try withContents { (contents, _) throws(LogError) -> FileRegion? in
+            try requireNoGap(from: offset, upTo: bound)
             guard let first = contents.segmentIndex(for: offset) else {
                 throw .offsetOutOfRange(
                     requested: offset, start: contents.startOffset, end: contents.endOffset)
