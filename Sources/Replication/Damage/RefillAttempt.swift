@@ -85,7 +85,7 @@ final class RefillAttempt {
             )
             accept(below: end)
         case .copy(let offsets, let source, let acceptsDoubt):
-            compareHistory(with: source, plan) { [self] in
+            compareHistory(with: source, acceptsDoubt: acceptsDoubt, plan) { [self] in
                 begin(offsets, from: source.id, acceptsDoubt: acceptsDoubt, plan)
             }
         case .replaceLog: replaceLog()
@@ -112,12 +112,13 @@ final class RefillAttempt {
     // MARK: Copying
 
     /// Two logs that have a record of the same leader epoch at one offset have the same history up to there.
-    /// Without such a record at or after the gap's end, only a replica that is in sync is believed.
+    /// Without such a record at or after the gap's end, only a replica that is in sync is believed. One that ends
+    /// within the gap may never get further, because followers wait at a leader's gap, so it is a doubtful source.
     private func compareHistory(
-        with source: Peer, _ plan: RefillPlan, then copy: @escaping () -> Void
+        with source: Peer, acceptsDoubt: Bool, _ plan: RefillPlan, then copy: @escaping () -> Void
     ) {
         let end = (try? log.logEndOffset) ?? gap.upperBound
-        let shared = source.holdings?.run(from: gap.upperBound)?.lowerBound ?? end
+        let shared = source.holdings?.run(from: gap.upperBound)?.lowerBound
         let compare = scope.whileOpen { [self] (result: Result<Bytes, ReplicaReadError>) in
             if let header = (try? result.get()).flatMap({ try? RecordBatchHeader(reading: $0) }),
                 header.lastOffset < end, let own = try? log.leaderEpoch(of: header.lastOffset),
@@ -126,12 +127,14 @@ final class RefillAttempt {
                 if own == header.partitionLeaderEpoch { return copy() }
                 return tryNext(plan, after: source.id, .lasting, "\(GapFill.Failure.otherHistory)")
             }
-            if source.role != .outOfSync { return copy() }
+            if source.role != .outOfSync || shared == nil && acceptsDoubt { return copy() }
             tryNext(
-                plan, after: source.id, .passing, "it is out of sync, and may have another history")
+                plan, after: source.id, shared == nil ? .doubtful : .passing,
+                "it is out of sync, and may have another history")
         }
         reader.read(
-            partition, from: min(shared, end.advanced(by: -1)), at: source.id, byteCount: 1, compare
+            partition, from: min(shared ?? end, end.advanced(by: -1)), at: source.id, byteCount: 1,
+            compare
         )
     }
 

@@ -66,7 +66,7 @@ package struct RefillPlan: Sendable {
     package enum Failure: Sendable {
         /// It may work later.
         case passing
-        /// As `GapFill.Failure.doubtful`.
+        /// As `GapFill.Failure.doubtful`, or its history cannot be compared.
         case doubtful
         /// Its log has another history, or this broker may not read it as a consumer.
         case lasting

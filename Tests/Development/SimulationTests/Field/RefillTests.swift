@@ -160,4 +160,23 @@ struct RefillTests {
         try cluster.waitUntilHealthy()
         try topic.requireRecords(on: node)
     }
+
+    @Test(
+        "a follower that ends inside its leader's gap gives what it has, and catches up",
+        arguments: [0, 1])
+    func followerEndsInGap(place: Int) throws {
+        let cluster = try WatchedCluster(.dedicated)
+        let (leader, lagging) = (cluster.brokers[0], cluster.brokers[1])
+        let topic = try WatchedTopic(in: cluster, on: [leader, lagging], minimumInSync: 1)
+        try topic.write(4 * place + 2)
+        try cluster.scene.pass(milliseconds: 600)
+        try cluster.stop([lagging])
+        try topic.write(8)
+        remove([place], on: leader)
+        try waitFor("incomplete", in: cluster)
+        try start([lagging], of: cluster)
+        try cluster.waitUntilHealthy()
+        let lost = Int64(4 * place + 2)..<Int64(4 * place + 4)
+        for node in [leader, lagging] { #expect(topic.offsets(missingOn: node) == Set(lost)) }
+    }
 }
