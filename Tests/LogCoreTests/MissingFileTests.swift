@@ -303,4 +303,30 @@ private final class BrokerLog {
         rig.compare()
         #expect(base == 4 ? rig.gaps == [4..<8] : rig.log.loss?.isInterrupted == true)
     }
+
+    @Test("a round of compaction does not merge the segments around a gap that was just found")
+    func gapBeforeCompaction() throws {
+        let rig = try BrokerLog()
+        rig.log.configuration.cleanup = .compact
+        try rig.files.remove(rig.path(4, .log))
+        rig.compare()
+        _ = logError { try LogCleaner(rig.log).clean(CleaningResources(), now: rig.scene.now) }
+        try rig.restart()
+        _ = try rig.log.logEndOffset
+        #expect(rig.gaps == [4..<8])
+    }
+
+    @Test("retention passes a gap only with the segment after it")
+    func retentionAtGap() throws {
+        let rig = try BrokerLog()
+        try rig.files.remove(rig.path(4, .log))
+        rig.compare()
+        rig.log.configuration.retentionMilliseconds = -1
+        let size = Int64(try rig.log.sizeInBytes) / 3
+        for (kept, start) in [(2, 0), (1, 12)] as [(Int64, Int64)] {
+            rig.log.configuration.retentionBytes = kept * size
+            try rig.log.applyRetention(now: rig.scene.now)
+            #expect(try rig.log.logStartOffset == Offset(start))
+        }
+    }
 }

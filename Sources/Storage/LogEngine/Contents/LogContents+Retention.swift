@@ -52,7 +52,7 @@ extension LogContents {
     /// - those that end at or below the log start offset;
     /// - with `cleanup.policy=delete`, those beyond `retention.ms` or `retention.bytes`.
     ///
-    /// A segment with records at or above `highWatermark` always stays.
+    /// A segment with records at or above `highWatermark` always stays. One before a gap goes only with the next.
     ///
     /// - Parameter isEviction: the archive keeps the records, so ages count from `evictionTime`.
     mutating func countDeletable(
@@ -85,6 +85,14 @@ extension LogContents {
             if !isDeletable { break }
             excess -= size
             deletable += 1
+        }
+        // The log would start after a gap whose records may be too young to go, and its followers with it.
+        if deletable > 0, !isEviction, case let start = end(ofSegment: deletable - 1),
+            start > startOffset,
+            context.inventory?.gaps(of: partition).contains(where: { $0.upperBound == start })
+                == true
+        {
+            deletable -= 1
         }
         return deletable
     }
