@@ -262,8 +262,11 @@ package final class ReplicaMoves: Sendable {
         _ copy: Log, of source: Log, after truncations: Int, _ move: Move
     ) throws(Failure) -> Log {
         try fill(copy, from: source, move)
+        // In this order, so that a gap which is being filled shows in one of them.
+        let hasGaps = !source.gaps.isEmpty
         let count = try Self.attempt { () throws(LogError) in try source.truncationCount }
         guard count == truncations else { throw .truncated }
+        if hasGaps { throw .failed("records are missing that another replica may have") }
         let log = try Self.attempt { () throws(LogError) in
             let (end, copied) = (try source.logEndOffset, try copy.logEndOffset)
             guard copied == end else { throw .unexpectedEndOffset(expected: end, actual: copied) }

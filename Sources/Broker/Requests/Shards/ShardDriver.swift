@@ -185,9 +185,11 @@ extension ShardDriver where Shard: ~Copyable {
         // There is no log while a truncation of the last leader epoch is still under way.
         if let log = partition.log(leadingIn: generation) {
             let isAccepted = scope.submit(to: .loading, of: world.background) { [loader, cluster] in
-                Result { () throws(LogReadError) in try loader.load(log, in: cluster) }
-            } then: { [self] in
-                loaded($0, from: log)
+                let truncations = try? log.truncationCount
+                let result = Result { () throws(LogReadError) in try loader.load(log, in: cluster) }
+                return (result, truncations)
+            } then: { [self] (result, truncations) in
+                loaded(result, from: log, after: truncations)
             }
             if isAccepted { return }
         }
@@ -201,9 +203,13 @@ extension ShardDriver where Shard: ~Copyable {
         for request in requests { request() }
     }
 
-    private func loaded(_ result: Result<LoadedShard<Shard>, LogReadError>, from log: Log) {
+    /// - Parameter truncations: the log's count when the load began.
+    private func loaded(
+        _ result: Result<LoadedShard<Shard>, LogReadError>, from log: Log, after truncations: Int?
+    ) {
         switch result {
-        case .success where partition.hasGaps:
+        // The load may have skipped a gap that has been filled since.
+        case .success where partition.hasGaps || (try? log.truncationCount) != truncations:
             let reason = "records are missing that another replica may have"
             loadLater(after: .log(.corrupt(file: "\(partition.id)", position: 0, reason: reason)))
         case .success(let loaded):

@@ -19,6 +19,7 @@ extension LogContents {
         let base = found.offsets.lowerBound
         let place = segments.firstIndex { $0.baseOffset >= base } ?? activeIndex
         precondition(base < segments[activeIndex].baseOffset, "the active segment is replaced")
+        truncationCount += 1
         if segments[place].baseOffset == base { segments.remove(at: place) }
         if found.size > 0 {
             var segment = Segment(

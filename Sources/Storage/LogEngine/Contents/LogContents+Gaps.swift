@@ -134,6 +134,7 @@ extension LogContents {
             segment.transactionIndex = IndexFile(
                 path: segment.path(.txnindex), count: made.transactionIndex?.knownCount)
         }
+        truncationCount += 1
         segments.removeAll { $0.baseOffset == made.baseOffset }
         segments.insert(segment, at: segmentIndex(for: made.baseOffset).map { $0 + 1 } ?? 0)
         // Otherwise the start has been moved up on purpose.

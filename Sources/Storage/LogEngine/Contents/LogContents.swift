@@ -50,7 +50,7 @@ struct LogContents: Sendable {
     var unflushedRecords: Int64 = 0
     /// When the oldest unflushed record was appended.
     var unflushedSince: MonotonicTime?
-    /// The number of truncations so far. Work that began before the last one is void.
+    /// How often records were truncated, lost or refilled. Work that began before the last time is void.
     var truncationCount = 0
     /// The number of failed writes that were undone.
     var undoneWriteCount = 0

@@ -126,7 +126,7 @@ extension Log {
         }
     }
 
-    /// Grows with each truncation.
+    /// Grows with each truncation, and whenever a gap appears or is filled.
     package var truncationCount: Int {
         get throws(LogError) {
             try withContents { (contents, _) throws(LogError) in contents.truncationCount }
