@@ -34,7 +34,8 @@ extension Log {
     /// Puts the log under suspicion if its files differ, and returns about how many it has looked at. It does not
     /// wait for retention or compaction, whose work may look like a difference. Blocks.
     func compareWithFiles() -> Int {
-        guard let expectation else { return 1 }
+        // A log that belongs to no replica may be removed by hand, and nobody would reopen it.
+        guard isClaimed, let expectation else { return 1 }
         if loss != nil, let inventory = context.inventory { _ = updateInventory(inventory) }
         do throws(FileError) {
             let names = try context.files.list(directoryPath)
