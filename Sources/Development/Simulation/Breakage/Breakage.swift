@@ -50,6 +50,8 @@ struct BreakageTerms {
     var settling = Settling.fully
     /// The node fails work that other clients may ask for, so the health check may name it although none here suffers.
     var mayBeNamed = true
+    /// The health check must find no problem at any time.
+    var isHarmless = false
     /// Milliseconds within which the health check is content again.
     var clearing = WatchedCluster.patience
     /// Nodes that the health check may blame instead of the victim.

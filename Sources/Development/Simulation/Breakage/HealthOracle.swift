@@ -18,8 +18,8 @@ final class HealthOracle: @unchecked Sendable {
     private struct Party {
         let nodes: [Int]
         var harm: (what: String, start: MonotonicTime, end: MonotonicTime)?
-        /// The first of the checks in a row that should have named one of them.
-        var unnamedSince: MonotonicTime?
+        /// The first check during that stretch that should have named one of them.
+        var miss: (time: MonotonicTime, problems: [String])?
 
         mutating func note(_ what: String, from start: MonotonicTime, to end: MonotonicTime) {
             let earlier = harm.flatMap {
@@ -102,6 +102,9 @@ final class HealthOracle: @unchecked Sendable {
     func problems() throws(Violation) -> [Finding] {
         let asked = now
         let problems = try cluster.problems()
+        try require(
+            !trial.terms.isHarmless || problems.isEmpty,
+            "a false alarm: \(problems.map(\.sentence))")
         try requireNamed(&suspects, in: problems, asked: asked)
         try requireNamed(&stopped, in: problems, asked: asked)
         for node in cluster.nodes.map(\.id) {
@@ -135,18 +138,16 @@ final class HealthOracle: @unchecked Sendable {
         let isNamed = problems.contains {
             nodes.contains(where: $0.names) || !hasBroker && $0.label == "no controller"
         }
-        guard !isNamed, let harm = party.harm,
-            asked.milliseconds(since: harm.start) >= Self.noticing
-        else {
-            party.unnamedSince = nil
-            return
+        guard let harm = party.harm else { return }
+        if party.miss?.time ?? now < harm.start { party.miss = nil }
+        if party.miss == nil, !isNamed, asked.milliseconds(since: harm.start) >= Self.noticing {
+            party.miss = (now, problems.map(\.sentence))
         }
-        let since = party.unnamedSince.flatMap { $0 > harm.start ? $0 : nil } ?? now
-        party.unnamedSince = since
+        guard let miss = party.miss else { return }
         try require(
-            harm.end.milliseconds(since: since) <= Self.catchingUp,
-            "\(harm.what) for \(asked.milliseconds(since: harm.start)) ms, and the health check names "
-                + "none of \(nodes): \(problems.map(\.sentence))")
+            harm.end.milliseconds(since: miss.time) <= Self.catchingUp,
+            "\(harm.what) for \(miss.time.milliseconds(since: harm.start)) ms, and the health check names "
+                + "none of \(nodes): \(miss.problems)")
     }
 
     private func mayName(_ node: Int, at time: MonotonicTime) -> Bool {

@@ -1,3 +1,5 @@
+internal import ApusMetadata
+internal import ApusPrimitives
 internal import ApusWireProtocol
 
 /// A node breaks while all brokers create or delete many partitions on slow disks.
@@ -43,5 +45,11 @@ struct DuringBulkWork: Breakage {
         }
         try cluster.scene.pass(milliseconds: 1000)
         try base?.inflict(in: trial)
+    }
+
+    func conclude(in trial: BreakageTrial) throws(Violation) {
+        let first = TopicPartition(topic: Self.topic, partition: PartitionIndex(0))
+        let exists = trial.cluster.brokers.image?.partition(first) != nil
+        try require(exists == (work == .creation), "the \(work.rawValue) has not happened")
     }
 }

@@ -19,7 +19,7 @@ enum SlowBreakage: Breakage {
     var terms: BreakageTerms {
         switch self {
         case .syncs(..<1000), .pauses(..<1000, _):
-            BreakageTerms(duration: 30_000, mayBeNamed: false)
+            BreakageTerms(duration: 30_000, isHarmless: true)
         case .syncs, .pauses:
             BreakageTerms(
                 duration: 30_000, settling: .mostly, clearing: BreakageTerms.relapsingClearing)
