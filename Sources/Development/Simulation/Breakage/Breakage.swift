@@ -54,6 +54,9 @@ struct BreakageTerms {
     var isHarmless = false
     /// Milliseconds within which the health check is content again.
     var clearing = WatchedCluster.patience
+    /// Milliseconds that self-healing may add to a wait. It may move the leadership where staying would have done: a
+    /// client then needs a second of back-off and a new connection, and the watches look once a second.
+    var tolerance: Int64 = 3000
     /// Nodes that the health check may blame instead of the victim.
     var otherSuspects: [Int] = []
     /// Some records are gone from every disk.

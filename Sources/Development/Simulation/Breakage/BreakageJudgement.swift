@@ -33,7 +33,7 @@ struct BreakageJudgement {
     func endure() throws(Violation) -> BreakageOutcome {
         if !terms.destroysRecords { clients.keepReading(to: trial.topic.end) }
         if terms.duration > 0 { try checkBrokenCluster() }
-        var outcome = BreakageOutcome()
+        var outcome = BreakageOutcome(tolerance: terms.tolerance)
         outcome.repair = now.milliseconds(since: start)
         trial.repair()
         cluster.avoided = []

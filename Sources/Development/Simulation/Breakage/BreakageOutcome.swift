@@ -9,12 +9,12 @@ struct BreakageOutcome {
     var waits: [String: Int64] = [:]
     /// Acknowledged records that are on no disk.
     var lostCount = 0
+    /// See `BreakageTerms.tolerance`.
+    var tolerance: Int64 = 0
     /// Milliseconds from the breakage until the repair, and until the producers stopped.
-    var (repair, end): (Int64, Int64) = (0, 0)
+    var repair: Int64 = 0
+    var end: Int64 = 0
 
-    /// Milliseconds that self-healing may add to a wait. It may move the leadership where staying would have done: a
-    /// client then needs a second of back-off and a new connection, and the watches look once a second.
-    static let tolerance: Int64 = 3000
     static let harmless = BreakageOutcome()
 
     /// How this run was worse than one without self-healing; nil if it was not.
@@ -24,7 +24,7 @@ struct BreakageOutcome {
         }
         for (name, wait) in waits.sorted(by: { $0.key < $1.key }) {
             let other = unhealed.waits[name] ?? 0
-            if wait > other + Self.tolerance {
+            if wait > other + tolerance {
                 return "\(name) waits \(wait) ms for a write, and \(other) ms without self-healing"
             }
         }

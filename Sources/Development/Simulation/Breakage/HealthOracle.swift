@@ -32,6 +32,7 @@ final class HealthOracle: @unchecked Sendable {
     /// For how long clients have suffered in all.
     private(set) var sufferingMilliseconds: Int64 = 0
     private let trial: BreakageTrial
+    private let start: MonotonicTime
     private var suspects: Party
     private var stopped: Party
     private var lastSuffering = MonotonicTime(nanoseconds: 0)
@@ -54,6 +55,7 @@ final class HealthOracle: @unchecked Sendable {
 
     init(_ trial: BreakageTrial) {
         self.trial = trial
+        start = trial.cluster.scene.agenda.now
         suspects = Party(nodes: trial.suspects)
         stopped = Party(nodes: trial.stoppedNode.map { [$0.id] } ?? [])
         watchClients()
@@ -63,7 +65,8 @@ final class HealthOracle: @unchecked Sendable {
     // MARK: Harm
 
     func lacksCopy(_ broker: SimulatedNode) -> Bool {
-        let before = now.adding(milliseconds: -Self.longestLag)
+        // What was acknowledged before the breakage has had its time.
+        let before = max(now.adding(milliseconds: -Self.longestLag), start)
         return !trial.topic.offsets(missingOn: broker, acknowledgedBefore: before).isEmpty
     }
 

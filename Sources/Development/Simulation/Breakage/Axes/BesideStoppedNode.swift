@@ -11,14 +11,18 @@ struct BesideStoppedNode: Breakage {
     var terms: BreakageTerms {
         base.terms.with {
             ($0.duration, $0.writes) = (30_000, .mayStop)
-            // With two nodes left, each is as cut off as the other.
-            if base is LinkBreakage { $0.otherSuspects = runningPeers }
+            guard base is LinkBreakage else { return }
+            // With two nodes left, each is as cut off as the other. Both disconnect their writers for the whole outage,
+            // so a client's back-off reaches its limit.
+            $0.otherSuspects = runningPeers
+            $0.tolerance += DefaultClient.Timings.librdkafka.reconnect.upperBound
         }
     }
 
     static func all(like trial: BreakageTrial) -> [any Breakage] {
+        // No single loop stands still, because chance decides in each run which clients it has.
         let processes: [ProcessBreakage] = [
-            .disk, .space, .descriptors(bySockets: true), .loop(0, isOfQuorum: false),
+            .disk, .space, .descriptors(bySockets: true),
             .lane(.quorum), .lane(.publication), .lane(.probing), .lane(.maintenance),
         ]
         var bases: [any Breakage] = processes + SlowBreakage.severe + [LinkBreakage.isolation]

@@ -36,7 +36,8 @@ struct DuringBulkWork: Breakage {
             try cluster.scene.pass(milliseconds: 3000)
         }
         for broker in cluster.brokers { broker.slowDisk(syncMilliseconds: Self.syncMilliseconds) }
-        cluster.avoided = [trial.victim.id]
+        // The active controller would respond only when its logs are done, and hold up the health check's connection.
+        cluster.avoided = [trial.victim, try cluster.activeController()].compactMap { $0?.id }
         switch work {
         case .creation:
             let request = CreateTopicsRequest(Self.topic, partitions: Self.partitions, replicas: 3)

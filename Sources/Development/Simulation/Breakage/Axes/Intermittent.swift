@@ -13,6 +13,8 @@ struct Intermittent: Breakage {
     var terms: BreakageTerms {
         base.terms.with {
             ($0.duration, $0.settling) = (BreakageTerms.relapsingDuration, .never)
+            // A leader that was replaced keeps its clients until it finds out, although the fault may be over sooner.
+            $0.tolerance *= 2
             $0.clearing = BreakageTerms.relapsingClearing
         }
     }

@@ -9,7 +9,12 @@ enum PowerBreakage: String, Breakage, CaseIterable {
 
     var name: String { "synced, a power cut, and the node \(rawValue)" }
 
-    var terms: BreakageTerms { BreakageTerms(topicSettings: [BreakageTerms.syncedTopic]) }
+    /// A machine that stays dark does not close its clients' connections.
+    var terms: BreakageTerms {
+        BreakageTerms(
+            writes: self == .victimStaysDown ? .goOnAfterTimeout : .goOn,
+            topicSettings: [BreakageTerms.syncedTopic])
+    }
 
     func inflict(in trial: BreakageTrial) throws(Violation) {
         let (cluster, victim) = (trial.cluster, trial.victim)
