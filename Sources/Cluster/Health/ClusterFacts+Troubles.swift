@@ -62,7 +62,7 @@ extension ClusterFacts {
                 Finding(
                     label: "records lost", subject: "Broker \(broker)",
                     sentence: "broker \(broker) has lost records of \(lost.firstFew), and no other "
-                        + "broker has a replica; stop it and restore the files, or restart it to accept the loss"
+                        + "broker has them; stop it and restore the files, or restart it to accept the loss"
                 ))
         }
         return found

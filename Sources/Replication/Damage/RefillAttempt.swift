@@ -83,6 +83,10 @@ final class RefillAttempt {
                 .error,
                 "no replica of \(partition.id) has the offsets \(span(to: end)): those records are lost"
             )
+            // Removing the oldest segments everywhere is like retention, and leaves no hole.
+            if let start = try? log.logStartOffset, start < gap.lowerBound {
+                view.liveness.noteLoss(in: partition)
+            }
             accept(below: end)
         case .copy(let offsets, let source, let acceptsDoubt):
             compareHistory(with: source, acceptsDoubt: acceptsDoubt, plan) { [self] in

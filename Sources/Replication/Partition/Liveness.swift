@@ -23,6 +23,8 @@ package final class Liveness: Sendable {
         var followers: [BrokerID: Int] = [:]
         var unreachable: Set<BrokerID> = []
         var onProbation: Set<BrokerID> = []
+        /// The partitions that have given up records, with their topics' ids.
+        var losses: [TopicPartition: TopicID] = [:]
     }
 
     package static let selfFencedReason =
@@ -74,6 +76,21 @@ package final class Liveness: Sendable {
                     BrokerTrouble(.unreachableBroker, "", Int64($0.rawValue))
                 }
         }
+    }
+
+    /// No replica has some records of the partition, and consumers skip them from now on.
+    func noteLoss(in partition: Partition) {
+        state.withLock { $0.losses[partition.id] = partition.topicID }
+    }
+
+    /// The partitions of `noteLoss` that this broker still has, in order. It forgets the others.
+    package func losses(in view: ClusterView) -> [TopicPartition] {
+        let all = state.withLock { $0.losses }
+        let gone = all.filter { id, topic in
+            (try? view.replica(id.topic, id.partition.rawValue))?.topicID != topic
+        }
+        state.withLock { for id in gone.keys { $0.losses[id] = nil } }
+        return all.keys.filter { gone[$0] == nil }.sorted()
     }
 
     // MARK: Other brokers

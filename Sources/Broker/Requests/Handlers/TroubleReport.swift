@@ -50,7 +50,9 @@ struct TroubleReport: Sendable {
     }
 
     private func replicaTroubles(_ view: ClusterView) -> [BrokerTrouble] {
-        var (incomplete, lost): ([TopicPartition], [TopicPartition]) = ([], [])
+        var (incomplete, lost): ([TopicPartition], [TopicPartition]) = (
+            [], liveness.losses(in: view)
+        )
         for (id, loss) in storage.directories.flatMap(\.losses) {
             guard let count = view.image.partition(id)?.replicas.count else { continue }
             if count > 1, loss.needsRefill { incomplete.append(id) }

@@ -99,7 +99,7 @@ struct RefillTests {
         for broker in cluster.brokers { try topic.requireRecords(on: broker) }
     }
 
-    @Test("a middle segment that every replica lacks is given up")
+    @Test("a middle segment that every replica lacks is given up, and reported")
     func lostEverywhere() throws {
         let cluster = try WatchedCluster()
         let topic = try WatchedTopic(in: cluster, on: cluster.brokers)
@@ -107,7 +107,10 @@ struct RefillTests {
         try cluster.stop(cluster.brokers)
         for node in cluster.brokers { remove([1], on: node) }
         try start(cluster.brokers, of: cluster)
-        try cluster.waitUntilHealthy()
+        try cluster.until { () throws(Violation) in
+            let labels = try cluster.problems().map(\.label)
+            return Set(labels) == ["records lost"] ? nil : "the problems are \(labels)"
+        }
         for broker in cluster.brokers {
             #expect(try topic.read(from: 0, on: broker) == 4)
             try topic.requireRecords(on: broker, from: 8)
