@@ -52,7 +52,9 @@ import Testing
             try await cluster.create("t", ["local.retention.bytes": "-1"], on: [1, 2])
             try await cluster.archive(0..<20)
             let (log, head) = (try cluster.log(of: "t"), try #require(try cluster.head(of: "t")))
-            try log.evict(under: head, keepingBytes: 0, milliseconds: -1, now: Timestamp(0))
+            try log.evict(
+                under: head, keepingBytes: 0, milliseconds: -1,
+                now: ClusterTime(soleClock: Timestamp(0)))
             try cluster.removeObjects(cluster.objects(".piece"))
             #expect(try await cluster.verify(on: 1).losses.contains { !$0.isRepaired })
             try await cluster.retry(until: "the follower has repaired it") {
