@@ -11,6 +11,8 @@ internal import ApusWireProtocol
 /// Offsets are lent by their batch's header, so they include those that compaction has removed. Markers and aborted
 /// records are never lent here, but may be in a state from another leader or from before a change of isolation.
 ///
+/// A rejected offset is never empty: a member has seen its record, whatever has become of it since.
+///
 /// A record that was delivered and then deleted keeps its letter, which is the only trace of its failure. In a compacted
 /// topic nobody can tell whether a deleted offset had a record, so it counts as empty.
 struct EmptyOffsets {
@@ -42,7 +44,9 @@ struct EmptyOffsets {
     ) throws(Refusal) {
         (self.partition, self.readsCommitted) = (partition, readsCommitted)
         (isCompacted, self.contentLimit) = (partition.configuration.compacts, contentLimit)
-        let due = letters.flatMap { ($0.first.rawValue...$0.last.rawValue).map { Offset($0) } }
+        let due = letters.filter { $0.failure != .rejected }.flatMap {
+            ($0.first.rawValue...$0.last.rawValue).map { Offset($0) }
+        }
         var (content, last) = (Content.records, Offset.none)
         for offset in due {
             if offset > last {

@@ -74,13 +74,16 @@ struct ShareShapeTests {
         }
     }
 
-    @Test("offsets without a record get no letter", arguments: [false, true])
-    func emptyOffsets(copies: Bool) throws {
+    @Test(
+        "offsets without a record get no letter, unless a member has rejected their records",
+        arguments: [(false, false), (true, false), (false, true)])
+    func emptyOffsets(copies: Bool, rejects: Bool) throws {
         let queue = try ShareQueue(
             [], ["metrics.listener=127.0.0.1:0", "log.cleaner.backoff.ms=10"])
         try queue.createDeadLetterTopic()
         try queue.nameDeadLetterTopic()
         try queue.set("errors.deadletterqueue.copy.record.enable", "\(copies)")
+        try queue.set("share.delivery.count.limit", "2")
         var builder = RecordBatchBuilder(compression: .zstd)
         for key in ["a", "b", "b", "b", "c", "b"] {
             builder.append(timestamp: PosixClock().wall(), key: Bytes(key), value: Bytes(key))
@@ -90,6 +93,8 @@ struct ShareShapeTests {
         for bytes in batches { #expect(try queue.admin.produce("t", bytes).errorCode == 0) }
         let worker = try queue.worker("1")
         #expect(try worker.fetch().acquired == ["0-8×1"])
+        #expect(try worker.acknowledge(0...8, as: [2]) == .noError)
+        #expect(try worker.fetch().acquired == ["0-8×2"])
         let settings: [(String, String?)] = [
             ("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0"), ("segment.ms", "1"),
         ]
@@ -98,11 +103,13 @@ struct ShareShapeTests {
             _ = try queue.admin.produce("t", batch(["later"], key: "later"))
             return try !queue.admin.values("t", from: 0).contains("y")
         }
-        #expect(try worker.acknowledge(0...8, as: [3]) == .noError)
+        #expect(try worker.acknowledge(0...8, as: [rejects ? 3 : 2]) == .noError)
         try eventually { try queue.storedStart() == 9 }
         let letters = try queue.admin.values("dlq.t", from: 0)
-        #expect(copies ? letters == ["a", "c", "b", "z"] : letters.count == 4)
-        #expect(try queue.fixture.scrape()["kafka_server_share_dead_letters_total"] == 4)
+        #expect(copies ? letters == ["a", "c", "b", "z"] : letters.count == (rejects ? 9 : 4))
+        #expect(
+            try queue.fixture.scrape()["kafka_server_share_dead_letters_total"] == (rejects ? 9 : 4)
+        )
     }
 
     /// Works until the stored start offset is `end`. Returns the deliveries by offset.
