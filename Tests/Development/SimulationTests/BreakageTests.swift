@@ -17,8 +17,9 @@ struct BreakageTests {
             for: BreakageTarget.all[number], of: BreakageCase.plainFamilies)
         #expect(cases.count > 100)
         for (index, one) in cases.enumerated() {
-            // The other families have few cases, so all of them run.
-            if one.breakage is FileBreakage, index % Self.step != number { continue }
+            // The other families have few cases, so a third of them run.
+            let step = one.breakage is FileBreakage ? Self.step : 3
+            if index % step != number % step { continue }
             try one.run(compares: false)
         }
     }

@@ -61,6 +61,12 @@ struct FileBreakage: Breakage {
         }
     }
 
+    /// A zeroed segment keeps its size, so only a reader or the weekly check can find it.
+    func conclude(in trial: BreakageTrial) throws(Violation) {
+        guard harm == .zeroed, kind.description.hasPrefix(WatchedTopic.directory) else { return }
+        try trial.topic.requireRecords(on: trial.victim)
+    }
+
     private static func takeDown(
         in trial: BreakageTrial, _ ending: Ending, _ outage: Outage
     ) throws(Violation) {
