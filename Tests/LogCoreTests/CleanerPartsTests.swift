@@ -129,7 +129,8 @@ import Testing
             CleaningRules(
                 map: OffsetMap(
                     bytes: 240, expecting: 1, loadFactor: 0.9, secret: .init(low: 0, high: 0)),
-                now: Timestamp(time), deleteRetentionMilliseconds: 100, hasLaggingReplica: false,
+                now: ClusterTime(soleClock: Timestamp(time)), deleteRetentionMilliseconds: 100,
+                hasLaggingReplica: false,
                 decompressionLimit: 1000)
         }
         #expect(try rules(at: 10).fate(ofControl: batch, isSpent: false, mustStay: false) == .keep)
