@@ -27,6 +27,13 @@ struct RefillTests {
         }
     }
 
+    private func waitForOnlyLoss(in cluster: WatchedCluster) throws {
+        try cluster.until { () throws(Violation) in
+            let labels = try cluster.problems().map(\.label)
+            return Set(labels) == ["records lost"] ? nil : "the problems are \(labels)"
+        }
+    }
+
     private func hasStray(_ cluster: WatchedCluster) -> Bool {
         cluster.brokers.contains { $0.content.paths.contains { $0.contains("-stray/") } }
     }
@@ -107,10 +114,7 @@ struct RefillTests {
         try cluster.stop(cluster.brokers)
         for node in cluster.brokers { remove([1], on: node) }
         try start(cluster.brokers, of: cluster)
-        try cluster.until { () throws(Violation) in
-            let labels = try cluster.problems().map(\.label)
-            return Set(labels) == ["records lost"] ? nil : "the problems are \(labels)"
-        }
+        try waitForOnlyLoss(in: cluster)
         for broker in cluster.brokers {
             #expect(try topic.read(from: 0, on: broker) == 4)
             try topic.requireRecords(on: broker, from: 8)
@@ -178,7 +182,7 @@ struct RefillTests {
         remove([place], on: leader)
         try waitFor("incomplete", in: cluster)
         try start([lagging], of: cluster)
-        try cluster.waitUntilHealthy()
+        try waitForOnlyLoss(in: cluster)
         let lost = Int64(4 * place + 2)..<Int64(4 * place + 4)
         for node in [leader, lagging] { #expect(topic.offsets(missingOn: node) == Set(lost)) }
     }
