@@ -84,11 +84,9 @@ package final class Liveness: Sendable {
     }
 
     /// The partitions of `noteLoss` that this broker still has, in order. It forgets the others.
-    package func losses(in view: ClusterView) -> [TopicPartition] {
+    package func losses(among replica: (TopicPartition) -> Partition?) -> [TopicPartition] {
         let all = state.withLock { $0.losses }
-        let gone = all.filter { id, topic in
-            (try? view.replica(id.topic, id.partition.rawValue))?.topicID != topic
-        }
+        let gone = all.filter { id, topic in replica(id)?.topicID != topic }
         state.withLock { for id in gone.keys { $0.losses[id] = nil } }
         return all.keys.filter { gone[$0] == nil }.sorted()
     }

@@ -50,9 +50,8 @@ struct TroubleReport: Sendable {
     }
 
     private func replicaTroubles(_ view: ClusterView) -> [BrokerTrouble] {
-        var (incomplete, lost): ([TopicPartition], [TopicPartition]) = (
-            [], liveness.losses(in: view)
-        )
+        var incomplete: [TopicPartition] = []
+        var lost = liveness.losses { try? view.replica($0.topic, $0.partition.rawValue) }
         for (id, loss) in storage.directories.flatMap(\.losses) {
             guard let count = view.image.partition(id)?.replicas.count else { continue }
             if count > 1, loss.needsRefill { incomplete.append(id) }
