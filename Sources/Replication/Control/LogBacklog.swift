@@ -69,7 +69,7 @@ struct LogBacklog<Replacement: Sendable, Waiter: Sendable>: Sendable {
         return true
     }
 
-    /// Returns nil if a batch is running, or if there is no work. A batch may be empty.
+    /// Starts the next batch, which may be empty. Returns nil while another one runs, or if no work waits.
     ///
     /// - Parameter isWhole: the batch has no limit.
     mutating func start(isWhole: Bool = false) -> Batch? {

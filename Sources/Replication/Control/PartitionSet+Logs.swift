@@ -121,7 +121,7 @@ extension PartitionSet {
             last = (topic.id, own, log)
             let replica = Replica(
                 partition: name.partition, topicID: topic.id, directory: directory,
-                configuration: log, canBeFilled: canBeFilled(partition),
+                configuration: log, canBeFilled: partition.canRefill(node),
                 hasPeers: partition.replicas.count > 1)
             return Missing(
                 replica: replica, image: partition, position: position, configuration: own,
@@ -221,7 +221,7 @@ extension PartitionSet {
         guard log.isDamaged || partition.awaitsRefill || storage.directoryID(of: log) == nil,
             let image = now.image.partition(partition.id)
         else { return false }
-        return canBeFilled(image)
+        return image.canRefill(node)
     }
 
     private func renew(_ partition: Partition) {
@@ -229,13 +229,6 @@ extension PartitionSet {
         // The replica may have become eligible to lead while this waited.
         guard isRenewable(partition, in: now) else { return }
         replaceLog(of: partition) { storage.renew($0, now.settings) ?? $0 }
-    }
-
-    /// Another broker leads the partition, and this one's replica is neither in sync nor eligible to lead:
-    /// whatever it had, it can be made anew and filled from there.
-    private func canBeFilled(_ partition: PartitionImage) -> Bool {
-        ![node, .none].contains(partition.leader) && !partition.isr.contains(node)
-            && !partition.eligibleLeaderReplicas.contains(node)
     }
 
     /// As `Partition.replaceLog`, for a `Replacement`. Afterwards the replica fetches again, and the controller learns

@@ -11,8 +11,8 @@ package struct Replica: Sendable {
     package let directory: UUID128
     /// That of its topic, for its log.
     package let configuration: LogConfiguration
-    /// Another broker leads the partition, and this replica is not in sync: whatever it had, it can be made
-    /// anew and filled from there.
+    /// Another broker leads the partition, and this replica is not in sync: its log can be recreated
+    /// and filled from the leader.
     let canBeFilled: Bool
     /// Other brokers have replicas, too: the end of its log may never have been committed.
     let hasPeers: Bool
@@ -281,4 +281,13 @@ extension Storage {
 
     /// Logs that are named one by one.
     private static var namedLimit: Int { 20 }
+}
+
+extension PartitionImage {
+    /// Whether nobody relies on the broker's replica, so that it may lose records and fetch them again. Another
+    /// broker leads, and the replica is neither in sync nor eligible to lead.
+    func canRefill(_ broker: BrokerID) -> Bool {
+        ![broker, .none].contains(leader) && !isr.contains(broker)
+            && !eligibleLeaderReplicas.contains(broker)
+    }
 }

@@ -124,9 +124,6 @@ final class FileWatch: Sendable {
     {
         // An archive may have the records, and only a start compares the log with it.
         if partition.replicas == [node] { return isTiered ? .refused : .skipped }
-        let isReliedOn =
-            [node, .none].contains(partition.leader) || partition.isr.contains(node)
-            || partition.eligibleLeaderReplicas.contains(node)
-        return isReliedOn ? .refused : .refetched
+        return partition.canRefill(node) ? .refetched : .refused
     }
 }
