@@ -88,12 +88,14 @@ package final class ControllerChannel: ControllerAccess, Sendable {
         }
         if case .leader = quorum.machine.role {
             use(nil)
-            return local.call(request, from: origin) { [feed] result in
+            return local.call(request, from: origin) { [self] result in
                 switch result {
                 // A client that creates or deletes partitions finds this node's logs so. Forwarded requests do not
                 // wait, because their connection also carries changes of in-sync sets.
                 case .success(let response) where Request.firstThrottledVersion != nil:
-                    feed.whenLogsMatch { succeed(response) }
+                    // A client gives up at its timeout, so the response leaves a tenth earlier.
+                    let end = attempt.deadline.adding(milliseconds: -request.limitMilliseconds / 10)
+                    whenLogsMatch(orAt: end) { succeed(response) }
                 case .success(let response): succeed(response)
                 case .failure(let refusal) where refusal.code == .notController: retry(refusal)
                 case .failure: attempt.answer(result)
@@ -129,6 +131,16 @@ package final class ControllerChannel: ControllerAccess, Sendable {
             link.call(request, within: time, received)
         }
         watchLeader()
+    }
+
+    /// Calls `body` once, when this node has created and deleted its logs, or at `end`. From any thread.
+    private func whenLogsMatch(orAt end: MonotonicTime, _ body: @escaping @Sendable () -> Void) {
+        let once = Once(body)
+        feed.whenLogsMatch(once.run)
+        loop.execute { [self] in
+            let timer = loop.schedule(at: end) { once.run() }
+            feed.whenLogsMatch { [loop] in loop.execute { loop.cancel(timer) } }
+        }
     }
 
     /// Requests that wait for a controller that is silent, but not gone, move on to its successor.

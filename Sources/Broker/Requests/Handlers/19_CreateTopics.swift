@@ -4,7 +4,7 @@ package import ApusWireProtocol
 
 /// CreateTopics, versions 0 to 7: partitions and replication factor or explicit assignments,
 /// settings, and validate-only. Answered when the topics are in the metadata log and this broker
-/// serves them, so a client may produce at once; the request's timeout never comes to bear.
+/// serves them, so a client may produce at once. Many logs are waited for only within the request's timeout.
 extension CreateTopicsRequest: ForwardedRequest {
     package static var firstThrottledVersion: Int16? { 6 }
     package var limitMilliseconds: Int64 { max(Int64(timeoutMs), 1000) }

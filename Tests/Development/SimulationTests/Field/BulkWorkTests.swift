@@ -67,4 +67,23 @@ struct BulkWorkTests {
         for node in field.cluster.brokers { node.repair() }
         try field.waitUntil("big-69", exists: !isDeleting)
     }
+
+    @Test("the controller's node responds within the timeout while its logs are created or deleted")
+    func timeout() throws {
+        let field = try Field()
+        defer { field.caller.stop() }
+        let scene = field.cluster.scene
+        func expectSuccess(_ call: () throws -> Int16?) throws {
+            for node in field.cluster.brokers { node.slowDisk(syncMilliseconds: 100) }
+            let start = scene.agenda.now
+            #expect(try call() == 0)
+            #expect(scene.agenda.now.milliseconds(since: start) < 1000)
+        }
+        var (creation, deletion) = (field.creation(of: "big"), DeleteTopicsRequest("big"))
+        (creation.timeoutMs, deletion.timeoutMs) = (1000, 1000)
+        try expectSuccess { try field.caller.call(creation, version: 5)?.topics.first?.errorCode }
+        try expectSuccess {
+            try field.caller.call(deletion, version: 4)?.responses.first?.errorCode
+        }
+    }
 }
