@@ -95,6 +95,7 @@ package struct Coordinators: LeadershipObserver {
         shares.apply()
         groups.apply()
         transactions.apply()
+        verifier.replicasChanged()
         peers.markers.giveUpFenced()
         peers.verifier.giveUpFenced()
         latestOffsets.peers.giveUpFenced()

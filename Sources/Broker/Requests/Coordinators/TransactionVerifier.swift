@@ -34,6 +34,7 @@ struct TransactionVerifier: Sendable {
     private let view: CurrentView
     private let transactions: TransactionCoordinator
     private let peers: PeerDirectory
+    private let pending: PendingVerifications
     /// For requests that wait. Apart, so that another broker's silence does not stop what is coordinated here.
     private let memory: (here: MemoryAllowance, elsewhere: MemoryAllowance)
 
@@ -46,17 +47,51 @@ struct TransactionVerifier: Sendable {
         self.view = view
         self.transactions = transactions
         self.peers = peers
+        pending = PendingVerifications(view: view)
         self.memory = (MemoryAllowance(limit: memory), MemoryAllowance(limit: memory))
     }
 
     /// Nobody is asked any more.
     func stop() { peers.loop.execute { [peers] in peers.close() } }
 
-    /// Calls `answer` once, from any thread, with a code for each partition in their order.
+    /// Ends the waits of writes to partitions whose leader epoch is over. Call it after each new view.
+    func replicasChanged() { pending.endOutdated() }
+
+    /// Returns a code for each partition in their order, if these are known at once. Otherwise it returns nil, and
+    /// calls `later` once, from any thread, at the latest when a partition's leader epoch ends.
     ///
-    /// - Parameter bytes: what the caller keeps until then. While too much is kept, the answer is
-    ///   COORDINATOR_NOT_AVAILABLE at once.
-    func verify(_ question: Question, keeping bytes: Int, _ answer: @escaping Answer) {
+    /// A coordinator on this broker mostly answers at once. The caller then goes on outside of the shard's step, and
+    /// needs no other turn of its loop: librdkafka sends a request for each partition.
+    ///
+    /// - Parameters:
+    ///   - cluster: the view in which this broker leads the partitions.
+    ///   - bytes: what the caller keeps meanwhile. While too much is kept, the codes are COORDINATOR_NOT_AVAILABLE.
+    func verify(
+        _ question: Question, in cluster: ClusterView, keeping bytes: Int,
+        orElse later: @escaping Answer
+    ) -> [ErrorCode]? {
+        // Whichever side comes second finishes a pending write.
+        let meeting = Guarded<(codes: [ErrorCode]?, number: Int?)>((nil, nil))
+        submit(question, keeping: bytes) { [pending] codes in
+            let number = meeting.withLock { meeting in
+                meeting.codes = codes
+                return meeting.number
+            }
+            if let number { pending.finish(number, codes) }
+        }
+        if let codes = meeting.withLock({ $0.codes }) { return codes }
+        let number = pending.add(
+            .init(partitions: question.partitions, cluster: cluster, answer: later))
+        let codes = meeting.withLock { meeting in
+            meeting.number = number
+            return meeting.codes
+        }
+        if let codes { pending.finish(number, codes) }
+        return nil
+    }
+
+    /// Calls `answer` once, from any thread.
+    private func submit(_ question: Question, keeping bytes: Int, _ answer: @escaping Answer) {
         // No producer has so long an id, and it would hold up the questions of others on their way.
         guard question.transactionalID.fitsRecord else {
             return answer(question.all(.invalidProducerIdMapping))
@@ -71,27 +106,6 @@ struct TransactionVerifier: Sendable {
         }
         if isHere { return askHere(question, done) }
         ask(question, retries: question.adds ? Self.retries : 0, done)
-    }
-
-    /// As `verify`, but codes that are known before this returns are its result, and `later` is not called.
-    ///
-    /// A coordinator on this broker mostly answers so. The caller then goes on outside of the shard's step, and
-    /// needs no other turn of its loop: librdkafka sends a request for each partition.
-    func verifyAtOnce(_ question: Question, keeping bytes: Int, orElse later: @escaping Answer)
-        -> [ErrorCode]?
-    {
-        let meeting = Guarded<(codes: [ErrorCode]?, hasReturned: Bool)>((nil, false))
-        verify(question, keeping: bytes) { codes in
-            let isLate = meeting.withLock { meeting in
-                meeting.codes = codes
-                return meeting.hasReturned
-            }
-            if isLate { later(codes) }
-        }
-        return meeting.withLock { meeting in
-            meeting.hasReturned = true
-            return meeting.codes
-        }
     }
 
     private func ask(_ question: Question, retries: Int, _ answer: @escaping Answer) {

@@ -208,7 +208,8 @@ final class ProduceHandler: Sendable {
         _ call: Call<ProduceResponse>
     ) -> [ErrorCode]? {
         let connection = call.connection
-        let codes = verifier.verifyAtOnce(question, keeping: call.requestBytes) { [self] codes in
+        let codes = verifier.verify(question, in: append.cluster, keeping: call.requestBytes) {
+            [self] codes in
             connection.loop.execute { [self] in
                 var (append, memo) = (append, ConnectionMemo())
                 append.proofs?.answered(codes, version: call.version)

@@ -37,12 +37,15 @@ struct TxnOffsetCommitHandler: RequestHandler {
         let question = TransactionVerifier.Question(
             transactionalID: request.transactionalId, writer: writer, partitions: [id],
             adds: adds)
-        verifier.verify(question, keeping: call.requestBytes) { codes in
+        let finish: TransactionVerifier.Answer = { codes in
             let code = codes.first ?? .unknownServerError
             if code == .noError { return commit(request, by: writer, proof, call) }
             call.answer(
                 TxnOffsetCommitResponse(request, code.ofOffsetCommit(call.version)))
         }
+        let codes = verifier.verify(
+            question, in: cluster, keeping: call.requestBytes, orElse: finish)
+        if let codes { finish(codes) }
     }
 
     private func commit(
@@ -61,6 +64,7 @@ extension ErrorCode {
     fileprivate func ofOffsetCommit(_ version: Int16) -> ErrorCode {
         switch self {
         case .producerFenced: .invalidProducerEpoch
+        case .notLeaderOrFollower: .notCoordinator
         case .networkException: .coordinatorLoadInProgress
         case .concurrentTransactions: version < 5 ? .coordinatorLoadInProgress : self
         case .transactionAbortable: version < 4 ? .invalidTxnState : self

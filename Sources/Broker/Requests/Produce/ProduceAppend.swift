@@ -17,7 +17,7 @@ struct ProduceAppend: Sendable {
     }
 
     let request: FlatProduceRequest
-    private let cluster: ClusterView
+    let cluster: ClusterView
     /// Has a place for each batch that was appended or refused, in the order of the request.
     private(set) var response: FlatProduceResponse
     private(set) var failures: [Failure] = []
