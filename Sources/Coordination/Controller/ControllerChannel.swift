@@ -93,6 +93,8 @@ package final class ControllerChannel: ControllerAccess, Sendable {
                 // A client that creates or deletes partitions finds this node's logs so. Forwarded requests do not
                 // wait, because their connection also carries changes of in-sync sets.
                 case .success(let response) where Request.firstThrottledVersion != nil:
+                    // An embedded node has a deadline of its own, and does not repeat an append.
+                    guard origin.isClient else { return feed.whenLogsMatch { succeed(response) } }
                     // A client gives up at its timeout, so the response leaves a tenth earlier.
                     let end = attempt.deadline.adding(milliseconds: -request.limitMilliseconds / 10)
                     whenLogsMatch(orAt: end) { succeed(response) }
