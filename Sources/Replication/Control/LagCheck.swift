@@ -25,11 +25,12 @@ package final class LagCheck: Sendable {
     private typealias Offer = (led: Led, witnesses: [BrokerID])
 
     private final class State {
-        /// As of the metadata at `offset`, like the two sets.
+        /// As of the view with `viewNumber`, like the two sets.
         var led: [Led] = []
         var followers: Set<BrokerID> = []
         var inSync: Set<BrokerID> = []
-        var offset = Offset.none
+        /// A log that is opened late gives a new view of the same metadata.
+        var viewNumber: UInt64 = 0
         var history: FollowerHistory
         var handovers = Handovers()
         var requestsInFlight = 0
@@ -107,8 +108,8 @@ package final class LagCheck: Sendable {
     }
 
     private func tick() {
-        let (view, liveness) = (partitions.view.now, partitions.view.liveness)
-        if state.offset != view.image.provenance.offset { findFollowers(in: view) }
+        let ((view, number), liveness) = (partitions.view.numbered, partitions.view.liveness)
+        if exchange(&state.viewNumber, with: number) != number { findFollowers(in: view) }
         state.handovers.tick()
         state.history.tick(liveness.tick(expecting: state.followers), inSync: state.inSync)
         for id in liveness.putOnProbation(state.history.onProbation).sorted() {
@@ -150,9 +151,12 @@ package final class LagCheck: Sendable {
     private func findFollowers(in view: ClusterView) {
         let node = view.settings.nodeID
         state.led = view.image.topicsByName.flatMap { topic in
-            zip(view.ledPartitions(of: topic.name), topic.partitions).compactMap {
+            zip(view.partitions(of: topic.name), topic.partitions).compactMap {
                 partition, image -> Led? in
-                guard let partition, image.replicas.count > 1 else { return nil }
+                // By the metadata, because the end of a move gives no new view.
+                guard let partition, image.leader == node, image.replicas.count > 1 else {
+                    return nil
+                }
                 let followers = image.replicas.filter {
                     $0 != node && (image.isr.contains($0) || view.image.isAble($0, for: image))
                 }
@@ -161,6 +165,5 @@ package final class LagCheck: Sendable {
         }
         state.followers = Set(state.led.lazy.flatMap(\.followers))
         state.inSync = Set(state.led.lazy.flatMap(\.image.isr))
-        state.offset = view.image.provenance.offset
     }
 }

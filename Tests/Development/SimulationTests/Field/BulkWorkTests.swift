@@ -1,5 +1,6 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusRecordFormat
 import ApusWireProtocol
 import Testing
 
@@ -85,5 +86,32 @@ struct BulkWorkTests {
         try expectSuccess {
             try field.caller.call(deletion, version: 4)?.responses.first?.errorCode
         }
+    }
+
+    @Test("a silent follower leaves a partition whose log was created in the background")
+    func silentFollower() throws {
+        let cluster = try WatchedCluster()
+        let controller = try #require(try cluster.activeController())
+        let others = cluster.brokers.filter { $0 !== controller }
+        let (leader, scene) = (others[0], cluster.scene)
+        let replicas = (others + [controller]).map { Int32($0.id) }
+        var creation = CreateTopicsRequest("big", partitions: -1, replicas: -1)
+        creation.topics[0].assignments = (0..<70 as Range<Int32>).map { index in
+            .with { ($0.partitionIndex, $0.brokerIds) = (index, replicas) }
+        }
+        leader.slowDisk(syncMilliseconds: 15)
+        _ = try cluster.call(controller, creation, version: 5)
+        try scene.pass(milliseconds: 4000)
+        leader.repair()
+        scene.fabric.close(from: others[1].host, to: leader.host, port: 9092)
+        try scene.pass(milliseconds: 1000)
+        let records = RecordBatchBuilder.batch([(nil, .empty)], at: scene.agenda.clock.wall())
+        var request = ProduceRequest(records, to: "big")
+        (request.acks, request.timeoutMs) = (-1, 6000)
+        let caller = Caller(scene, to: leader)
+        caller.start()
+        defer { caller.stop() }
+        let response = try caller.call(request, version: 9)
+        #expect(response?.responses.first?.partitionResponses.first?.errorCode == 0)
     }
 }
