@@ -11,6 +11,8 @@ package final class QuorumPeers: Sendable {
 
     /// Nodes that are connected to at once. Only who is asked again and again stays.
     private static let linkLimit = 64
+    /// For so many milliseconds after a controller has left a request unanswered, others are asked who leads.
+    private static let avoidanceMilliseconds: Int64 = 6000
 
     package let network: PeerNetwork
     private let clusterID: String
@@ -29,6 +31,8 @@ package final class QuorumPeers: Sendable {
         var links: [Place: PeerLink] = [:]
         /// Which of the controllers is asked next for the leader. Each node begins with another one.
         var turn: Int
+        /// Controllers that were silent, and until when they miss their turn.
+        var avoided: [Endpoint: MonotonicTime] = [:]
 
         init(_ addresses: VoterAddresses, turn: Int) {
             (self.addresses, self.turn) = (addresses, turn)
@@ -131,8 +135,21 @@ package final class QuorumPeers: Sendable {
         }
         if known.isEmpty { return nil }
         // In turn: by chance a dead one could be asked again and again.
-        state.turn = (state.turn + 1) % known.count
+        let turns = (1...known.count).map { (state.turn + $0) % known.count }
+        state.turn = turns.first { isPrompt(known[$0]) } ?? turns[0]
         return link(to: Place(endpoint: known[state.turn], use: .quorum))
+    }
+
+    /// Whether the controller owes no response, and has not been silent lately.
+    private func isPrompt(_ endpoint: Endpoint) -> Bool {
+        state.links[Place(endpoint: endpoint, use: .quorum)]?.isIdle != false
+            && state.avoided[endpoint].map { $0 <= world.clock.monotonic() } != false
+    }
+
+    private func avoid(_ endpoint: Endpoint) {
+        let now = world.clock.monotonic()
+        state.avoided = state.avoided.filter { $0.value > now }
+        state.avoided[endpoint] = now.adding(milliseconds: Self.avoidanceMilliseconds)
     }
 
     /// - Parameters:
@@ -193,7 +210,7 @@ package final class QuorumPeers: Sendable {
         _ request: QuorumRequest, over link: PeerLink, isGuess: Bool = false,
         within milliseconds: Int64, _ answer: @escaping (Outcome) -> Void
     ) {
-        let listener = listener
+        let (listener, start) = (listener, world.clock.monotonic())
         func ask<Request: RequestMessage>(
             _ request: Request, in versions: ClosedRange<Int16>? = nil,
             _ translate: @escaping (Request.Response) throws -> QuorumAnswer
@@ -201,6 +218,7 @@ package final class QuorumPeers: Sendable {
             link.call(request, within: milliseconds, in: versions) { [self] result in
                 switch result {
                 case .success(let response):
+                    if !state.avoided.isEmpty { state.avoided[link.endpoint] = nil }
                     do {
                         let translated = try translate(response)
                         if translated.error == .inconsistentClusterId { warnOfOtherCluster(link) }
@@ -210,7 +228,11 @@ package final class QuorumPeers: Sendable {
                         answer(.failure(.disconnected))
                     }
                 case .failure(.refused): answer(.failure(.refused))
-                case .failure(.disconnected): answer(.failure(.disconnected))
+                case .failure(.disconnected):
+                    // A controller that closes the connection at once costs no time.
+                    let waited = world.clock.monotonic().milliseconds(since: start)
+                    if waited > milliseconds / 2 { avoid(link.endpoint) }
+                    answer(.failure(.disconnected))
                 case .failure(.unsupported): answer(.failure(.unsupported))
                 }
             }

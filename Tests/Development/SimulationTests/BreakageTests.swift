@@ -42,4 +42,11 @@ struct BreakageTests {
     func axis(name: String) throws {
         try #require(try Self.untidy.get().first { $0.breakage.name.hasPrefix(name) }).run()
     }
+
+    @Test("a dedicated controller that hangs costs no writer its broker")
+    func hungController() throws {
+        let target = BreakageTarget(layout: .dedicated, role: .controller)
+        let cases = try BreakageCase.all(for: target, of: [ProcessBreakage.self])
+        try #require(cases.first { $0.breakage.name == "stall, the quorum's loop" }).run()
+    }
 }

@@ -5,11 +5,24 @@ internal import ApusWireProtocol
 
 /// How a node that does not lead keeps its log like the leader's.
 extension QuorumMachine {
-    /// Asks the leader for what comes next, or anybody who leads. One request is in flight in all.
+    /// Asks the leader for what comes next, or anybody who leads. One request is in flight in all, unless
+    /// the node `seeksSuccessor`.
     package mutating func fetch(at now: MonotonicTime) {
         // The offset of a Fetch promises that everything below it is synced.
         let isReady = !mustFlush || log.flushedEnd == log.end
-        guard isReady, !isInstalling, !links.isWaiting else { return }
+        guard isReady, !isInstalling else { return }
+        if !links.isWaiting { sendNextRequest(at: now) }
+        if seeksSuccessor(at: now) { askAnyController(at: now) }
+    }
+
+    /// Nobody tells an observer of an election. So while it waits for a leader that has been silent for
+    /// long enough to be replaced, it also keeps asking the other controllers.
+    private func seeksSuccessor(at now: MonotonicTime) -> Bool {
+        guard case .follower(let current) = role, current.download == nil else { return false }
+        return now >= current.deadline && links.isSilent(current.leader.id) && links.isWaiting
+    }
+
+    private mutating func sendNextRequest(at now: MonotonicTime) {
         switch role {
         case .follower(var current):
             if current.asksOthers || !links.isReady(current.leader.id) {
@@ -115,7 +128,8 @@ extension QuorumMachine {
     private mutating func refused(
         _ sent: PeerLinks.SentRequest, _ error: ErrorCode, at now: MonotonicTime
     ) {
-        rest(sent.peer, at: now)
+        let pause = seeksSuccessor(at: now) ? settings.searchInterval : settings.retryBackoff
+        links.rest(sent.peer, until: now.adding(milliseconds: pause))
         switch sent.request {
         case .vote(let request):
             // Whoever cannot vote for this node has refused.

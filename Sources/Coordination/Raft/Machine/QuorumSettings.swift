@@ -53,6 +53,9 @@ package struct QuorumSettings: Sendable {
     /// How long a follower whose Fetch failed waits for another controller before it tries its leader again.
     /// That controller may be silent, and the leader must hear from the follower within `fetchTimeout`.
     var detourTimeout: Int64 { Int64(fetchMaxWait) + fetchTimeout / 8 }
+    /// How often an observer asks other controllers while it waits for a silent leader. It must find the
+    /// successor well before that one takes it for silent.
+    var searchInterval: Int64 { max(fetchTimeout / 8, retryBackoff) }
     /// A majority of the voters must fetch from the leader within so long.
     var quorumTimeout: Int64 { fetchTimeout + fetchTimeout / 2 }
     /// A leader makes itself known this often to a voter that does not fetch.
