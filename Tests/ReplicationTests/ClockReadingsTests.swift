@@ -123,4 +123,14 @@ struct ClockReadingsTests {
         broker.meet(0)
         #expect(broker.time == [Self.day, Self.day])
     }
+
+    @Test("a fenced broker's reading counts until another has responded", arguments: [true, false])
+    func relieved(tellsTime: Bool) {
+        var broker = Broker(own: Self.day, others: [0])
+        broker.elapsed = 2 * ClockReadings.patience
+        _ = broker.readings.brokersChanged(active: [BrokerID(1)], isAlone: false, at: broker.now)
+        #expect(broker.time == [0, Self.day])
+        broker.read(tellsTime ? Self.day : nil, from: 1)
+        #expect(broker.time == [Self.day, Self.day])
+    }
 }

@@ -46,12 +46,18 @@ package struct ClockReadings: Sendable {
     ) -> Bool {
         let before = exchange(&peers, with: Array(active.sorted().prefix(Self.peerLimit)))
         patienceEnd = isAlone ? nil : patienceEnd ?? now.adding(milliseconds: Self.patience)
-        // The last survivor keeps what it knows.
-        if isAlone || !peers.isEmpty {
-            readings = readings.filter { peers.contains($0.key) }
-            timeless.formIntersection(peers)
-        }
+        if isAlone || !peers.isEmpty { timeless.formIntersection(peers) }
+        if isAlone { readings = [:] } else { forgetFormerPeers() }
         return peers != before
+    }
+
+    /// Old readings count until the present peers have replaced them, so the last survivor keeps what it knows.
+    /// That is safe, because a reading can only make `earliest` earlier and `stamp` later.
+    private mutating func forgetFormerPeers() {
+        let present = readings.filter { peers.contains($0.key) }
+        if !present.isEmpty || !peers.isEmpty && peers.allSatisfy(timeless.contains) {
+            readings = present
+        }
     }
 
     /// - Parameter wall: the time in a response, which is negative if the broker does not tell it.
@@ -60,11 +66,12 @@ package struct ClockReadings: Sendable {
     ) {
         guard peers.contains(broker) else { return }
         // The upper bound keeps the arithmetic from overflowing.
-        guard (0..<Int64.max / 2).contains(wall.rawValue) else {
+        if (0..<Int64.max / 2).contains(wall.rawValue) {
+            readings[broker] = Self.offset(wall, now)...Self.offset(wall, min(asked, now))
+        } else {
             timeless.insert(broker)
-            return
         }
-        readings[broker] = Self.offset(wall, now)...Self.offset(wall, min(asked, now))
+        forgetFormerPeers()
     }
 
     /// It allocates nothing while the clocks agree.
