@@ -71,6 +71,20 @@ import Testing
         #expect(try PosixFileSystem().attributes(scene.path + "/" + name) == nil)
     }
 
+    @Test("creating, checking, deleting and removing a log each count as progress")
+    func upkeepSteps() throws {
+        let scene = try Scene()
+        let (directory, _) = try scene.create()
+        var steps = [0, directory.upkeepSteps]
+        _ = directory.housekeeping(now: ClusterTime(soleClock: scene.clock.wall()))
+        steps.append(directory.upkeepSteps)
+        try directory.deleteLog(scene.partition)
+        steps.append(directory.upkeepSteps)
+        directory.removeDeletedFiles()
+        steps.append(directory.upkeepSteps)
+        #expect(zip(steps, steps.dropFirst()).allSatisfy(<), "\(steps)")
+    }
+
     @Test("a log made again under a deleted one's name starts empty, also after a crash")
     func recreate() throws {
         let scene = try Scene()

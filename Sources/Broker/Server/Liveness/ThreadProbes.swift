@@ -5,6 +5,8 @@ internal import ApusWireProtocol
 /// Measures how long the threads that a broker depends on take to run an empty job: every client loop, and some lanes.
 ///
 /// Each has one job under way at most. A lane that finishes other jobs meanwhile is busy, and that is not a wait.
+/// The maintenance lane is also busy while its long jobs get from one log or file to the next.
+///
 /// For the scope's loop only.
 final class ThreadProbes {
     private final class Probe {
@@ -15,8 +17,8 @@ final class ThreadProbes {
         /// Returns false if the job is refused.
         let submit: (@escaping @Sendable () -> Void) -> Bool
         var wait = Wait()
-        /// The jobs that the lane had finished at the last tick.
-        var finishedCount = 0
+        /// The lane's `progress` at the last tick.
+        var progress = 0
 
         var overdueTicks: Int { max(wait.ticks - graceTicks, 0) }
 
@@ -37,10 +39,16 @@ final class ThreadProbes {
 
     private let scope: Scope
     private let counter: (any CountingBackgroundWork)?
+    private let upkeepSteps: () -> Int
     private let probes: [Probe]
 
-    init(loops: [any EventLoop], background: any BackgroundWork, in scope: Scope) {
+    /// - Parameter upkeepSteps: the sum of `LogDirectory.upkeepSteps`.
+    init(
+        loops: [any EventLoop], background: any BackgroundWork, in scope: Scope,
+        upkeepSteps: @escaping () -> Int
+    ) {
         self.scope = scope
+        self.upkeepSteps = upkeepSteps
         counter = background as? any CountingBackgroundWork
         probes =
             loops.enumerated().map { index, loop in
@@ -72,11 +80,16 @@ final class ThreadProbes {
         }
     }
 
+    /// A number that changes for as long as the lane gets work done.
+    private func progress(of lane: BackgroundLane) -> Int {
+        (counter?.finishedCount(of: lane) ?? 0) &+ (lane == .maintenance ? upkeepSteps() : 0)
+    }
+
     func tick() {
         for probe in probes {
             probe.wait.tick()
-            if let lane = probe.lane, let count = counter?.finishedCount(of: lane),
-                exchange(&probe.finishedCount, with: count) != count
+            if let lane = probe.lane, case let count = progress(of: lane),
+                exchange(&probe.progress, with: count) != count
             {
                 probe.wait.excuse(at: scope.loop.now)
             }

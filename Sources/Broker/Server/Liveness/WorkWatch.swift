@@ -92,7 +92,9 @@ final class WorkWatch: Sendable {
         _ partitions: PartitionSet, loops: [any EventLoop], epoch: BrokerEpoch
     ) {
         scope = Scope(on: member.quorum.loop)
-        let threads = ThreadProbes(loops: loops, background: storage.world.background, in: scope)
+        let threads = ThreadProbes(loops: loops, background: storage.world.background, in: scope) {
+            storage.directories.reduce(0) { $0 &+ $1.upkeepSteps }
+        }
         let survey = PeerSurvey(
             view: partitions.view,
             network: member.security.brokers(over: member.peers.network.sockets))

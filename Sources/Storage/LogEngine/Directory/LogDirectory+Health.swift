@@ -11,6 +11,13 @@ extension LogDirectory {
     /// attempted.
     package var isFull: Bool { context.isFull.load(ordering: .relaxed) }
 
+    /// Grows with each log that is created, deleted or checked by housekeeping, and with each deleted file that is
+    /// removed. It tells long work from work that hangs, and takes no lock.
+    package var upkeepSteps: Int {
+        context.upkeepSteps.load(ordering: .relaxed)
+            &+ context.removals.removedCount.load(ordering: .relaxed)
+    }
+
     /// Calls `body` whenever the directory goes offline or becomes full. It is called from the thread
     /// that was writing, possibly under a log's lock, so it must not block or use a log.
     package func onTrouble(_ body: @escaping @Sendable () -> Void) {

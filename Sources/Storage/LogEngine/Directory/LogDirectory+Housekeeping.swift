@@ -56,6 +56,7 @@ extension LogDirectory {
     private func attempt(_ log: Log, _ work: () throws(LogError) -> Void) {
         if isOffline { return }
         do throws(LogError) { try work() } catch { logFailure(error, of: log) }
+        context.noteUpkeepStep()
     }
 
     private func logFailure(_ error: LogError, of log: Log) {

@@ -106,6 +106,7 @@ extension LogDirectory {
             let file = try files.open(path + ".tmp", .replace)
             try file.write(PartitionMetadata.encode(log.topicID), at: 0)
             metadata.append((file, path))
+            context.noteUpkeepStep()
         }
         try synchronize(count: new.count) { [metadata] (number) throws(FileError) in
             try metadata[number].file.synchronize()
@@ -123,7 +124,11 @@ extension LogDirectory {
         count: Int, _ step: @escaping OverlappedWaits.Step
     ) throws(FileError) {
         do throws(FileError) {
-            try context.syncs.synchronize(files: count, inSteps: count, step)
+            try context.syncs.synchronize(files: count, inSteps: count) {
+                [context] (number) throws(FileError) in
+                try step(number)
+                context.noteUpkeepStep()
+            }
         } catch {
             if !error.isOutOfDescriptors { _ = context.fail(error) }
             throw error
@@ -199,5 +204,6 @@ extension LogDirectory {
     private func moveAway(_ log: Log, to name: String) throws(LogError) {
         try log.renameAndClose(to: path + "/" + name)
         state.withLock { $0.logs[log.topicPartition] = nil }
+        context.noteUpkeepStep()
     }
 }

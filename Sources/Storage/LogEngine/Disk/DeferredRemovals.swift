@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import Synchronization
 
 /// Renamed files and directories that are removed after `file.delete.delay.ms`.
 ///
@@ -18,6 +19,8 @@ final class DeferredRemovals: Sendable {
 
     private static let bound = 100_000
     private let entries = Guarded<[Entry]>([])
+    /// The files that have been removed so far.
+    let removedCount = Atomic(0)
 
     func add(_ target: Target, due: MonotonicTime) {
         entries.withLock { entries in
@@ -46,18 +49,20 @@ final class DeferredRemovals: Sendable {
         }
         for entry in due {
             do throws(FileError) {
-                try Self.remove(entry.target, files: world.files)
+                try remove(entry.target, files: world.files)
             } catch {
                 if !error.isMissing { world.log(.warn, "deferred removal failed: \(error)") }
             }
         }
     }
 
-    private static func remove(_ target: Target, files: any FileSystem) throws(FileError) {
+    private func remove(_ target: Target, files: any FileSystem) throws(FileError) {
         switch target {
-        case .file(let path): try files.remove(path)
+        case .file(let path):
+            try files.remove(path)
+            removedCount.wrappingAdd(1, ordering: .relaxed)
         case .directory(let path):
-            for name in try files.list(path) { try files.remove(path + "/" + name) }
+            for name in try files.list(path) { try remove(.file(path + "/" + name), files: files) }
             try files.removeDirectory(path)
         }
     }

@@ -31,6 +31,8 @@ package final class DirectoryContext: Sendable {
     let missingFiles = Guarded(MissingFiles())
     /// Spares appends and reads the lock of `missingFiles`.
     let hasFailedWrites = Atomic(false)
+    /// See `LogDirectory.upkeepSteps`.
+    let upkeepSteps = Atomic(0)
 
     /// - Parameters:
     ///   - volume: the directory's file system, if it can be synced as a whole.
@@ -52,6 +54,8 @@ package final class DirectoryContext: Sendable {
     var failure: FileError? { cause.withLock { $0 } }
 
     var isOffline: Bool { failed.load(ordering: .acquiring) }
+
+    func noteUpkeepStep() { upkeepSteps.wrappingAdd(1, ordering: .relaxed) }
 
     /// Throws when an earlier failure has taken the directory offline.
     package func requireOnline() throws(LogError) {
