@@ -79,7 +79,11 @@ package final class CurrentView: Sendable {
     package var now: ClusterView { newest.withLock { $0.view } }
     /// With a number above 0 that no other view has: for remembering what was looked up in it, without keeping it.
     package var numbered: (view: ClusterView, number: UInt64) { newest.withLock { $0 } }
-    package func publish(_ next: ClusterView) { newest.withLock { $0 = (next, $0.number + 1) } }
+
+    package func publish(_ next: ClusterView) {
+        newest.withLock { $0 = (next, $0.number + 1) }
+        liveness.acceptedSets.withLock { $0.forget(shownBy: next.image) }
+    }
 }
 
 extension ClusterView {
@@ -87,10 +91,22 @@ extension ClusterView {
     package func mayHaveLost(_ partition: PartitionImage, of topic: TopicID, _ liveness: Liveness)
         -> Bool
     {
-        guard partition.hasSuccessor(of: settings.nodeID) else { return false }
-        return !liveness.isOnlyStalled
-            || !image.needs(
-                settings.nodeID, for: partition, of: topic,
-                brokerMinimum: settings.topicDefaults.minInSyncReplicas)
+        let current = liveness.acceptedSets.withLock { $0.updating(partition, of: topic) }
+        // Replicas that have left since may be eligible.
+        guard
+            current.hasSuccessor(of: settings.nodeID) || partition.hasSuccessor(of: settings.nodeID)
+        else { return false }
+        return !liveness.isOnlyStalled || !isNeeded(for: current, of: topic)
+    }
+
+    /// Whether a partition can do without this broker by an in-sync set that is newer than this view.
+    package func hasUnseenSuccessor(_ liveness: Liveness) -> Bool {
+        liveness.acceptedSets.withLock { $0 }.contains(in: image) { !isNeeded(for: $0, of: $1) }
+    }
+
+    private func isNeeded(for partition: PartitionImage, of topic: TopicID) -> Bool {
+        image.needs(
+            settings.nodeID, for: partition, of: topic,
+            brokerMinimum: settings.topicDefaults.minInSyncReplicas)
     }
 }

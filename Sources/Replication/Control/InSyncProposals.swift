@@ -94,7 +94,13 @@ final class InSyncProposals {
                 missing.append(partition)
                 continue
             }
-            if let event = result.event(for: proposal) { partition.step(event) }
+            guard let event = result.event(for: proposal) else { continue }
+            if case .proposalAccepted(_, let inSync, let epoch) = event {
+                partition.context.liveness.acceptedSets.withLock {
+                    $0.note(inSync, at: epoch, of: partition.topicID, partition.id.partition)
+                }
+            }
+            partition.step(event)
         }
         return missing
     }

@@ -38,6 +38,7 @@ package final class Liveness: Sendable {
     private let state = Guarded(State())
     /// How long it has lately had to wait for its slowest part, on average.
     package let meanWaitMilliseconds = Atomic<Int64>(0)
+    let acceptedSets = Guarded(AcceptedInSyncSets())
 
     package init() {}
 

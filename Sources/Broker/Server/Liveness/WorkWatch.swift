@@ -218,7 +218,7 @@ final class WorkWatch: Sendable {
         now.isStopping = state.isStopping
         withdrawals.value.reconcile(now)
         fencing.set(.fenced, fitness.isStalled && heartbeats.isFenced)
-        fencing.set(.stalled, fitness.isStalled && withdrawals.value.hasSuccessors)
+        fencing.set(.stalled, fitness.isStalled && isReplaceable)
         view.liveness.report(troubles)
         let wantsFence = fitness.wantsFence
         if wantsFence != heartbeats.wantsFence || storage.offlineCount != state.offlineCount {
@@ -228,6 +228,11 @@ final class WorkWatch: Sendable {
         if let failure = storage.directories[home].failure {
             member.quorum.failed("the log directory of the metadata log is offline: \(failure)")
         }
+    }
+
+    /// Other brokers can take some partition of this one.
+    private var isReplaceable: Bool {
+        withdrawals.value.hasSuccessors || view.now.hasUnseenSuccessor(view.liveness)
     }
 
     /// Why all replicas of a directory leave the in-sync sets; nil if they need not.

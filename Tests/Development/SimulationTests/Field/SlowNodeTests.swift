@@ -147,4 +147,34 @@ struct SlowNodeTests {
         field.victim.repair()
         try field.cluster.waitUntilHealthy()
     }
+
+    @Test(
+        "a leader whose view stands still takes no write after a follower that rejoined has replaced it",
+        arguments: [false, true])
+    func staleView(isNeededElsewhere: Bool) throws {
+        let cluster = try WatchedCluster(.dedicated)
+        let (scene, leader, follower) = (cluster.scene, cluster.brokers[0], cluster.brokers[1])
+        let topic = try WatchedTopic(in: cluster, on: [leader, follower], minimumInSync: 1)
+        func takesWrite(acks: Int16) throws -> Bool {
+            var request = topic.nextRequest().request
+            request.acks = acks
+            return try cluster.call(leader, request, version: 9)?.responses.first?
+                .partitionResponses.first?.errorCode == 0
+        }
+        if isNeededElsewhere {
+            // The controller then moves the one partition, and does not fence the broker.
+            var sole = CreateTopicsRequest("sole", partitions: -1, replicas: -1)
+            sole.topics[0].assignments = [.with { $0.brokerIds = [Int32(leader.id)] }]
+            _ = try cluster.call(leader, sole, version: 5)
+        }
+        scene.fabric.close(from: follower.host, to: leader.host)
+        try cluster.until { (try? takesWrite(acks: -1)) == true ? nil : "the follower is in sync" }
+        try scene.pass(milliseconds: 500)
+        try #require(topic.partition?.isr.count == 1)
+
+        leader.stall(lane: .publication)
+        scene.fabric.openAll()
+        try scene.within(20_000, "the follower leads") { topic.leader === follower }
+        #expect(try !takesWrite(acks: 1))
+    }
 }
