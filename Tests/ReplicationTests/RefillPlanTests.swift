@@ -72,6 +72,22 @@ import Testing
                 == last)
     }
 
+    @Test("a replica whose history cannot be compared is used only if no other can help")
+    func incomparable() {
+        func choice(_ other: Peer, _ failures: [RefillPlan.Failure]) -> RefillPlan.Step {
+            step([peer(2, 0..<20), other], failures: [.incomparable] + failures) {
+                ($0.mayDiffer, $0.hasWaited) = (true, true)
+            }
+        }
+        #expect(choice(peer(3, nil), []) == .wait)
+        #expect(choice(peer(3), [.passing]) == .wait)
+        #expect(
+            choice(peer(3), [.doubtful]) == .copy(span(10..<20), from: peer(3), acceptsDoubt: true))
+        #expect(
+            choice(peer(3, gap: 10..<20), [])
+                == .copy(span(10..<20), from: peer(2, 0..<20), acceptsDoubt: true))
+    }
+
     @Test(
         "a repair leaves a twentieth of the disk, and what was promised to a log that still grows")
     func room() {

@@ -117,7 +117,7 @@ final class RefillAttempt {
 
     /// Two logs that have a record of the same leader epoch at one offset have the same history up to there.
     /// Without such a record at or after the gap's end, only a replica that is in sync is believed. One that ends
-    /// within the gap may never get further, because followers wait at a leader's gap, so it is a doubtful source.
+    /// within the gap may never get further, because followers wait at a leader's gap, so it is the last resort.
     private func compareHistory(
         with source: Peer, acceptsDoubt: Bool, _ plan: RefillPlan, then copy: @escaping () -> Void
     ) {
@@ -133,7 +133,7 @@ final class RefillAttempt {
             }
             if source.role != .outOfSync || shared == nil && acceptsDoubt { return copy() }
             tryNext(
-                plan, after: source.id, shared == nil ? .doubtful : .passing,
+                plan, after: source.id, shared == nil ? .incomparable : .passing,
                 "it is out of sync, and may have another history")
         }
         reader.read(

@@ -27,7 +27,9 @@ package struct ReplicaHoldings: Sendable, Equatable {
 /// - Offsets are given up only if the leader has deleted them, or if every replica says that it lacks them.
 /// - A copy that is certain to fit the log comes first, from any replica.
 /// - Otherwise the whole log is copied again, if the leader has no gap and the partition can do without this replica.
-/// - A doubtful copy comes last, once nothing better can be expected.
+/// - A doubtful copy comes next, once nothing better can be expected.
+/// - A replica whose history cannot be compared comes last, once every other replica has said that it cannot help.
+///   After an unclean election it may have other records at these offsets.
 package struct RefillPlan: Sendable {
     package struct Peer: Sendable, Equatable {
         package enum Role: Sendable { case leader, inSync, outOfSync }
@@ -66,8 +68,10 @@ package struct RefillPlan: Sendable {
     package enum Failure: Sendable {
         /// It may work later.
         case passing
-        /// As `GapFill.Failure.doubtful`, or its history cannot be compared.
+        /// As `GapFill.Failure.doubtful`.
         case doubtful
+        /// It is out of sync, and has no record in common with this log.
+        case incomparable
         /// Its log has another history, or this broker may not read it as a consumer.
         case lasting
     }
@@ -104,11 +108,10 @@ package struct RefillPlan: Sendable {
             return .copy(offsets.clamped(to: gap), from: peer, acceptsDoubt: false)
         }
         if let leader, mayCopyWholeLog(from: leader) { return .replaceLog }
-        let isLastHope =
-            circumstances.mayDiffer
-            ? circumstances.hasWaited : haveAllResponded && !failures.values.contains(.passing)
-        guard isLastHope,
+        let isFinal = haveAllResponded && !failures.values.contains(.passing)
+        guard circumstances.mayDiffer ? circumstances.hasWaited : isFinal,
             let (peer, offsets) = sources.first(where: { failures[$0.peer.id] == .doubtful })
+                ?? sources.first(where: { isFinal && failures[$0.peer.id] == .incomparable })
         else { return .wait }
         return .copy(offsets.clamped(to: gap), from: peer, acceptsDoubt: true)
     }

@@ -186,4 +186,32 @@ struct RefillTests {
         let lost = Int64(4 * place + 2)..<Int64(4 * place + 4)
         for node in [leader, lagging] { #expect(topic.offsets(missingOn: node) == Set(lost)) }
     }
+
+    @Test(
+        "a compacted log waits for a replica that is down rather than take a former leader's records"
+    )
+    func divergedFollower() throws {
+        let cluster = try WatchedCluster(.dedicated)
+        let (former, others) = (cluster.brokers[0], Array(cluster.brokers[1...]))
+        let topic = try WatchedTopic(
+            in: cluster, on: cluster.brokers, minimumInSync: 1,
+            settings: [("cleanup.policy", "compact"), ("unclean.leader.election.enable", "true")])
+        try topic.write()
+        try cluster.stop(others)
+        // The unclean election loses these, so the topic is not told of them.
+        for _ in 0..<2 { _ = try cluster.call(former, topic.nextRequest().request, version: 9) }
+        try cluster.stop([former])
+        try start(others, of: cluster)
+        try topic.write(9)
+        try cluster.until { topic.partition?.isr.count == 2 ? nil : "two are not in sync" }
+        try cluster.stop([others[1]])
+        try cluster.stop([others[0]])
+        remove([0], on: others[0])
+        try start([others[0]], of: cluster)
+        try topic.write()
+        try start([former], of: cluster)
+        try cluster.scene.pass(milliseconds: 17_000)
+        try start([others[1]], of: cluster)
+        for node in others { try topic.requireRecords(on: node) }
+    }
 }
