@@ -185,6 +185,26 @@ private final class BrokerLog {
         #expect(try rig.log.leaderEpoch(of: .zero) == .zero)
     }
 
+    @Test("a marker that is put back ends its transaction")
+    func markerPutBack() throws {
+        let rig = try BrokerLog()
+        try rig.log.append(["d"], inTransactionOf: 9, sequence: 0)
+        try rig.log.roll(now: rig.scene.now)
+        try rig.log.end(.abort, transactionOf: 9)
+        try rig.log.roll(now: rig.scene.now)
+        try rig.log.append("new")
+        let (path, away) = (rig.path(17, .log), rig.scene.directory.path + "/away")
+        try rig.restart {
+            try rig.files.rename(path, to: away)
+            try rig.files.removeIfPresent([18, 19].map { rig.path($0, .snapshot) })
+        }
+        try #require(try rig.log.lastStableOffset == Offset(16))
+        try rig.files.rename(away, to: path)
+        rig.compare()
+        #expect(rig.log.loss == nil)
+        #expect(try rig.log.committedValues() == BrokerLog.committed + ["new"])
+    }
+
     @Test("a loss is not reported once the log has deleted what came after it")
     func passed() throws {
         let rig = try BrokerLog()

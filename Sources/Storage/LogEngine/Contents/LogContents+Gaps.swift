@@ -143,13 +143,14 @@ extension LogContents {
         checkAll()
     }
 
-    /// Replays the producers again if their last replay ran across the gap that the piece has closed. It may have
-    /// missed markers, or the beginnings of transactions. This takes as long as that replay did.
-    mutating func replayProducers(across piece: GapPiece, now: Timestamp) throws(LogError) {
-        let base = piece.segment.segment.baseOffset
-        guard lastReplay.overlaps(piece.offsets), let index = segmentIndex(for: base) else {
-            return
-        }
+    /// Replays the producers again if their last replay ran across these offsets, which end a closed segment and
+    /// have come back since. It may have missed markers, or the beginnings of transactions. This takes as long as
+    /// that replay did.
+    mutating func replayProducers(across offsets: Range<Offset>, now: Timestamp) throws(LogError) {
+        guard lastReplay.overlaps(offsets),
+            let index = segmentIndex(for: offsets.upperBound.advanced(by: -1))
+        else { return }
+        let base = segments[index].baseOffset
         try removeSnapshots { $0 > base }
         do throws(LogError) {
             try rebuildTransactionIndexes(index + 1..<segments.count, now: now)

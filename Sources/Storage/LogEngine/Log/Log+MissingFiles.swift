@@ -262,6 +262,7 @@ extension Log {
                 contents.restoreStart(to: hole.lowerBound, epochs: found.epochs)
             }
             context.inventory?.update(topicPartition) { _, loss in loss.remove(found.offsets) }
+            try contents.replayProducers(across: found.offsets, now: now)
         }
         context.world.log(.info, "log \(topicPartition) has its segment \(base) again")
         context.troubleObserver.withLock { $0 }()

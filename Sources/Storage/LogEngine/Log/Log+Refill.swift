@@ -94,7 +94,7 @@ extension Log {
                     loss.keepGaps(in: piece.offsets.upperBound..<Offset(.max))
                 }
                 guard piece.offsets.upperBound == gap.upperBound else { return }
-                try contents.replayProducers(across: piece, now: now)
+                try contents.replayProducers(across: piece.offsets, now: now)
             }
             // Transaction indexes after the gap may be waiting to be rebuilt.
             context.suspect(topicPartition)
