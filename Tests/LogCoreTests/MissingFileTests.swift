@@ -300,13 +300,16 @@ private final class BrokerLog {
         #expect(try rig.log.logEndOffset == Offset(8))
     }
 
-    @Test("a directory that is put back ends the interruption")
-    func directoryPutBack() throws {
+    @Test("a directory that is put back ends the interruption", arguments: [false, true])
+    func directoryPutBack(isMissedByWrite: Bool) throws {
         let rig = try BrokerLog()
         let away = rig.scene.directory.path + "/away"
         try rig.files.rename(rig.scene.partitionPath, to: away)
+        if isMissedByWrite { _ = logError { try rig.log.roll(now: rig.scene.now) } }
         rig.compare()
+        try rig.log.reopen(lostEnd: .refused)
         #expect(rig.log.loss?.isInterrupted == true)
+        try #require(try rig.files.attributes(rig.scene.partitionPath) == nil)
         try rig.files.rename(away, to: rig.scene.partitionPath)
         try rig.log.reopen(lostEnd: .refused)
         #expect(try rig.log.committedValues() == BrokerLog.committed && rig.log.loss == nil)

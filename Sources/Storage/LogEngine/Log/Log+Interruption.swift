@@ -53,6 +53,7 @@ extension Log {
         throw .io(cause)
     }
 
+    /// - Parameter lacking: as `Interruption.lacked`. The file with the newest records is added.
     func interrupt(
         _ state: inout State, for cause: FileError, lacking: [(path: String, size: Int)]?,
         trustingBelow bound: Offset = Offset(.max)
@@ -64,6 +65,8 @@ extension Log {
         // A copy shares its partition's name, but not its place in the inventory.
         let inventory = state.directory.hasSuffix("-future") ? nil : context.inventory
         if let inventory { updateInventory(inventory, state) }
+        // A recovery without that file would create others in its place, and would not be tried again.
+        let lacked = lacking.map { $0 + placeOfNewestRecords(state) }
         let contents = state.contents.take()
         let flushed = contents.map { min($0.recoveryPoint, $0.recoveryCeiling ?? $0.recoveryPoint) }
         state.phase = .interrupted(
@@ -73,7 +76,7 @@ extension Log {
                     ?? plan.startOffset, end: contents?.endOffset ?? plan.recoveryPoint,
                 flushedEnd: flushed ?? plan.recoveryPoint,
                 trustedEnd: min(flushed ?? plan.recoveryPoint, bound),
-                truncationCount: contents?.truncationCount ?? 0, lacked: lacking))
+                truncationCount: contents?.truncationCount ?? 0, lacked: lacked))
         if let contents {
             state.highWatermarkBefore = contents.highWatermark
             state.epochBefore = contents.epochs.entries.last
@@ -87,6 +90,14 @@ extension Log {
                 + "or truncated: \(cause)")
         context.suspect(topicPartition)
         context.troubleObserver.withLock { $0 }()
+    }
+
+    /// Their segment, or the directory of a log that is not open. A log without records has none.
+    private func placeOfNewestRecords(_ state: State) -> [(path: String, size: Int)] {
+        guard let contents = state.contents else {
+            return plan.startOffset < plan.recoveryPoint ? [(state.directory, 0)] : []
+        }
+        return contents.segments.last { $0.size > 0 }.map { [($0.path(.log), $0.size)] } ?? []
     }
 
     /// Recovers an interrupted log, and creates its directory if that is gone. Blocks.

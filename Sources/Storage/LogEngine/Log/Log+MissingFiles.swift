@@ -128,11 +128,7 @@ extension Log {
             guard error.isMissing, context.isPresent else { throw .io(error) }
             state.withLock { state in
                 let lost = state.contents?.expectedSegments.filter { $0.size > 0 }
-                let hasRecords = plan.startOffset < plan.recoveryPoint
-                interrupt(
-                    &state, for: error,
-                    lacking: lost?.map { ($0.path(.log), $0.size) }
-                        ?? (hasRecords ? [(directory, 0)] : []))
+                interrupt(&state, for: error, lacking: lost?.map { ($0.path(.log), $0.size) } ?? [])
             }
             return nil
         }
