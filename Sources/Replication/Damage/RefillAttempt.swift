@@ -18,6 +18,9 @@ final class RefillAttempt {
 
     private typealias Peer = RefillPlan.Peer
 
+    /// The size of the first read, from which the gap's size is estimated. An attempt that waits for room repeats it.
+    private static let sampleBytes: Int32 = 128 << 10
+
     private let partition: Partition
     private let log: Log
     private let hasWaited: Bool
@@ -167,7 +170,8 @@ final class RefillAttempt {
                 tryNext(plan, after: source, error.isDenial ? .lasting : .passing, "\(error)")
             }
         }
-        reader.read(partition, from: fill.next, at: source, next)
+        let byteCount = fill.next == gap.lowerBound ? Self.sampleBytes : ReplicaReader.byteCount
+        reader.read(partition, from: fill.next, at: source, byteCount: byteCount, next)
     }
 
     /// - Parameter records: nil if the source gives no more. What it has given is kept.
@@ -195,7 +199,8 @@ final class RefillAttempt {
                     "log \(partition.id) has the offsets \(span(to: fill.next)) again, from broker \(source)"
                 )
                 reportProgress()
-            case .failure(let failure): fail(failure, of: source, plan, hasWritten: true)
+            case .failure(let failure):
+                fail(failure, of: source, plan, hasWritten: fill.next > gap.lowerBound)
             }
         }
     }

@@ -229,6 +229,32 @@ import Testing
         }
     }
 
+    @Test("a gap of small records in a log of large ones needs only the room that it takes")
+    func smallRecords() throws {
+        let disk = SimulatedDisk(try without([3]))
+        let log = try #require(try Self.open(disk).log(id))
+        var builder = RecordBatchBuilder()
+        let value = Bytes([UInt8](repeating: 1, count: 220))
+        builder.append(timestamp: Timestamp(1), key: nil, value: value)
+        let large = try builder.build().array
+        for _ in 0..<20 {
+            try log.append(Bytes(large), leaderEpoch: LeaderEpoch(2), now: Timestamp(1))
+        }
+        func fill(withRoom room: Int) throws {
+            // A repair leaves a twentieth of the disk.
+            disk.faults.capacity = (disk.usedBytes + room) * 20 / 19
+            var fill = try GapFill(log.gaps[0], of: log, acceptsDoubt: false)
+            try fill.append(records(3..<4))
+            disk.faults.capacity = nil
+            try fill.append(records(4..<6))
+            try fill.finish()
+        }
+        let size = records(3..<6).count
+        #expect(throws: GapFill.Failure.self) { try fill(withRoom: size / 2) }
+        try fill(withRoom: size + 50)
+        #expect(log.gaps.isEmpty)
+    }
+
     @Test("a log with a gap is not compacted")
     func noCleaning() throws {
         let directory = try Self.open(SimulatedDisk(try without([3])))

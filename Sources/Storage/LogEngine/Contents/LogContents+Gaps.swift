@@ -19,9 +19,14 @@ struct GapSurroundings: Sendable {
         epoch >= epochs.epoch(of: offset) && (nextEpoch == .none || epoch <= nextEpoch)
     }
 
-    func estimatedSize(of offsets: Range<Offset>) -> Int {
+    /// Goes by the log's records or by the gap's first ones, whichever are smaller. An estimate that is too high
+    /// can keep a gap open for good, while one that is too low ends at the next check of the room.
+    func estimatedSize(of offsets: Range<Offset>, after sample: Range<Offset>, withSize size: Int)
+        -> Int
+    {
+        let sampled = Double(size) / Double(sample.upperBound.distance(from: sample.lowerBound))
         let count = Double(offsets.upperBound.distance(from: offsets.lowerBound))
-        return Int(min(count * bytesPerOffset, Double(1 << 50)))
+        return Int(min(count * min(bytesPerOffset, sampled), Double(1 << 50)))
     }
 }
 

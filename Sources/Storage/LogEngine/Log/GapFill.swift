@@ -48,7 +48,6 @@ package struct GapFill: Sendable {
     /// - Parameters:
     ///   - offsets: they begin where the log's first gap does.
     ///   - acceptsDoubt: no better source can be expected, so `doubtful` is never thrown.
-    /// - Throws: `log(.io)` if the disk has no room for about as many bytes as such offsets take in this log.
     package init(_ offsets: Range<Offset>, of log: Log, acceptsDoubt: Bool) throws(Failure) {
         guard let gap = log.gaps.first, gap.lowerBound == offsets.lowerBound,
             offsets.upperBound <= gap.upperBound
@@ -57,19 +56,22 @@ package struct GapFill: Sendable {
         next = offsets.lowerBound
         surroundings = try Self.inLog { () throws(LogError) in try log.surroundings(of: gap) }
         if log.cleanedUpTo ?? .zero > gap.upperBound { try doubt() }
-        // In a compacted log, the number of offsets says nothing about the size.
-        let size = log.isCompacted ? 0 : surroundings.estimatedSize(of: offsets)
-        try Self.inLog { () throws(LogError) in try log.requireRoom(for: size) }
     }
 
     package var isComplete: Bool { next >= offsets.upperBound }
 
     /// Takes whole batches from the one that reaches `next` on. A partial one at the end is ignored.
+    ///
+    /// - Throws: `log(.io)` if the disk has no room for them. The first call also asks for room for the rest.
     package mutating func append(_ records: Bytes) throws(Failure) {
-        try Self.inLog { () throws(LogError) in try log.requireRoom(for: records.count) }
         let before = next
-        var batches = RecordBatches(records)
-        while !isComplete, let batch = try nextBatch(&batches) { try append(batch) }
+        var (reader, batches, end) = (RecordBatches(records), [RecordBatch](), next)
+        while end < offsets.upperBound, let batch = try nextBatch(&reader) {
+            batches.append(batch)
+            end = max(end, batch.header.nextOffset)
+        }
+        try requireRoom(for: batches.reduce(0) { $0 + $1.header.sizeInBytes }, upTo: end)
+        for batch in batches { try append(batch) }
         guard next > before else { throw .unreadable(.nothingToRead(at: next)) }
         try write { (piece, files) throws(FileError) in try piece.segment.write(files) }
     }
@@ -184,6 +186,17 @@ package struct GapFill: Sendable {
     private func doubt() throws(Failure) { if !acceptsDoubt { throw .doubtful } }
 
     // MARK: The log
+
+    /// - Parameter byteCount: of the batches from `next` to `end`.
+    private func requireRoom(for byteCount: Int, upTo end: Offset) throws(Failure) {
+        var rest = 0
+        // In a compacted log, the number of offsets says nothing about the size.
+        if next == offsets.lowerBound, next < end, end < offsets.upperBound, !log.isCompacted {
+            rest = surroundings.estimatedSize(
+                of: end..<offsets.upperBound, after: next..<end, withSize: byteCount)
+        }
+        try Self.inLog { () throws(LogError) in try log.requireRoom(for: byteCount + rest) }
+    }
 
     /// Changes the piece, if there is one, while the log's directory cannot be renamed.
     private mutating func write(
