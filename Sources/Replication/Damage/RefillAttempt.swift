@@ -3,6 +3,7 @@ internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat
+internal import ApusSettings
 internal import ApusWireProtocol
 
 /// One attempt at the beginning of a partition's first gap. It carries out what `RefillPlan` decides, on one loop.
@@ -86,8 +87,9 @@ final class RefillAttempt {
                 .error,
                 "no replica of \(partition.id) has the offsets \(span(to: end)): those records are lost"
             )
-            // Removing the oldest segments everywhere is like retention, and leaves no hole.
-            if let start = try? log.logStartOffset, start < gap.lowerBound {
+            // Removing the oldest segments everywhere is like retention, if the topic has any.
+            let isOldest = (try? log.logStartOffset) ?? gap.lowerBound >= gap.lowerBound
+            if !isOldest || !partition.configuration.deletes {
                 view.liveness.noteLoss(in: partition)
             }
             accept(below: end)
