@@ -46,14 +46,19 @@ final class RefillAttempt {
     func start() {
         // An earlier attempt's request holds only as long as its reasons do.
         partition.cancelRefillRequest()
-        let job = { @Sendable [log] () -> Range<Offset>? in
+        let job = { @Sendable [log] () -> Result<Range<Offset>?, LogError> in
             log.forgetDeletedGaps()
-            return log.gaps.first
+            do throws(LogError) { try log.dropTornEnds() } catch { return .failure(error) }
+            return .success(log.gaps.first)
         }
-        inBackground(job) { [self] first in
-            guard let first else { return completion(.progress) }
-            gap = first
-            survey(partition.otherReplicas[...], found: [])
+        inBackground(job) { [self] result in
+            switch result {
+            case .success(let first?):
+                gap = first
+                survey(partition.otherReplicas[...], found: [])
+            case .success(nil): completion(.progress)
+            case .failure(let error): wait("\(error)")
+            }
         }
     }
 

@@ -94,6 +94,7 @@ import Testing
     }
 
     private func fillGaps(of log: Log) throws {
+        try log.dropTornEnds()
         for gap in log.gaps {
             var fill = try GapFill(gap, of: log, acceptsDoubt: false)
             try fill.append(records(Int(gap.lowerBound.rawValue)..<batches.count))
@@ -149,12 +150,12 @@ import Testing
         }
     }
 
-    @Test("a segment that was cut is completed or replaced", arguments: [0, 1, 2])
+    @Test("a segment that was cut is completed or replaced", arguments: [0, 1, 2, 3])
     func shortened(halfBatches: Int) throws {
         let disk = SimulatedDisk(whole)
         try disk.open(path(3, .log), .readWrite).truncate(to: batches[3].count * halfBatches / 2)
         try withLog(on: disk) { log in
-            #expect(log.gaps == [Offset(halfBatches == 2 ? 4 : 3)..<Offset(6)])
+            #expect(log.gaps == [Offset(halfBatches >= 2 ? 4 : 3)..<Offset(6)])
             try fillGaps(of: log)
             try expectWhole(log)
         }

@@ -90,6 +90,17 @@ extension LogContents {
         }
     }
 
+    /// The closed segment in which a gap begins, if its end cannot be read.
+    mutating func tornSegment(at gap: Range<Offset>) throws(LogError) -> ExpectedSegment? {
+        guard let index = segmentIndex(for: gap.lowerBound), index < activeIndex else { return nil }
+        do throws(LogError) {
+            _ = try segments[index].findEnd(context)
+            return nil
+        } catch .corrupt {
+            return segments[index].expectation(end: end(ofSegment: index), isActive: false)
+        }
+    }
+
     /// Whether the piece still belongs in this log. It replaces a segment with the same base offset, which is
     /// empty or torn.
     func admits(_ piece: GapPiece, in gap: Range<Offset>) -> Bool {

@@ -50,7 +50,8 @@ extension LogContents {
         return Int64(hash >> 1)
     }
 
-    /// Reads the end of each closed segment that reaches past `start`. One whose end cannot be read counts as a gap.
+    /// Reads the end of each closed segment that reaches past `start`. If the end cannot be read, a gap begins after
+    /// the whole batches.
     mutating func gapsBetweenSegments(
         from start: Offset
     ) throws(LogError) -> [Range<Offset>] {
@@ -62,7 +63,13 @@ extension LogContents {
             var end = base
             do throws(LogError) {
                 end = max(try segments[index].findEnd(context), base)
-            } catch .corrupt {}
+            } catch .corrupt {
+                let whole = try context.reading { () throws(FileError) in
+                    try WholeBatches(at: base, in: directory, files)
+                }
+                // A segment with stray bytes after its last batch is copied again.
+                if whole.offsets.upperBound < next { end = whole.offsets.upperBound }
+            }
             if end < next { gaps.append(max(end, start)..<next) }
         }
         return gaps

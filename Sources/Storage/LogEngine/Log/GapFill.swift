@@ -7,7 +7,7 @@ internal import ApusRecordFormat
 /// an opening of the log removes them. A segment joins the log when it is full, or at the end (`Log.install`).
 /// The caller ends with `finish` or `discard`. All calls block; appends and reads go on meanwhile.
 ///
-/// The caller has checked that the source has the same history.
+/// The caller has checked that the source has the same history, and has called `Log.dropTornEnds`.
 package struct GapFill: Sendable {
     package enum Failure: Error, Sendable, CustomStringConvertible {
         /// The source's records may not fit the rest of this log. Either log may have dropped a tombstone or a

@@ -169,7 +169,10 @@ extension Log {
         return true
     }
 
-    private func dropLostRecords(of segment: ExpectedSegment) throws(LogError) {
+    /// Keeps the whole batches of a closed segment. The rest of its offsets become a gap.
+    ///
+    /// - Precondition: `restructuring` is held.
+    func dropLostRecords(of segment: ExpectedSegment) throws(LogError) {
         let found = try wholeBatches(at: segment.offsets.lowerBound)
         if found.size >= segment.size { return }
         try releaseJournal(below: segment.offsets.upperBound)

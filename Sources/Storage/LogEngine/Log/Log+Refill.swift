@@ -35,6 +35,22 @@ extension Log {
         if let inventory = context.inventory { _ = updateInventory(inventory) }
     }
 
+    /// Truncates the segments that were found torn at the opening, so that readers get from their whole batches to
+    /// whatever follows. Call it before a gap is filled or given up. Blocks.
+    package func dropTornEnds() throws(LogError) {
+        try restructure { () throws(LogError) in
+            for gap in gaps {
+                let torn = try withContents { (contents, _) throws(LogError) in
+                    try contents.tornSegment(at: gap)
+                }
+                guard let torn else { continue }
+                // Its indexes have to be rebuilt.
+                context.suspect(topicPartition)
+                try dropLostRecords(of: torn)
+            }
+        }
+    }
+
     /// For a log that has been truncated to `end`.
     func forgetGaps(from end: Offset) {
         if gaps.isEmpty { return }

@@ -122,6 +122,42 @@ struct RefillTests {
         #expect(!hasStray(cluster))
     }
 
+    @Test("the oldest segment of a compacted topic is reported too if every replica lacks it")
+    func compactedStartLost() throws {
+        let cluster = try WatchedCluster()
+        let topic = try WatchedTopic(
+            in: cluster, on: cluster.brokers, settings: [("cleanup.policy", "compact")])
+        try topic.write(6)
+        try cluster.stop(cluster.brokers)
+        for node in cluster.brokers { remove([0], on: node) }
+        try start(cluster.brokers, of: cluster)
+        try waitForOnlyLoss(in: cluster)
+        for broker in cluster.brokers { try topic.requireRecords(on: broker, from: 4) }
+    }
+
+    @Test("of a segment that is torn on every replica, all keep the longest part")
+    func tornEverywhere() throws {
+        let cluster = try WatchedCluster()
+        let topic = try WatchedTopic(in: cluster, on: cluster.brokers)
+        try topic.write(14)
+        try cluster.stop(cluster.brokers)
+        for (node, eighths) in zip(cluster.brokers, [3, 7, 1]) {
+            node.change { disk in
+                let path = disk.segments(in: WatchedTopic.directory)[1]
+                let content = disk.content(path) ?? []
+                disk.replace(path, with: Array(content.prefix(content.count * eighths / 8)))
+            }
+        }
+        try start(cluster.brokers, of: cluster)
+        try waitForOnlyLoss(in: cluster)
+        for broker in cluster.brokers {
+            #expect(topic.offsets(missingOn: broker) == [7])
+            #expect(try topic.read(from: 4, on: broker) != nil)
+            try topic.requireRecords(on: broker, from: 8)
+            #expect(try topic.fetch(from: 7, on: broker)?.errorCode == 0)
+        }
+    }
+
     @Test("a repair without room waits and says so", arguments: [false, true])
     func noRoom(isUnreadable: Bool) throws {
         let cluster = try WatchedCluster(.dedicated)
