@@ -339,6 +339,18 @@ private final class BrokerLog {
         #expect(rig.gaps == [4..<8])
     }
 
+    @Test("compaction that has met a truncated segment goes on once the gap is closed")
+    func compactionAfterGap() throws {
+        let rig = try BrokerLog()
+        rig.log.configuration.cleanup = .compact
+        try rig.truncate(rig.path(4, .log), to: 9)
+        let cleaner = LogCleaner(rig.log)
+        try #require(logError { try cleaner.clean(CleaningResources(), now: rig.scene.now) } != nil)
+        rig.compare()
+        rig.log.acceptGaps()
+        #expect(try cleaner.clean(CleaningResources(), now: rig.scene.now) != nil)
+    }
+
     @Test("retention passes a gap only with the segment after it")
     func retentionAtGap() throws {
         let rig = try BrokerLog()

@@ -10,6 +10,11 @@ extension Log {
         return false
     }
 
+    /// Lets the cleaner try an uncleanable log again. Call it when damaged or missing records have been dealt with.
+    func resumeCleaning() {
+        cleaning.withLock { if case .uncleanable = $0.state { $0.state = .resting } }
+    }
+
     /// The last round's report; nil if there was none since the start.
     package var lastCleaning: CleaningReport? { cleaning.withLock { $0.last } }
 

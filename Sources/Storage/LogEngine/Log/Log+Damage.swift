@@ -101,9 +101,7 @@ extension Log {
                 try part.file.write(batches.slice(0..<count), at: found.position)
             }
             try context.committing { () throws(FileError) in try part.file.synchronize() }
-            cleaning.withLock { record in
-                if case .uncleanable(.corrupt) = record.state { record.state = .resting }
-            }
+            resumeCleaning()
             return .repaired(byteCount: count)
         }
     }

@@ -181,6 +181,7 @@ extension Log {
                 if lostEnd == .skipped, loss.holes.isEmpty { loss.isAccepted = true }
             }
         }
+        resumeCleaning()
         context.world.log(
             .warn,
             "log \(topicPartition) is in use again"

@@ -187,6 +187,7 @@ extension Log {
             }
             return lost
         }
+        resumeCleaning()
         if !lost.isEmpty { reportLoss(of: [lost]) }
         try context.committing { () throws(FileError) in
             try context.files.removeIfPresent(
@@ -263,6 +264,7 @@ extension Log {
             context.inventory?.update(topicPartition) { _, loss in loss.remove(found.offsets) }
             try contents.replayProducers(across: found.offsets, now: now)
         }
+        resumeCleaning()
         context.world.log(.info, "log \(topicPartition) has its segment \(base) again")
         context.troubleObserver.withLock { $0 }()
         return true

@@ -112,6 +112,7 @@ extension Log {
                 guard piece.offsets.upperBound == gap.upperBound else { return }
                 try contents.replayProducers(across: piece.offsets, now: now)
             }
+            resumeCleaning()
             // Transaction indexes after the gap may be waiting to be rebuilt.
             context.suspect(topicPartition)
             return true
