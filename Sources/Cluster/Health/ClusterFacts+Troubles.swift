@@ -55,15 +55,16 @@ extension ClusterFacts {
                 Finding(
                     label: "incomplete", subject: "Broker \(broker)",
                     sentence: "broker \(broker) lacks records of \(incomplete.firstFew); it copies "
-                        + "them from a replica that has them, so start every broker that is down"))
+                        + "them from a replica that has them, so start every broker that is down. "
+                        + "If no replica has them, restore the files or restart broker \(broker)"))
         }
         if !lost.isEmpty {
             found.append(
                 Finding(
                     label: "records lost", subject: "Broker \(broker)",
                     sentence: "broker \(broker) has lost records of \(lost.firstFew), and no other "
-                        + "broker has them; stop it and restore the files, or restart it to accept the loss"
-                ))
+                        + "broker has them; restore the files on every replica, each while its broker is "
+                        + "stopped, or restart broker \(broker) to accept the loss"))
         }
         return found
     }
