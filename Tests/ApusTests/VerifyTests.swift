@@ -298,6 +298,25 @@ enum OldMessages {
         #expect(apus("log", "verify", "--compacted", logs.path).code == .success)
     }
 
+    @Test("a batch that compaction has emptied begins no transaction", arguments: [true, false])
+    func emptiedBatch(isEmpty: Bool) throws {
+        let producer = RecordBatchBuilder.Producer(
+            id: ProducerID(1), epoch: ProducerEpoch(0), baseSequence: 0)
+        var data = RecordBatchBuilder(producer: producer, isTransactional: true)
+        if !isEmpty { data.append(timestamp: Timestamp(1), key: nil, value: nil) }
+        var marker = RecordBatchBuilder(
+            baseOffset: Offset(1),
+            producer: .init(id: producer.id, epoch: producer.epoch, baseSequence: -1),
+            isTransactional: true, isControl: true)
+        marker.append(.endTransaction(.abort, coordinatorEpoch: 0), timestamp: Timestamp(1))
+        let place = try Place()
+        try PosixFileSystem().createDirectory(place.path + "/t-0")
+        let batches = try data.build().array + marker.build().array
+        try place.write(Bytes(batches), to: "t-0/00000000000000000000.log")
+        let output = apus("log", "verify", place.path + "/t-0").output
+        #expect(output.contains("no entry for the transaction") == !isEmpty, "\(output)")
+    }
+
     @Test("what a crash leaves of a cleaning is unclean", arguments: ["cleaned", "swap"])
     func leftovers(suffix: String) throws {
         let logs = try OwnLogs()

@@ -58,6 +58,8 @@ struct TransactionCheck {
         expected = header.nextOffset
         guard header.hasProducerID, header.attributes.isTransactional else { return }
         if !header.attributes.isControl {
+            // The transaction of a batch that compaction has emptied is over, and its marker may be gone.
+            guard header.recordCount > 0 else { return }
             if open[header.producerID] == nil { open[header.producerID] = header.baseOffset }
             return
         }
