@@ -70,6 +70,9 @@ struct CostsScenario: Scenario {
 
     private static let units = ["instructions", "allocations", "bytes"]
     private static let (blocks, blockSize) = (40, StoreLoop.blockSize)
+    /// Without valgrind, a block of requests fits into one turn of the loop. With it, the usual turn would end after a
+    /// number of requests that depends on the machine's speed, and each turn has its own cost.
+    private static let loopSettings = ["num.network.threads=1", "internal.network.turn.ms=60000"]
 
     func run(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure] {
         var baselines: [Operation: [Double]] = [:]
@@ -144,10 +147,10 @@ struct CostsScenario: Scenario {
         _ operation: Operation, _ blocks: Int, _ tool: [String], _ directory: String,
         _ bench: Workbench
     ) throws(BenchmarkFailed) {
-        var settings = [
-            "num.network.threads=1", "offsets.topic.num.partitions=1",
-            "transaction.state.log.num.partitions=1",
-        ]
+        var settings =
+            Self.loopSettings + [
+                "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1",
+            ]
         if operation == .guardedProduce { settings += KafkaClient.guardedSettings }
         let broker = try Served(bench.spawnBroker(in: directory, settings, under: tool))
         try waitForReserve(in: directory)
@@ -200,7 +203,7 @@ struct CostsScenario: Scenario {
     private func runThree(
         _ operation: Operation, _ blocks: Int, _ tool: [String], _: String, _ bench: Workbench
     ) throws(BenchmarkFailed) {
-        func settings(of _: Int) -> [String] { ["num.network.threads=1"] }
+        func settings(of _: Int) -> [String] { Self.loopSettings }
         try bench.withThreeNodes(settings: settings, under: tool) {
             (cluster) throws(BenchmarkFailed) in
             let leader = try cluster.createTopic("t", partitions: 1)[0]

@@ -37,6 +37,10 @@ extension ConfigurationKey {
             update: .clusterWide, effect: .onlyFromFile,
             "The number of event loops that serve connections; one per processor by default."),
         .init(
+            "internal.network.turn.ms", .int, default: nil, limit: .between(1, 60_000), .low,
+            isInternal: true,
+            "For measurements: how long the requests of one connection may keep others waiting."),
+        .init(
             "socket.send.buffer.bytes", .int, default: "-1", limit: .atLeast(-1), .high,
             "The socket send buffer of each connection; -1 lets the kernel decide."),
         .init(

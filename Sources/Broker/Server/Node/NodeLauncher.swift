@@ -41,7 +41,10 @@ package struct NodeLauncher {
         let limits = ConnectionLimits(configuration)
         let memory = MemoryShares(configuration, of: memoryBytes)
         let loops = configuration.networkThreads ?? PosixProcess.processorCount
-        return try withNetwork(loops: loops, world, limits, memory.network) {
+        let turn = configuration.layers.values.optionalInt64("internal.network.turn.ms")
+        return try withNetwork(
+            loops: loops, world, limits, memory.network, turnMilliseconds: turn.map { Int($0) }
+        ) {
             (network) throws(StartError) in
             try Broker.start(
                 configuration, world: world, network: network, connectionLimits: limits,
@@ -52,12 +55,14 @@ package struct NodeLauncher {
     /// Creates the event loops for `start`, and shuts them down if it throws.
     private func withNetwork(
         loops: Int, _ world: World, _ limits: ConnectionLimits = ConnectionLimits(),
-        _ memory: NetworkMemory = NetworkMemory(),
+        _ memory: NetworkMemory = NetworkMemory(), turnMilliseconds: Int? = nil,
         start: (any Network) throws(StartError) -> any RunningNode
     ) throws(StartError) -> any RunningNode {
         let network: EventLoopGroup
         do throws(NetworkError) {
-            network = try EventLoopGroup(count: loops, world: world, limits: limits, memory: memory)
+            network = try EventLoopGroup(
+                count: loops, world: world, limits: limits, memory: memory,
+                turnMilliseconds: turnMilliseconds)
         } catch {
             throw StartError(error)
         }

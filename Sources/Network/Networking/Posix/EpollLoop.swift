@@ -35,9 +35,6 @@ protocol ReadinessSource: AnyObject {
     /// The memory of a longer list of jobs or connections is not kept for the next turn.
     private static let spareCount = 256
     static let vectorsACall = 256
-    /// How long the requests of one connection may take in a turn, before others have theirs and answers
-    /// leave.
-    static let nanosecondsATurn: Int64 = 2_000_000
 
     private struct Inbox {
         var jobs: [QueuedJob] = []
@@ -48,6 +45,9 @@ protocol ReadinessSource: AnyObject {
     let log: any LogSink
     /// For lines that peers cause.
     let peerLog: RateLimitedLog
+    /// How long the requests of one connection may take in a turn, before others have theirs and answers
+    /// leave.
+    let nanosecondsATurn: Int64
     private let clock: any Clock
     private let poller: Poller
     private let inbox = Mutex(Inbox())
@@ -89,12 +89,13 @@ protocol ReadinessSource: AnyObject {
 
     /// - Parameter keptBytes: memory that connections may keep together; see `KeptMemory`.
     init(
-        name: String, world: World, peerLog: RateLimitedLog, keptBytes: Int
+        name: String, world: World, peerLog: RateLimitedLog, keptBytes: Int, turnMilliseconds: Int
     ) throws(NetworkError) {
         self.name = name
         self.clock = world.clock
         self.log = world.log
         self.peerLog = peerLog
+        nanosecondsATurn = Int64(turnMilliseconds) * 1_000_000
         kept = KeptMemory(limit: keptBytes)
         turnBegan = world.clock.monotonic()
         lastLook = turnBegan
@@ -367,7 +368,7 @@ protocol ReadinessSource: AnyObject {
     /// Runs those that are due, for as long as a connection may take.
     private func runTimers() {
         guard let first = timers.popDue(at: turnBegan) else { return }
-        let end = look().nanoseconds + Self.nanosecondsATurn
+        let end = look().nanoseconds + nanosecondsATurn
         first()
         while look().nanoseconds < end, let job = timers.popDue(at: turnBegan) { job() }
     }
@@ -376,7 +377,7 @@ protocol ReadinessSource: AnyObject {
         if line.isEmpty { return }
         // Answers to short requests do not wait for the long ones.
         flush()
-        let end = look().nanoseconds + Self.nanosecondsATurn
+        let end = look().nanoseconds + nanosecondsATurn
         while let connection = line.popFirst() {
             connection.readAgain()
             if lastLook.nanoseconds >= end { return }

@@ -19,9 +19,11 @@ package final class EventLoopGroup: Network {
     ///   - name: what the threads are called, a number added; 12 bytes at most are seen.
     ///   - limits: on all accepted connections.
     ///   - memory: what accepted connections may take together.
+    ///   - turnMilliseconds: how long one connection may keep its loop from the others; nil for the usual time.
     package init(
         count: Int, name: String = "network", world: World,
-        limits: ConnectionLimits = ConnectionLimits(), memory: NetworkMemory = NetworkMemory()
+        limits: ConnectionLimits = ConnectionLimits(), memory: NetworkMemory = NetworkMemory(),
+        turnMilliseconds: Int? = nil
     ) throws(NetworkError) {
         precondition(count > 0, "a network needs a loop")
         self.world = world
@@ -34,7 +36,7 @@ package final class EventLoopGroup: Network {
             for number in 0..<count {
                 let loop = try EpollLoop(
                     name: "\(name.prefix(12))-\(number)", world: world, peerLog: peerLog,
-                    keptBytes: memory.kept / count)
+                    keptBytes: memory.kept / count, turnMilliseconds: turnMilliseconds ?? 2)
                 threads.append(try Self.start(loop))
                 loops.append(loop)
             }

@@ -65,8 +65,7 @@ extension SocketConnection {
     /// turn's share is used.
     func read() {
         if waitsToRead { return }
-        turnEnds = MonotonicTime(
-            nanoseconds: home.lastLook.nanoseconds + EpollLoop.nanosecondsATurn)
+        turnEnds = MonotonicTime(nanoseconds: home.lastLook.nanoseconds + home.nanosecondsATurn)
         takesLong = false
         receive()
         noteMemory()
