@@ -154,11 +154,18 @@ import Testing
     func shortened(halfBatches: Int) throws {
         let disk = SimulatedDisk(whole)
         try disk.open(path(3, .log), .readWrite).truncate(to: batches[3].count * halfBatches / 2)
-        try withLog(on: disk) { log in
-            #expect(log.gaps == [Offset(halfBatches >= 2 ? 4 : 3)..<Offset(6)])
-            try fillGaps(of: log)
-            try expectWhole(log)
-        }
+        let directory = try Self.open(disk)
+        let log = try #require(directory.log(id))
+        #expect(try log.logEndOffset == end)
+        log.highWatermark = end
+        #expect(log.gaps == [Offset(halfBatches >= 2 ? 4 : 3)..<Offset(6)])
+        try fillGaps(of: log)
+        try expectWhole(log)
+        // A broker then rebuilds the indexes of a segment that was torn.
+        _ = try disk.open("/logs/meta.properties", .create)
+        directory.adoptFileChanges()
+        try disk.remove("/logs/meta.properties")
+        try directory.close()
         try expectSound(disk)
     }
 

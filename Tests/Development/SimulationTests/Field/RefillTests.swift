@@ -1,6 +1,7 @@
 import ApusHealth
 import ApusMetadata
 import ApusPrimitives
+import ApusRecordFormat
 import ApusWireProtocol
 import Testing
 
@@ -151,8 +152,14 @@ struct RefillTests {
         try start(cluster.brokers, of: cluster)
         try waitForOnlyLoss(in: cluster)
         for broker in cluster.brokers {
-            #expect(topic.offsets(missingOn: broker) == [7])
-            #expect(try topic.read(from: 4, on: broker) != nil)
+            for offset in Int64(4)...6 {
+                let data = try topic.fetch(from: offset, on: broker)
+                var first: RecordBatchHeader?
+                if case .bytes(let bytes)? = data?.records {
+                    first = try RecordBatchHeader(reading: bytes)
+                }
+                #expect(first?.baseOffset == Offset(offset) && first?.recordCount == 1)
+            }
             try topic.requireRecords(on: broker, from: 8)
             #expect(try topic.fetch(from: 7, on: broker)?.errorCode == 0)
         }
