@@ -73,6 +73,11 @@ struct CostsScenario: Scenario {
     /// Without valgrind, a block of requests fits into one turn of the loop. With it, the usual turn would end after a
     /// number of requests that depends on the machine's speed, and each turn has its own cost.
     private static let loopSettings = ["num.network.threads=1", "internal.network.turn.ms=60000"]
+    /// How long glibc searches for a free block depends on whatever the process has allocated before. That alone
+    /// changes the count of a read by a fifteenth, so it is left out. The allocations have their own thresholds.
+    private static let withoutHeapSearch = [
+        "--toggle-collect=_int_malloc", "--collect-atstart=yes",
+    ]
 
     func run(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure] {
         var baselines: [Operation: [Double]] = [:]
@@ -113,13 +118,15 @@ struct CostsScenario: Scenario {
     {
         var counts: [Double] = []
         // They say "Collected : 1234" and "Total: 1,234 bytes in 56 blocks".
-        for (tool, label) in [("callgrind", "Collected"), ("dhat", "Total:")] {
+        let tools = [("callgrind", Self.withoutHeapSearch, "Collected"), ("dhat", [], "Total:")]
+        for (tool, options, label) in tools {
             let reports = try bench.withDirectory { (directory) throws(BenchmarkFailed) in
-                let command = [
-                    "env", "SWIFT_DETERMINISTIC_HASHING=1", "valgrind", "--tool=\(tool)",
-                    "--num-callers=1",
-                    "--\(tool)-out-file=/dev/null", "--log-file=\(directory)/report-%p",
-                ]
+                let command =
+                    [
+                        "env", "SWIFT_DETERMINISTIC_HASHING=1", "valgrind", "--tool=\(tool)",
+                        "--num-callers=1",
+                        "--\(tool)-out-file=/dev/null", "--log-file=\(directory)/report-%p",
+                    ] + options
                 let run =
                     operation.isEmbedded ? runStore : operation == .replicate ? runThree : runBroker
                 try run(operation, blocks, command, directory, bench)
