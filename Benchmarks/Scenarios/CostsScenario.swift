@@ -36,18 +36,17 @@ struct CostsScenario: Scenario {
         /// In the order of `units`: about a twentieth above what Swift 6.3 makes of it on x86-64.
         var thresholds: [Double] {
             switch self {
-            // Requests that share an append are copied for it, and how many do varies.
-            case .produce: [11_350, 1, 1400]
-            case .guardedProduce: [13_500, 1, 1400]
+            case .produce: [11_200, 0.6, 800]
+            case .guardedProduce: [12_700, 0.6, 800]
             case .loneProduce: [16_200, 1, 130]
             // The timers of three nodes count too, so the margin is a tenth.
             case .replicate: [198_000, 88, 9500]
-            case .fetch: [18_800, 11.5, 1530]
+            case .fetch: [18_100, 11.5, 1630]
             case .commit: [75_000, 41, 4900]
             case .transaction: [358_000, 128, 16_500]
             case .append: [6660, 2.1, 240]
             case .lend: [1600, 0.1, 2800]
-            case .read: [7360, 5.1, 8800]
+            case .read: [7150, 5.1, 8800]
             }
         }
 
