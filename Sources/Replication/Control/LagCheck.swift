@@ -3,12 +3,14 @@ package import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSettings
 internal import ApusWireProtocol
+internal import Synchronization
 
 /// Keeps followers from holding up the partitions that this broker leads.
 ///
 /// - One that lags for `replica.lag.time.max.ms` leaves the in-sync set.
 /// - One that sends no Fetch at all is *silent*, much sooner (`FollowerHistory`). If a commit waits for it, it leaves the
-///   in-sync set, provided that acks=all can do without it.
+///   in-sync set, provided that acks=all can do without it. It stays while this broker waits for its own disk or threads,
+///   because the partition could otherwise not do without this broker.
 /// - If several are silent, the fault is more likely this broker's. It asks the controller to let another replica
 ///   lead (`Handovers`).
 ///
@@ -18,7 +20,7 @@ package final class LagCheck: Sendable {
     /// A partition that this broker leads, and its other replicas that are in sync or could join.
     private struct Led {
         let partition: Partition
-        let image: PartitionImage
+        var image: PartitionImage
         let followers: [BrokerID]
     }
 
@@ -83,13 +85,18 @@ package final class LagCheck: Sendable {
         if silent.isEmpty { return }
         var offers: [Offer] = []
         var shrinking: [TopicPartition] = []
-        for led in state.led where led.followers.contains(where: silent.contains) {
+        let liveness = partitions.view.liveness
+        let accepted = liveness.acceptedSets.withLock { $0 }
+        let isWaiting = liveness.waitSeconds.load(ordering: .relaxed) > 0
+        for var led in state.led where led.followers.contains(where: silent.contains) {
+            // With a disk that hangs, the view does not show this broker's own last proposal.
+            led.image = accepted.updating(led.image, of: led.partition.topicID)
             guard let situation = situation(of: led) else { continue }
             let verdict = state.handovers.judge(
                 led.partition.id, situation, silent: silent, fading: state.history.fading,
                 canOffer: state.requestsInFlight == 0)
             if !verdict.witnesses.isEmpty { offers.append((led, verdict.witnesses)) }
-            if verdict.removesSilent, led.partition.remove(silent) {
+            if verdict.removesSilent, !isWaiting, led.partition.remove(silent) {
                 shrinking.append(led.partition.id)
             }
         }

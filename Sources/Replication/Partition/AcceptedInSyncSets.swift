@@ -34,7 +34,7 @@ struct AcceptedInSyncSets: Sendable {
             partition.partitionEpoch < set.epoch
         else { return partition }
         var updated = partition
-        updated.isr = set.inSync
+        (updated.isr, updated.partitionEpoch) = (set.inSync, set.epoch)
         return updated
     }
 
