@@ -21,9 +21,12 @@ final class HealthOracle: @unchecked Sendable {
         /// The first check during that stretch that should have named one of them.
         var miss: (time: MonotonicTime, problems: [String])?
 
-        mutating func note(_ what: String, from start: MonotonicTime, to end: MonotonicTime) {
+        mutating func note(
+            _ what: String, from start: MonotonicTime, to end: MonotonicTime,
+            longestBreak: Int64 = HealthOracle.longestBreak
+        ) {
             let earlier = harm.flatMap {
-                start.milliseconds(since: $0.end) <= HealthOracle.longestBreak ? $0.start : nil
+                start.milliseconds(since: $0.end) <= longestBreak ? $0.start : nil
             }
             harm = (what, min(start, earlier ?? start), end)
         }
@@ -91,7 +94,9 @@ final class HealthOracle: @unchecked Sendable {
             if node === trial.stoppedNode {
                 stopped.note(what, from: now, to: now)
             } else {
-                suspects.note(what, from: now, to: now)
+                // A controller is whole as soon as it is back, and no in-sync set remembers its absence.
+                let longestBreak = isBroker ? Self.longestBreak : Self.interval
+                suspects.note(what, from: now, to: now, longestBreak: longestBreak)
             }
         }
         cluster.scene.agenda.after(milliseconds: Self.interval) { [weak self] in
