@@ -73,7 +73,7 @@ struct CostsScenario: Scenario {
     /// number of requests that depends on the machine's speed, and each turn has its own cost.
     private static let loopSettings = ["num.network.threads=1", "internal.network.turn.ms=60000"]
     /// How long glibc searches for a free block depends on whatever the process has allocated before. That alone
-    /// changes the count of a read by a fifteenth, so it is left out. The allocations have their own thresholds.
+    /// changes the count of a read by 7%, so it is left out. The allocations have their own thresholds.
     private static let withoutHeapSearch = [
         "--toggle-collect=_int_malloc", "--collect-atstart=yes",
     ]
