@@ -3,14 +3,13 @@ package import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSettings
 internal import ApusWireProtocol
-internal import Synchronization
 
 /// Keeps followers from holding up the partitions that this broker leads.
 ///
 /// - One that lags for `replica.lag.time.max.ms` leaves the in-sync set.
 /// - One that sends no Fetch at all is *silent*, much sooner (`FollowerHistory`). If a commit waits for it, it leaves the
-///   in-sync set, provided that acks=all can do without it. It stays while this broker waits for its own disk or threads,
-///   because the partition could otherwise not do without this broker.
+///   in-sync set, provided that acks=all can do without it. It stays while this broker is stalled and gives up its
+///   partitions, because removing it could leave too few replicas to replace this broker.
 /// - If several are silent, the fault is more likely this broker's. It asks the controller to let another replica
 ///   lead (`Handovers`).
 ///
@@ -87,7 +86,7 @@ package final class LagCheck: Sendable {
         var shrinking: [TopicPartition] = []
         let liveness = partitions.view.liveness
         let accepted = liveness.acceptedSets.withLock { $0 }
-        let isWaiting = liveness.waitSeconds.load(ordering: .relaxed) > 0
+        let isGivingWay = liveness.isOnlyStalled
         for var led in state.led where led.followers.contains(where: silent.contains) {
             // With a disk that hangs, the view does not show this broker's own last proposal.
             led.image = accepted.updating(led.image, of: led.partition.topicID)
@@ -96,7 +95,7 @@ package final class LagCheck: Sendable {
                 led.partition.id, situation, silent: silent, fading: state.history.fading,
                 canOffer: state.requestsInFlight == 0)
             if !verdict.witnesses.isEmpty { offers.append((led, verdict.witnesses)) }
-            if verdict.removesSilent, !isWaiting, led.partition.remove(silent) {
+            if verdict.removesSilent, !isGivingWay, led.partition.remove(silent) {
                 shrinking.append(led.partition.id)
             }
         }

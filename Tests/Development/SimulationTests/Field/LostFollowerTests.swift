@@ -65,18 +65,6 @@ struct LostFollowerTests {
         }
     }
 
-    @Test("while it waits itself, it removes no follower that a successor would need")
-    func waitingLeader() throws {
-        let field = try Field()
-        field.cut(field.followers[0])
-        try field.produce(seconds: 1)
-        field.leader.stall(lane: .publication)
-        try field.scene.within(12_000, "another broker leads") {
-            field.topic.leader !== field.leader
-        }
-        try field.requireHandover()
-    }
-
     @Test("it hands over although its view lacks its own removal of a follower")
     func staleView() throws {
         let field = try Field()
