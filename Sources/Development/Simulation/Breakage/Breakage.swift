@@ -59,6 +59,8 @@ struct BreakageTerms {
     var tolerance: Int64 = 3000
     /// Nodes that the health check may blame instead of the victim.
     var otherSuspects: [Int] = []
+    /// A single broker may be named for saying that it cannot reach the victim.
+    var mayNameWitness = false
     /// Some records are gone from every disk.
     var destroysRecords = false
     /// Of the watched topic, to let writes depend on what is broken.

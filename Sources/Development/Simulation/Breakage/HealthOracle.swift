@@ -115,8 +115,9 @@ final class HealthOracle: @unchecked Sendable {
             "a false alarm: \(problems.map(\.sentence))")
         try requireNamed(&suspects, in: problems, asked: asked)
         try requireNamed(&stopped, in: problems, asked: asked)
+        let blames = problems.filter { !isLostVote($0) && !isOfWitness($0) }
         for node in cluster.nodes.map(\.id) {
-            guard let finding = problems.first(where: { $0.names(node) && !isLostVote($0) }),
+            guard let finding = blames.first(where: { $0.names(node) }),
                 !mayName(node, at: asked)
             else {
                 wronglyNamed[node] = nil
@@ -135,6 +136,11 @@ final class HealthOracle: @unchecked Sendable {
     /// A voter that has forgotten its votes gets them back from the operator only.
     func isLostVote(_ finding: Finding) -> Bool {
         finding.label == "no vote" && finding.names(trial.victim.id)
+    }
+
+    private func isOfWitness(_ finding: Finding) -> Bool {
+        trial.terms.mayNameWitness && !finding.names(trial.victim.id)
+            && finding.sentence.contains("cannot reach broker \(trial.victim.id);")
     }
 
     private func requireNamed(

@@ -16,6 +16,8 @@ struct Intermittent: Breakage {
             // A leader that was replaced keeps its clients until it finds out, although the fault may be over sooner.
             $0.tolerance *= 2
             $0.clearing = BreakageTerms.relapsingClearing
+            // The probes of one broker may always come while the link is up, and those of another never.
+            $0.mayNameWitness = true
         }
     }
 
