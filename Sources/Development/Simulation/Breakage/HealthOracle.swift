@@ -21,12 +21,9 @@ final class HealthOracle: @unchecked Sendable {
         /// The first check during that stretch that should have named one of them.
         var miss: (time: MonotonicTime, problems: [String])?
 
-        mutating func note(
-            _ what: String, from start: MonotonicTime, to end: MonotonicTime,
-            longestBreak: Int64 = HealthOracle.longestBreak
-        ) {
+        mutating func note(_ what: String, from start: MonotonicTime, to end: MonotonicTime) {
             let earlier = harm.flatMap {
-                start.milliseconds(since: $0.end) <= longestBreak ? $0.start : nil
+                start.milliseconds(since: $0.end) <= HealthOracle.longestBreak ? $0.start : nil
             }
             harm = (what, min(start, earlier ?? start), end)
         }
@@ -63,6 +60,7 @@ final class HealthOracle: @unchecked Sendable {
         stopped = Party(nodes: trial.stoppedNode.map { [$0.id] } ?? [])
         watchClients()
         watchDisks()
+        if !cluster.brokers.contains(where: { $0 === trial.victim }) { watchReturn(wasUp: true) }
     }
 
     // MARK: Harm
@@ -94,13 +92,20 @@ final class HealthOracle: @unchecked Sendable {
             if node === trial.stoppedNode {
                 stopped.note(what, from: now, to: now)
             } else {
-                // A controller is whole as soon as it is back, and no in-sync set remembers its absence.
-                let longestBreak = isBroker ? Self.longestBreak : Self.interval
-                suspects.note(what, from: now, to: now, longestBreak: longestBreak)
+                suspects.note(what, from: now, to: now)
             }
         }
         cluster.scene.agenda.after(milliseconds: Self.interval) { [weak self] in
             self?.watchDisks()
+        }
+    }
+
+    /// A dedicated controller is whole as soon as it is back, and no in-sync set remembers its absence.
+    private func watchReturn(wasUp: Bool) {
+        let isUp = trial.victim.isUp
+        if isUp, !wasUp { suspects.harm?.start = now }
+        cluster.scene.agenda.after(milliseconds: Self.clientInterval) { [weak self] in
+            self?.watchReturn(wasUp: isUp)
         }
     }
 
