@@ -42,6 +42,8 @@ enum CommandLineTool {
                 ReplicationScenario.idle, SequentialReplicationScenario(),
                 DurableReplicationScenario(),
             ]),
+        Subject(
+            "Between zones", [ZoneLatencyScenario(), ZoneRateScenario(), ZoneCatchUpScenario()]),
         Subject("Crashes and failover", [CrashStartScenario(), FailoverScenario()]),
         Subject("Instructions and allocations", [CostsScenario.alone, CostsScenario.replicated]),
     ]
@@ -50,12 +52,12 @@ enum CommandLineTool {
     /// What a name that stands for several scenarios makes them begin with.
     private static let families = [
         "log": "logcore-", "groups": "groups-", "replication": "replication-",
-        "growth": "growth-", "events": "events-",
+        "growth": "growth-", "events": "events-", "zones": "zones-",
     ]
 
     private static let usage = """
         usage: Benchmarks list | NAME… | OPTION… (every scenario)
-        The name `log` stands for all that begin with `logcore-`, so do `events`, `groups`, `growth` and `replication`.
+        The name `log` stands for all that begin with `logcore-`, so do `events`, `groups`, `growth`, `replication` and `zones`.
           --results         replace \(Results.path) with these figures
           --runs N          run the scenarios N times, for each figure's spread (3 with --results, else 1)
           --rounds N        in a run, repeat each measurement N times; the best counts (3)

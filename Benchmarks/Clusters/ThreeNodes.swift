@@ -68,8 +68,10 @@ extension Workbench {
     /// - Parameters:
     ///   - settings: more of them, by node id.
     ///   - tool: a command that runs each node.
+    ///   - listeners: the broker's listeners, by node id. Clients connect to the last one.
     func withThreeNodes<Result>(
         settings: (Int) -> [String] = { _ in [] }, under tool: [String] = [],
+        listeners: (Int) -> String = { _ in "PLAINTEXT://127.0.0.1:0" },
         _ body: (ThreeNodes) throws(BenchmarkFailed) -> Result
     ) throws(BenchmarkFailed) -> Result {
         try withDirectory { (directory) throws(BenchmarkFailed) in
@@ -80,7 +82,7 @@ extension Workbench {
                     in: "\(directory)/\(id)",
                     [
                         "node.id=\(id)", "controller.quorum.voters=\(voters)",
-                        "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:\(port)",
+                        "listeners=\(listeners(id)),CONTROLLER://127.0.0.1:\(port)",
                     ] + Self.clusterSettings + settings(id), under: tool)
             }
             let nodes = try started.map { (process) throws(BenchmarkFailed) in try Served(process) }

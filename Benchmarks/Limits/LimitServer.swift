@@ -2,8 +2,8 @@ internal import ApusPrimitives
 internal import Glibc
 
 /// The limit loops that run in a process of their own, so that their processor time can be told
-/// from the client's. Each serves one connection with blocking calls, and ends with it; `replies`
-/// and `network` serve many.
+/// from the client's. Each serves one connection with blocking calls, and ends with it; `replies`,
+/// `relay` and `network` serve many.
 enum LimitServer {
     /// - Parameter arguments: the loop's name and what it takes.
     static func run(_ arguments: [String]) throws(BenchmarkFailed) {
@@ -31,6 +31,11 @@ enum LimitServer {
         case ("replies", 2):
             try ReplyServer.run(
                 listener: try listen(backlog: 4096), size: numbers[0], reply: numbers[1])
+        case ("relay", 3):
+            let relay = Relay(
+                target: UInt16(clamping: numbers[0]), delay: Double(numbers[1]) / 1e6,
+                bytesPerSecond: numbers[2])
+            try relay.run(listener: try listen(backlog: 64))
         case ("spread", 1): try spread(over: arguments[1], count: numbers[0])
         case ("network", 0): try NetworkServer.run(path: arguments[1])
         case ("embedded", 3):

@@ -71,7 +71,7 @@ final class TopicLoader {
     /// - Parameter partition: of a topic that there is; nil for partition 0 of a new one.
     init(
         _ broker: Served, topic: String, partition: Int32? = nil, batchBytes: Int,
-        value: Int = 1000, compression: Compression = .none, acks: Int16 = 1
+        value: Int = 1000, compression: Compression = .none, acks: Int16 = 1, window: Int = 16
     ) throws(BenchmarkFailed) {
         batch = try KafkaClient.batch(bytes: batchBytes, value: value, compression: compression)
         // The header's record count.
@@ -84,7 +84,7 @@ final class TopicLoader {
         endOffset = recordsABatch
         pipeline = Pipeline(
             socket: client.socket, block: frame, requestsABlock: 1,
-            window: max(16, (4 << 20) / batchBytes), replyBytes: answer.count + 4)
+            window: max(window, (4 << 20) / batchBytes), replyBytes: answer.count + 4)
     }
 
     /// Appends `batches` more, and checks that the last one lies where it has to.

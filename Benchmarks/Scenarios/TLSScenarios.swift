@@ -112,17 +112,7 @@ private struct SecureBroker {
     private let port: UInt16
 
     init(_ bench: Workbench, in directory: String) throws(BenchmarkFailed) {
-        let script = """
-            cd "$0" && openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes \
-            -subj /CN=localhost -keyout key.pem -out certificate.pem && cat key.pem certificate.pem >store.pem
-            """
-        let maker = try ChildProcess(
-            "sh", ["-c", script, directory], errors: directory + "/key.log")
-        guard maker.wait() == 0, let certificate = readStatusFile(directory + "/certificate.pem")
-        else {
-            throw BenchmarkFailed("openssl req failed: \(readStatusFile(maker.errors) ?? "")")
-        }
-        client = try TLSClient(trusting: certificate)
+        client = try TLSClient(trusting: try createCertificate(in: directory))
         let port = try LimitServer.freePorts(1)[0]
         self.port = port
         broker = try bench.startBroker(
