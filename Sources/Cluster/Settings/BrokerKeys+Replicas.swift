@@ -2,6 +2,12 @@
 extension ConfigurationKey {
     static let replicaKeys: [ConfigurationKey] = [
         .init(
+            "replica.stream.window.bytes", .int, default: "33554432", limit: .atLeast(0), .medium,
+            """
+            The most bytes that a leader sends to a follower ahead of its confirmations. The smaller \
+            value of the two brokers counts. With 0, this broker replicates by Kafka's fetches alone.
+            """),
+        .init(
             "replica.selector.class", .string, default: nil,
             limit: .oneOf([ReplicaConfiguration.rackAware, ReplicaConfiguration.leader]), .medium,
             """
@@ -53,6 +59,8 @@ package struct ReplicaConfiguration: Equatable, Sendable {
 
     /// Whether consumers are sent to a replica in their rack.
     package let selectsByRack: Bool
+    /// 0 turns streaming off.
+    package let streamWindowBytes: Int
     /// nil: closed segments are not read again.
     package let checkInterval: Int64?
     package let checkBytesPerSecond: Int
@@ -65,6 +73,7 @@ package struct ReplicaConfiguration: Equatable, Sendable {
 
     init(_ values: ConfigurationValues) {
         selectsByRack = values.optionalText("replica.selector.class") == Self.rackAware
+        streamWindowBytes = values.int("replica.stream.window.bytes")
         let interval = values.int64("log.check.interval.ms")
         checkInterval = interval < 0 ? nil : interval
         checkBytesPerSecond = values.int("log.check.io.max.bytes.per.second")

@@ -58,6 +58,17 @@ package final class PeerLink: Sendable {
         session.value.call(request, within: milliseconds, in: versions, answer)
     }
 
+    /// Starts a stream on the open connection, in place of an earlier one. Its requests and responses have a
+    /// correlation id of their own, and do not come in pairs. Only for a node that has agreed to that.
+    ///
+    /// - Parameter receive: gets each response. It gets one failure when the connection ends.
+    package func startStream(_ receive: @escaping (Result<FetchResponse, PeerFailure>) -> Void) {
+        session.value.startStream(receive)
+    }
+
+    /// Sends a request of the stream. It is dropped if the stream has ended.
+    package func post(_ request: FetchRequest) { session.value.post(request) }
+
     /// Finds out whether somebody listens there, if there is no connection. That takes a moment, so
     /// callers repeat it.
     ///

@@ -14,6 +14,8 @@ internal import ApusWireProtocol
 /// Inputs: a request, an answer, a request's time is up, the connection ends. Effects: each request is
 /// answered or failed once. A request without an answer in its time ends the connection: answers
 /// come in order, so later ones would wait, too.
+///
+/// A stream lasts as long as its connection. Its responses also arrive during a new login, while its requests wait.
 final class PeerSession: ConnectionHandler {
     private struct Pending {
         let apiKey: APIKey
@@ -22,6 +24,10 @@ final class PeerSession: ConnectionHandler {
         let frame: (_ version: Int16, _ correlationID: Int32) -> [Payload]?
         /// Gets the answer after its header, and the version.
         let complete: (Result<(ByteReader, Int16), PeerFailure>) -> Void
+    }
+    private struct Stream {
+        let version: Int16
+        let receive: (Result<FetchResponse, PeerFailure>) -> Void
     }
     private enum State {
         case closed
@@ -41,6 +47,8 @@ final class PeerSession: ConnectionHandler {
     private static let probeMilliseconds: Int64 = 500
     /// Every node that can be a peer knows this version of ApiVersions.
     private static let versionsVersion: Int16 = 3
+    /// Other requests never have a negative one.
+    private static let streamCorrelation: Int32 = -1
 
     private let endpoint: Endpoint
     private let network: PeerNetwork
@@ -52,6 +60,9 @@ final class PeerSession: ConnectionHandler {
     /// Not sent yet, the oldest first.
     private var waiting: [UInt64: Pending] = [:]
     private var sent = InFlightRequests<(version: Int16, Pending)>()
+    private var stream: Stream?
+    /// Requests of the stream that wait for a new login.
+    private var posted: [[Payload]] = []
     private var lastNumber: UInt64 = 0
     private var lastCorrelation: Int32 = 0
     private(set) var isRefused = false
@@ -92,10 +103,7 @@ final class PeerSession: ConnectionHandler {
         switch state {
         case .closed: connect()
         case .connecting, .asking, .loggingIn: break
-        case .open(let connection):
-            continueHandshake(on: connection) { () throws(Handshake.Failure) in
-                try handshake.renew()
-            }
+        case .open(let connection): renewLogin(on: connection)
         }
     }
 
@@ -170,6 +178,7 @@ final class PeerSession: ConnectionHandler {
 
     private func sendWaiting(on connection: any Connection) {
         state = .open(connection)
+        for frame in exchange(&posted, with: []) { connection.send(frame) }
         let requests = waiting.sorted { $0.key < $1.key }.map(\.value)
         waiting = [:]
         for request in requests { send(request, on: connection) }
@@ -187,7 +196,7 @@ final class PeerSession: ConnectionHandler {
     }
 
     private func send(_ request: Pending, version: Int16, on connection: any Connection) {
-        lastCorrelation &+= 1
+        lastCorrelation = (lastCorrelation &+ 1) & .max
         guard let frame = request.frame(version, lastCorrelation) else {
             return fail(request, .unsupported("a request is longer than 2 GiB"))
         }
@@ -196,6 +205,10 @@ final class PeerSession: ConnectionHandler {
     }
 
     func received(frame: Bytes, on connection: any Connection) {
+        if let stream, frame.count >= 4, frame.load(at: 0, as: Int32.self) == Self.streamCorrelation
+        {
+            return deliver(frame, to: stream)
+        }
         guard let (version, request) = sent.remove(answeredBy: frame) else {
             return end(.disconnected("it sent an unexpected response"))
         }
@@ -241,7 +254,8 @@ final class PeerSession: ConnectionHandler {
         var unanswered: [Pending] = []
         while let (_, request) = sent.removeOldest() { unanswered.append(request) }
         unanswered += waiting.sorted { $0.key < $1.key }.map(\.value)
-        waiting = [:]
+        (waiting, posted) = ([:], [])
+        stream.take()?.receive(.failure(failure))
         for request in unanswered {
             loop.cancel(request.timer)
             request.complete(.failure(failure))
@@ -255,9 +269,44 @@ final class PeerSession: ConnectionHandler {
     }
 }
 
+// MARK: The stream
+
+extension PeerSession {
+    func startStream(_ receive: @escaping (Result<FetchResponse, PeerFailure>) -> Void) {
+        stream = handshake.versions.highest(of: .fetch, among: FetchRequest.versions).map {
+            Stream(version: $0, receive: receive)
+        }
+    }
+
+    func post(_ request: FetchRequest) {
+        guard let version = stream?.version else { return }
+        let frame = request.frame(
+            version: version, correlationID: Self.streamCorrelation, clientID: clientID)
+        guard let frame, posted.count < Self.limit else {
+            return end(.disconnected("too much waits to be sent to \(endpoint)"))
+        }
+        if case .open(let connection) = state, !isLoginDue { return connection.send(frame) }
+        posted.append(frame)
+        if case .open(let connection) = state { renewLogin(on: connection) }
+    }
+
+    private func deliver(_ frame: Bytes, to stream: Stream) {
+        do throws(DecodeError) {
+            var body = try ByteReader(bodyOf: frame, respondingTo: .fetch, version: stream.version)
+            stream.receive(.success(try FetchResponse(from: &body, version: stream.version)))
+        } catch {
+            end(.disconnected("a response of the stream is malformed: \(error)"))
+        }
+    }
+}
+
 // MARK: The handshake
 
 extension PeerSession {
+    private func renewLogin(on connection: any Connection) {
+        continueHandshake(on: connection) { () throws(Handshake.Failure) in try handshake.renew() }
+    }
+
     /// Sends a request of the handshake, and gives it the response. If that fails, the connection ends.
     private func perform(_ request: Handshake.Request, on connection: any Connection) {
         let isLogin = !(request.message is ApiVersionsRequest)

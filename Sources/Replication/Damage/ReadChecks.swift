@@ -96,10 +96,15 @@ package final class ReadChecks: Sendable {
         guard let sent = partition.sent.takeSuspect(of: reader, asking: offset, world.clock) else {
             return false
         }
-        // The check reports a log that cannot be read.
-        try? partition.currentLog.distrust(from: sent.offset, byteCount: sent.byteCount)
-        _ = begin(Request(partition: partition, offset: sent.offset, byteCount: sent.byteCount))
+        check(partition, from: sent.offset, byteCount: sent.byteCount)
         return true
+    }
+
+    /// Withholds these records until they have been checked.
+    package func check(_ partition: Partition, from offset: Offset, byteCount: Int) {
+        // The check reports a log that cannot be read.
+        try? partition.currentLog.distrust(from: offset, byteCount: byteCount)
+        _ = begin(Request(partition: partition, offset: offset, byteCount: byteCount))
     }
 
     private func trustedCount(of slice: LogSlice, in partition: Partition) -> Int {

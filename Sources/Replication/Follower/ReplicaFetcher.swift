@@ -8,6 +8,8 @@ internal import ApusWireProtocol
 
 /// Copies the partitions that one other broker leads. One loop owns it, and appends what arrives without a copy.
 ///
+/// It offers the leader a stream (`ReplicaFetcher+Stream.swift`). Without one, the next two paragraphs apply.
+///
 /// One request is under way at a time, which the leader holds until it has news. It names what has changed since
 /// the last one (`LeaderSession`). A second one follows if something cannot wait for the first response.
 ///
@@ -18,9 +20,9 @@ internal import ApusWireProtocol
 /// A late response does no harm: a partition takes records only in the generation that they were requested
 /// in, and only at its log's end.
 final class ReplicaFetcher {
-    private typealias Position = LeaderSession.Position
+    typealias Position = LeaderSession.Position
 
-    private enum Phase: Equatable {
+    enum Phase: Equatable {
         case fetching
         /// The log is being truncated or flushed, or the leader is being asked for its offsets.
         case busy
@@ -31,14 +33,15 @@ final class ReplicaFetcher {
     }
 
     /// One generation of a partition.
-    private final class Followed {
+    final class Followed {
         let partition: Partition
         let generation: ReplicaGeneration
         /// Ends when the partition is no longer followed in this generation.
         let scope: Scope
         var phase = Phase.fetching
-        /// An error may have left records unflushed, so the leader must not learn the log's end yet.
+        /// Records may be unflushed, so the leader must not learn the log's end yet.
         var mustFlush = false
+        var received: Received?
         /// An empty log tries once to start at the archive's end.
         var hasTriedInstall = false
         var doubts = HeaderDoubts()
@@ -57,11 +60,11 @@ final class ReplicaFetcher {
     private static let (maxWait, maxBytes): (Int32, Int32) = (500, 10 << 20)
     /// Kafka's followers wait a second after each error, which is most of the time that a failover takes.
     private static let delays: ClosedRange<Int64> = 10...1000
-    private static let requestMilliseconds: Int64 = 30_000
+    static let requestMilliseconds: Int64 = 30_000
     /// Between two requests for the leader's log start of a paused partition.
     private static let startCheckMilliseconds: Int64 = 5000
     /// The longest that a request waits for flushes.
-    private static let flushWaitMilliseconds: Int64 = 10
+    static let flushWaitMilliseconds: Int64 = 10
     /// No request waits for flushes for this long after records that need none.
     private static let unflushedMilliseconds: Int64 = 1000
     /// How long an empty log waits for the bucket before it fetches what the leader has.
@@ -74,11 +77,11 @@ final class ReplicaFetcher {
     private let leader: BrokerID
     private let own: FetchingFollower
     private let view: CurrentView
-    private let peers: PeerDirectory
+    let peers: PeerDirectory
     private let world: World
-    private let scope: Scope
+    let scope: Scope
     private let nextFetch: Alarm
-    private let linkCheck: Alarm
+    let linkCheck: Alarm
     private let startCheck: Alarm
     private let reach: LeaderReach
 
@@ -86,22 +89,23 @@ final class ReplicaFetcher {
     private var delayed: Set<TopicPartition> = []
     /// Not fetched, so that they do not rejoin the in-sync sets: their disk is full or hangs.
     private var paused: Set<TopicPartition> = []
-    private var session = LeaderSession()
+    var session = LeaderSession()
     /// The address at which the session was started.
     private var sessionAddress: Endpoint?
     private var requestsInFlight = 0
     /// News could not be sent, because too many requests were under way.
     private var isFetchOwed = false
+    var isPostQueued = false
     /// Flushes that have not called back yet.
     private var flushCount = 0
     /// Until when the next request waits for them.
     private var flushWaitEnd = MonotonicTime(nanoseconds: .min)
     /// When records that need no flush last arrived.
     private var lastUnflushed: MonotonicTime?
-    private var responseCount = 0
+    var responseCount = 0
     private var linkBackoff = Backoff(delays)
 
-    private var now: MonotonicTime { scope.loop.now }
+    var now: MonotonicTime { scope.loop.now }
 
     init(
         from leader: BrokerID, to own: FetchingFollower, view: CurrentView, network: PeerNetwork,
@@ -147,6 +151,7 @@ final class ReplicaFetcher {
             peers.close()
         }
         linkBackoff.reset()
+        if session.isStreaming { expectResponse(within: 2 * Int64(Self.maxWait)) }
         fetchSoon()
     }
 
@@ -168,33 +173,43 @@ final class ReplicaFetcher {
     // MARK: Requests
 
     /// Tells the leader what is new, even if it holds a request.
-    private func fetchSoon() {
+    func fetchSoon() {
         endDelays()
+        if session.isStreaming { return postSoon() }
         if flushCount > 0, now < flushWaitEnd { return fetchSoon(at: flushWaitEnd) }
         if requestsInFlight == 0 { return fetch() }
         if !session.hasNews { return }
         if requestsInFlight == 1, session.isOpen { fetch() } else { isFetchOwed = true }
-        if linkCheck.isSet { return }
         // A cable that was cut gives no error, so the connection is closed if no response comes soon.
-        linkCheck.set(after: 2 * Int64(Self.maxWait)) { [self, count = responseCount] in
+        let deadline = now.adding(milliseconds: 2 * Int64(Self.maxWait))
+        linkCheck.set(noLaterThan: deadline) { [self, count = responseCount] in
             if responseCount == count, requestsInFlight > 0 { peers.close() }
         }
+    }
+
+    func nextRequest() -> (number: Int, request: FetchRequest)? {
+        let next = session.nextRequest(all: followed.keys) { [self] in position(of: $0) }
+        guard let number = next?.number, var request = next?.request else { return nil }
+        request.setSender(own)
+        (request.minBytes, request.maxBytes) = (1, Self.maxBytes)
+        // The first response has the session's id, so the leader must not hold it.
+        request.maxWaitMs = request.sessionEpoch == 0 ? 0 : Self.maxWait
+        if request.sessionEpoch == 0 {
+            request.streamWindowBytes = Int32(
+                clamping: view.now.settings.replicas.streamWindowBytes)
+        }
+        return (number, request)
     }
 
     private func fetch() {
         isFetchOwed = false
         if followed.isEmpty { return session.reset() }
         guard let link = currentLink() else { return retryLink() }
-        let next = session.nextRequest(all: followed.keys) { [self] in position(of: $0) }
-        guard let number = next?.number, var request = next?.request else { return }
-        request.setSender(own)
-        (request.minBytes, request.maxBytes) = (1, Self.maxBytes)
-        // The first response has the session's id, so the leader must not hold it.
-        request.maxWaitMs = request.sessionEpoch == 0 ? 0 : Self.maxWait
+        guard let (number, request) = nextRequest() else { return }
         requestsInFlight += 1
         link.call(
             request, within: Self.requestMilliseconds, in: 12...FetchRequest.versions.upperBound,
-            scope.whileOpen { [self, request] result in
+            scope.whileOpen { [self] result in
                 requestsInFlight -= 1
                 responseCount += 1
                 guard case .success(let response) = result, handle(response, to: request, number)
@@ -202,16 +217,17 @@ final class ReplicaFetcher {
                     session.reset()
                     return retryLink()
                 }
+                if session.isStreaming { startStream(on: link) }
                 endDelays()
                 // The leader may hold the other request, and records would wait for its end.
                 if requestsInFlight == 0 || isFetchOwed { fetchSoon() }
             })
     }
 
-    /// nil while a request is under way, or a commit may wait for this broker: then its silence must show. A wait
+    /// nil while a request or a stream is under way, or a commit may wait for this broker: then its silence must show. A wait
     /// for a slow disk is not silence, because the broker judges that itself, beside its peers.
     private func idleFetch() -> FetchRequest? {
-        guard requestsInFlight == 0, !followed.isEmpty else { return nil }
+        guard requestsInFlight == 0, !session.isStreaming, !followed.isEmpty else { return nil }
         let (image, isSlow) = (view.now.image, view.liveness.hasWaitedLately)
         let isExcused = followed.keys.allSatisfy {
             isSlow && followed[$0]?.phase == .busy
@@ -226,6 +242,7 @@ final class ReplicaFetcher {
 
     /// nil if the partition is not to be fetched now. It must not touch the session, which is calling.
     private func position(of id: TopicPartition) -> Position? {
+        followed[id]?.received = nil
         guard let one = followed[id], one.phase == .fetching, !paused.contains(id) else {
             return nil
         }
@@ -260,7 +277,7 @@ final class ReplicaFetcher {
         return nil
     }
 
-    private func currentLink() -> PeerLink? {
+    func currentLink() -> PeerLink? {
         guard let link = peers.link(to: leader) else { return nil }
         if exchange(&sessionAddress, with: link.endpoint) != link.endpoint { session.reset() }
         return link
@@ -294,36 +311,13 @@ final class ReplicaFetcher {
     /// Returns false if the leader refuses the whole request.
     private func handle(_ response: FetchResponse, to request: FetchRequest, _ number: Int) -> Bool
     {
-        linkBackoff.reset()
-        reach.noteResponse()
-        if response.errorCode != 0 {
-            session.reset()
-            // The leader has forgotten the session: the next request starts another.
-            if request.sessionEpoch > 0, Self.sessionErrors.contains(response.errorCode) {
-                return true
-            }
-            world.log(.warn, "broker \(leader) refuses a follower's fetch: \(response.errorCode)")
-            return false
-        }
+        guard accepts(response, inOpenSession: request.sessionEpoch > 0) else { return false }
+        if response.errorCode != 0 { return true }
         session.answered(request, with: response)
         let wasFlushing = flushCount > 0
-        for topic in response.responses {
-            let name =
-                topic.topic.isEmpty ? (try? view.now.topicName(topic.topicId)) ?? "" : topic.topic
-            for data in topic.partitions {
-                let id = TopicPartition(topic: name, partition: PartitionIndex(data.partitionIndex))
-                guard let one = followed[id], one.phase == .fetching else { continue }
-                switch session.relevance(of: id, inAnswerTo: number) {
-                case .full(let position) where position.epoch == one.generation.leaderEpoch:
-                    handle(data, one, position)
-                    session.note(id)
-                case .late(let position) where position.epoch == one.generation.leaderEpoch:
-                    guard data.errorCode == 0, data.divergingEpoch.epoch < 0 else { continue }
-                    // Only the high watermark counts. An error will be logged with the next records.
-                    _ = try? one.partition.copy(.empty, from: data, in: one.generation, at: .none)
-                case .full, .late, .none: continue
-                }
-            }
+        forEachCurrent(in: response, to: number) { data, one, position in
+            handle(data, one, position)
+            session.note(one.id)
         }
         if !wasFlushing, flushCount > 0,
             lastUnflushed.map({ now.milliseconds(since: $0) > Self.unflushedMilliseconds }) ?? true
@@ -333,8 +327,43 @@ final class ReplicaFetcher {
         return true
     }
 
-    private func handle(_ data: FetchResponse.PartitionData, _ one: Followed, _ position: Position)
-    {
+    /// Ends the session after an error of the whole response. Returns false if the next request has to wait.
+    func accepts(_ response: FetchResponse, inOpenSession: Bool) -> Bool {
+        linkBackoff.reset()
+        reach.noteResponse()
+        if response.errorCode == 0 { return true }
+        session.reset()
+        // The leader has forgotten the session: the next request starts another.
+        if inOpenSession, Self.sessionErrors.contains(response.errorCode) { return true }
+        world.log(.warn, "broker \(leader) refuses a follower's fetch: \(response.errorCode)")
+        return false
+    }
+
+    /// Visits the partitions for which the response is not out of date, with what the leader was told of them.
+    func forEachCurrent(
+        in response: FetchResponse, to number: Int,
+        _ visit: (FetchResponse.PartitionData, Followed, Position) -> Void
+    ) {
+        for topic in response.responses {
+            let name =
+                topic.topic.isEmpty ? (try? view.now.topicName(topic.topicId)) ?? "" : topic.topic
+            for data in topic.partitions {
+                let id = TopicPartition(topic: name, partition: PartitionIndex(data.partitionIndex))
+                guard let one = followed[id], one.phase == .fetching else { continue }
+                switch session.relevance(of: id, inAnswerTo: number) {
+                case .full(let position) where position.epoch == one.generation.leaderEpoch:
+                    visit(data, one, position)
+                case .late(let position) where position.epoch == one.generation.leaderEpoch:
+                    guard data.errorCode == 0, data.divergingEpoch.epoch < 0 else { continue }
+                    // Only the high watermark counts. An error will be logged with the next records.
+                    _ = try? one.partition.copy(.empty, from: data, in: one.generation, at: .none)
+                case .full, .late, .none: continue
+                }
+            }
+        }
+    }
+
+    func handle(_ data: FetchResponse.PartitionData, _ one: Followed, _ position: Position) {
         switch ErrorCode(rawValue: data.errorCode) ?? .unknownServerError {
         case .noError where data.divergingEpoch.epoch >= 0:
             let leaders = LeaderEpochEnd(
@@ -386,6 +415,8 @@ final class ReplicaFetcher {
                 // Nobody else flushes the log for these records. They are fetched again afterwards.
                 inBackground(one) { () throws(Refusal) in try partition.flushCopies() }
             } else if partition.mustFlushCopies {
+                one.mustFlush = true
+                if session.isStreaming, throttleEnd == nil { return }
                 flush(one, thenDelayUntil: throttleEnd)
             } else {
                 lastUnflushed = now
@@ -487,7 +518,7 @@ final class ReplicaFetcher {
             })
     }
 
-    private func resume(
+    func resume(
         _ one: Followed, after error: Refusal?, delayUntil end: MonotonicTime? = nil
     ) {
         one.phase = .fetching
@@ -534,9 +565,9 @@ final class ReplicaFetcher {
         }
     }
 
-    private func retryLink() { fetchSoon(at: now.adding(milliseconds: linkBackoff.next())) }
+    func retryLink() { fetchSoon(at: now.adding(milliseconds: linkBackoff.next())) }
 
-    private func fetchSoon(at time: MonotonicTime) {
+    func fetchSoon(at time: MonotonicTime) {
         if let due = nextFetch.deadline, due <= time { return }
         nextFetch.set(at: time) { [self] in fetchSoon() }
     }

@@ -28,6 +28,8 @@ package struct LeaderRole: Sendable {
         package var logStart: Offset
         /// `BrokerEpoch.none` where it does not say.
         package var brokerEpoch: BrokerEpoch
+        /// How far a stream has sent it records, which it may never get. `Offset.none` without a stream.
+        package var sent = Offset.none
     }
 
     private struct Follower: Sendable {
@@ -35,8 +37,9 @@ package struct LeaderRole: Sendable {
         var progress: Progress
         /// When it last had everything that the leader had.
         var caughtUp: MonotonicTime
-        /// Its last fetch, and the leader's log end then.
-        var lastFetch: (time: MonotonicTime, leaderEnd: Offset)
+        var lastFetch: MonotonicTime
+        /// Once it has reached this end of the leader's log, it counts as caught up at that time.
+        var goal: (time: MonotonicTime, leaderEnd: Offset)
     }
 
     /// The followers by their ids. They are so few that a search costs less than a hash.
@@ -126,7 +129,7 @@ package struct LeaderRole: Sendable {
             followers[replica] = Follower(
                 id: replica,
                 progress: Progress(logEnd: .none, logStart: .none, brokerEpoch: .none),
-                caughtUp: now, lastFetch: (now, .none))
+                caughtUp: now, lastFetch: now, goal: (now, .none))
         }
         _ = advance(at: now) { _, _ in false }
     }
@@ -202,13 +205,19 @@ package struct LeaderRole: Sendable {
         guard replica != leader, assignment.replicas.contains(replica) else { return false }
         let before = followers[replica]
         var caughtUp = before?.caughtUp ?? Self.never
+        var goal = (time: now, leaderEnd: logEnd)
         if progress.logEnd >= logEnd {
             caughtUp = max(caughtUp, now)
-        } else if let last = before?.lastFetch, progress.logEnd >= last.leaderEnd {
+        } else if let last = before?.goal, progress.logEnd >= last.leaderEnd {
             caughtUp = max(caughtUp, last.time)
+        } else if let last = before?.goal, progress.sent != .none,
+            progress.sent >= last.leaderEnd || assignment.inSync.contains(replica)
+        {
+            // A stream has many confirmations in a round trip, so none would reach the goal of the one before.
+            goal = last
         }
         followers[replica] = Follower(
-            id: replica, progress: progress, caughtUp: caughtUp, lastFetch: (now, logEnd))
+            id: replica, progress: progress, caughtUp: caughtUp, lastFetch: now, goal: goal)
         return advance(at: now, mayJoin)
     }
 
@@ -263,7 +272,7 @@ package struct LeaderRole: Sendable {
         guard !assignment.inSync.contains(replica), let follower = followers[replica] else {
             return nil
         }
-        guard isWelcome() || needsAnyReplica(at: follower.lastFetch.time) else {
+        guard isWelcome() || needsAnyReplica(at: follower.lastFetch) else {
             followers[replica]?.caughtUp = Self.never
             return nil
         }
@@ -324,19 +333,23 @@ package struct LeaderRole: Sendable {
             || now <= follower.caughtUp.adding(milliseconds: lag ?? maxLag)
     }
 
+    /// Whether the high watermark waits for a follower. It does for one that is about to join, which otherwise never could.
+    func awaits(_ replica: BrokerID, at now: @autoclosure () -> MonotonicTime, mayJoin: MayJoin)
+        -> Bool
+    {
+        if assignment.inSync.contains(replica) || pending?.inSync.contains(replica) == true {
+            return true
+        }
+        guard let follower = followers[replica] else { return false }
+        return isCaughtUp(replica, at: now()) && mayJoin(replica, follower.progress.brokerEpoch)
+    }
+
     private mutating func advance(at now: MonotonicTime, _ mayJoin: MayJoin) -> Bool {
         guard hasMinimum else { return false }
-        // One that is about to join counts, or it never could: the high watermark would run ahead of it.
         var least = logEnd
-        for replica in assignment.replicas where replica != leader {
-            let follower = followers[replica]
-            let counts =
-                assignment.inSync.contains(replica) || pending?.inSync.contains(replica) == true
-                || follower.map {
-                    isCaughtUp(replica, at: now)
-                        && mayJoin(replica, $0.progress.brokerEpoch)
-                } ?? false
-            if counts { least = min(least, follower?.progress.logEnd ?? .none) }
+        for replica in assignment.replicas
+        where replica != leader && awaits(replica, at: now, mayJoin: mayJoin) {
+            least = min(least, followers[replica]?.progress.logEnd ?? .none)
         }
         guard least > highWatermark else { return false }
         highWatermark = least

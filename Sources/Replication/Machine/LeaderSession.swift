@@ -7,6 +7,9 @@ internal import ApusWireProtocol
 /// States: *new*, until a request with every partition has been answered; *open*, with the epoch that the
 /// next request carries; *refused*, where the leader gives no session: then each request names every partition.
 /// Inputs: partitions whose place has changed, or that are followed no more; answers; failures. Output: requests.
+///
+/// An open session may be a *stream*. Then a partition's position changes in two ways: `confirm` lets the leader go on,
+/// and `note` has it start over, so that earlier responses do not count.
 struct LeaderSession {
     /// What a partition's log has, as it is told to the leader.
     struct Position: Equatable, Sendable {
@@ -27,8 +30,8 @@ struct LeaderSession {
     }
 
     private struct Told {
-        let position: Position
-        /// The number of the request that said it.
+        var position: Position
+        /// The number of the request that said it. A confirmation does not change it.
         let request: Int
     }
 
@@ -36,6 +39,19 @@ struct LeaderSession {
     private struct Entry {
         var told: Told?
         var isNews = false
+        /// `told` has a position that the next request confirms.
+        var isConfirming = false
+
+        /// Whether it is among `news`.
+        var isListed: Bool { isNews || isConfirming }
+    }
+
+    private struct Stream {
+        /// The number of the request that offered it.
+        let offer: Int
+        var responses: Int64 = 0
+        /// The count of responses that the leader knows. Its first request tells it that there were none.
+        var reported: Int64 = -1
     }
 
     private enum State: Equatable {
@@ -51,23 +67,36 @@ struct LeaderSession {
     /// The places of the entries that are news.
     private var news: [Int] = []
     private var lastRequest = 0
+    private var stream: Stream?
 
     /// Whether another request may follow before the last one is answered.
     var isOpen: Bool { if case .open = state { true } else { false } }
     /// There is something that the leader does not know.
     var hasNews: Bool { !news.isEmpty }
+    var isStreaming: Bool { stream != nil }
+    /// The leader has to be told how many responses of the stream have arrived.
+    var owesReceipt: Bool { stream?.responses != stream?.reported }
 
     /// The partition's log has changed, or it is followed in another way or not at all.
     mutating func note(_ partition: TopicPartition) {
         let place = entries.place(of: partition) ?? entries.insert(Entry(), forKey: partition)
-        if entries[at: place]?.isNews == true { return }
+        if entries[at: place]?.isListed == false { news.append(place) }
         entries[at: place]?.isNews = true
-        news.append(place)
+    }
+
+    /// The partition's log has the stream's records up to there. It has no effect on one that is to start over.
+    mutating func confirm(_ partition: TopicPartition, at position: Position) {
+        guard isStreaming, let place = entries.place(of: partition),
+            entries[at: place]?.isNews == false
+        else { return }
+        if entries[at: place]?.isListed == false { news.append(place) }
+        entries[at: place]?.isConfirming = true
+        entries[at: place]?.told?.position = position
     }
 
     /// Starts over with the next request: the last one failed.
     mutating func reset() {
-        state = .new
+        (state, stream) = (.new, nil)
         replaceAll(by: news.map(entries.key))
     }
 
@@ -94,15 +123,22 @@ struct LeaderSession {
         }
         for place in news {
             let (partition, old) = (entries.key(at: place), entries[at: place]?.told?.position)
+            entries[at: place]?.isConfirming = false
+            if let old, entries[at: place]?.isNews == false {
+                request.name(partition, old)
+                continue
+            }
             guard let position = position(partition) else {
                 entries.removeValue(forKey: partition)
                 if let old { request.forget(partition, old.topicID) }
                 continue
             }
             entries[at: place]?.isNews = false
-            if old == position { continue }
-            // Another topic has the name now.
-            if let old, old.topicID != position.topicID { request.forget(partition, old.topicID) }
+            if old == position, !isStreaming { continue }
+            // It starts over, or another topic has the name now.
+            if let old, isStreaming || old.topicID != position.topicID {
+                request.forget(partition, old.topicID)
+            }
             entries[at: place]?.told = Told(position: position, request: lastRequest)
             request.name(partition, position)
         }
@@ -112,6 +148,8 @@ struct LeaderSession {
             return nil
         }
         request.sessionId = id
+        request.streamResponses = stream?.responses ?? -1
+        stream?.reported = request.streamResponses
         switch state {
         case .new: request.sessionEpoch = 0
         case .refused: (request.sessionId, request.sessionEpoch) = (0, -1)
@@ -127,6 +165,20 @@ struct LeaderSession {
         guard request.sessionEpoch == 0 else { return }
         id = response.sessionId
         state = id == 0 ? .refused : .open(epoch: 1)
+        if isOpen, request.streamWindowBytes > 0, response.streamRequests == 0 {
+            stream = Stream(offer: lastRequest)
+        }
+    }
+
+    /// Counts a response of the stream. Returns the number of the last request that the leader knew, or nil for a
+    /// response of an earlier session.
+    mutating func streamed(_ response: FetchResponse) -> Int? {
+        // The error for a request names no session.
+        guard let offer = stream?.offer, response.sessionId == id || response.sessionId == 0 else {
+            return nil
+        }
+        stream?.responses += 1
+        return offer + min(Int(response.streamRequests), lastRequest - offer)
     }
 
     /// What an answer to a request says of a partition.

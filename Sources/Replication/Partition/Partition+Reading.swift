@@ -22,6 +22,8 @@ package struct PartitionSlice: Sendable {
     package var preferred: BrokerID?
     /// For a follower: it is in sync, has all records, and all are committed.
     package var isSettled = false
+    /// For a stream: commits wait for its follower.
+    package var isAwaited = false
     /// For a follower whose log diverges: where its last epoch ends in this log. The slice is empty then.
     package var diverging: EpochEnd?
     /// The slice's bytes, if they are archived or the leader still has them in memory for a follower.
@@ -128,9 +130,11 @@ extension Partition {
     /// - Parameters:
     ///   - lastEpoch: of the follower's last record; `.none` for an empty log.
     ///   - isNews: false if the same fetch is read again.
+    ///   - sent: for a stream, where its records go on.
     package func read(
         by follower: FetchingFollower, in epoch: LeaderEpoch, from offset: Offset,
-        lastEpoch: LeaderEpoch, logStart: Offset, maxBytes: Int, minOneBatch: Bool, isNews: Bool
+        lastEpoch: LeaderEpoch, logStart: Offset, maxBytes: Int, minOneBatch: Bool, isNews: Bool,
+        sent: Offset? = nil
     ) throws(Refusal) -> PartitionSlice {
         try perform { (state, wakeups) throws(Refusal) in
             try admit(epoch, &state)
@@ -146,22 +150,25 @@ extension Partition {
                 }
                 if isNews {
                     let progress = LeaderRole.Progress(
-                        logEnd: offset, logStart: logStart, brokerEpoch: follower.brokerEpoch)
+                        logEnd: offset, logStart: logStart, brokerEpoch: follower.brokerEpoch,
+                        sent: sent ?? .none)
                     let effects = state.machine.fetched(
                         by: follower.id, progress, at: context.clock.monotonic(),
                         mayJoin: context.mayJoin, isWelcome: context.liveness.welcomes(follower.id))
                     carryOut(effects, &state, &wakeups)
                 }
-                let mustWait = isThrottled(follower.id, &state) || lacks(offset, &state)
+                let next = sent ?? offset
+                let mustWait = isThrottled(follower.id, &state) || lacks(next, &state)
+                let isInSync = state.machine.leadership.assignment.inSync.contains(follower.id)
                 let slice = try log.read(
-                    from: offset, upTo: mustWait ? offset : nil, maxBytes: maxBytes,
+                    from: next, upTo: mustWait ? next : nil, maxBytes: maxBytes,
                     minOneBatch: minOneBatch)
                 let committed = try highWatermark(&state)
                 return PartitionSlice(
                     slice: slice.claimingStart(startBeforeLoss(slice.logStartOffset, &state)),
                     highWatermark: committed,
-                    isSettled: offset == slice.logEndOffset && offset == committed
-                        && state.machine.leadership.assignment.inSync.contains(follower.id),
+                    isSettled: offset == slice.logEndOffset && offset == committed && isInSync,
+                    isAwaited: isInSync || sent != nil && awaits(follower.id, &state),
                     copy: state.uncommitted?.content(of: slice, in: state.machine.generation))
             } catch {
                 #if APUS_SABOTAGE
@@ -177,6 +184,11 @@ extension Partition {
                 throw Refusal(error)
             }
         }
+    }
+
+    private func awaits(_ follower: BrokerID, _ state: inout State) -> Bool {
+        state.machine.role?.awaits(
+            follower, at: context.clock.monotonic(), mayJoin: context.mayJoin) == true
     }
 
     private func admit(_ follower: FetchingFollower, _ state: inout State) throws(Refusal) {

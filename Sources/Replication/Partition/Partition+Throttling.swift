@@ -30,6 +30,14 @@ extension Partition {
         return receivingThrottle(&state)?.debtEnd(at: context.clock.monotonic())
     }
 
+    /// Whether a rate limits what this replica fetches.
+    var isThrottledCopy: Bool {
+        withState { state in
+            !state.machine.leadership.assignment.inSync.contains(context.node)
+                && receivingThrottle(&state)?.hasLimit == true
+        }
+    }
+
     /// A throttle that the topic names takes precedence over the balancer's.
     private func receivingThrottle(_ state: inout State) -> ReplicationThrottle? {
         if state.configuration.throttledFollowers.contains(id.partition, on: context.node) {

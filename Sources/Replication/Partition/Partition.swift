@@ -170,7 +170,7 @@ package final class Partition: Sendable {
 
     package var configuration: TopicConfiguration { withState { $0.configuration } }
 
-    var compacts: Bool { withState { $0.configuration.compacts } }
+    package var compacts: Bool { withState { $0.configuration.compacts } }
 
     package var validationSettings: ValidationSettings {
         withState { ValidationSettings($0.configuration) }

@@ -17,6 +17,8 @@ package final class ReplicationThrottle: Sendable {
     /// behind the high watermark of a busy partition, and never join the in-sync set.
     private static let creditMilliseconds: Int64 = 100
 
+    var hasLimit: Bool { state.withLock { $0.bytesPerSecond != .max } }
+
     /// If the rate is another one, what is not paid for at the old one is forgiven.
     package func use(bytesPerSecond: Int64) {
         let rate = max(bytesPerSecond, 1)

@@ -36,6 +36,7 @@ struct BrokerSeedTests {
             .lonelyAcknowledgement, .uncomparedLogs, .presumedProgress, .formerProgress,
             .endAsWatermark, .cutToWatermark, .unawaitedMember, .earlyEnd, .lostWait,
             .anonymousCopies, .ignoredMinimum, .uncleanElection, .unreplayedJournal,
+            .sentAsConfirmed,
             .keptEpoch, .unverifiedTransactions, .lateMarkers, .forgottenTransactions,
             .uncommittedReads, .offsetsOutside, .forgottenRanges, .shortLocks, .releaseAsAcceptance,
             .droppedLetters, .resetShareState,

@@ -9,23 +9,30 @@ internal import ApusWireProtocol
 ///
 /// The usual one is written straight into its frame. That repeats the layout of `01_Fetch.wire`, and
 /// `FlatFetchTests` holds it against the generated code, in every version.
+///
+/// `streamRequests` is nil unless the response belongs to a `FollowerStream`.
 extension FetchOutcome {
-    func response(session: Int32) -> FetchResponse {
+    /// Of `streamRequests` and of `streamOffset`.
+    private static let streamTag: UInt32 = 10000
+
+    func response(session: Int32, streamRequests: Int64? = nil) -> FetchResponse {
         var response = FetchResponse()
-        response.sessionId = session
+        (response.sessionId, response.streamRequests) = (session, streamRequests ?? -1)
         var first = next(from: 0)
         while first < data.count {
             let end = topic(from: first).end
             var topic = FetchResponse.FetchableTopicResponse()
             (topic.topic, topic.topicId) = (targets[first].topic, targets[first].topicID)
-            topic.partitions = (first..<end).filter { data[$0].isInResponse }.map(message)
+            topic.partitions = (first..<end).filter { data[$0].isInResponse }.map {
+                message(at: $0, isStreamed: streamRequests != nil)
+            }
             response.responses.append(topic)
             first = end
         }
         return response
     }
 
-    private func message(at index: Int) -> FetchResponse.PartitionData {
+    private func message(at index: Int, isStreamed: Bool) -> FetchResponse.PartitionData {
         var (message, data) = (FetchResponse.PartitionData(), data[index])
         message.partitionIndex = targets[index].partition
         message.errorCode = data.errorCode
@@ -37,6 +44,7 @@ extension FetchOutcome {
         }
         message.preferredReadReplica = data.preferredReadReplica.rawValue
         message.records = data.records.take() ?? .bytes(.empty)
+        if isStreamed { message.streamOffset = targets[index].fetchOffset.rawValue }
         if let end = data.diverging {
             message.divergingEpoch.epoch = end.epoch.rawValue
             message.divergingEpoch.endOffset = end.endOffset.rawValue
@@ -44,7 +52,7 @@ extension FetchOutcome {
         return message
     }
 
-    /// Whether the response needs no error and no tagged field, so that `write` can write it.
+    /// Whether the response has no error and no divergence, so that `write` can write it.
     var isFlat: Bool {
         !hasAnyError && !(isCutShort && data.contains { $0.diverging != nil })
     }
@@ -53,7 +61,8 @@ extension FetchOutcome {
     ///
     /// - Precondition: `isFlat`.
     func write(
-        to writer: inout ByteWriter, correlationID: Int32, session: Int32, version: Int16
+        to writer: inout ByteWriter, correlationID: Int32, session: Int32, version: Int16,
+        streamRequests: Int64? = nil
     ) -> Int {
         let compact = version >= 12
         writer.write(correlationID)
@@ -79,12 +88,22 @@ extension FetchOutcome {
             writer.write(elementCount: count, compact: compact)
             for index in first..<end where data[index].isInResponse {
                 write(at: index, to: &writer, version: version)
+                let offset = streamRequests == nil ? nil : targets[index].fetchOffset.rawValue
+                if compact { Self.writeTags(stream: offset, to: &writer) }
             }
             if compact { writer.write(0 as UInt8) }
             (first, codes) = (end, codes + count)
         }
-        if compact { writer.write(0 as UInt8) }
+        if compact { Self.writeTags(stream: streamRequests, to: &writer) }
         return codes
+    }
+
+    private static func writeTags(stream value: Int64?, to writer: inout ByteWriter) {
+        guard let value else { return writer.write(0 as UInt8) }
+        writer.write(1 as UInt8)
+        writer.writeUnsignedVarint(streamTag)
+        writer.write(UInt8(MemoryLayout<Int64>.size))
+        writer.write(value)
     }
 
     private func write(at index: Int, to writer: inout ByteWriter, version: Int16) {
@@ -105,7 +124,6 @@ extension FetchOutcome {
         if version >= 11 { writer.write(data[index].preferredReadReplica.rawValue) }
         writer.write(elementCount: data[index].byteCount, compact: compact)
         if let records = data[index].records { writer.insert(records) }
-        if compact { writer.write(0 as UInt8) }
     }
 
     /// The first partition of the response from `index` on; `data.count` if there is none.
@@ -133,17 +151,27 @@ enum FetchAnswer {
     case frame(Bytes, codes: Int)
     case pieces([Payload], codes: Int)
     case message(FetchResponse)
+
+    func errors(version: Int16) -> AnswerErrors {
+        switch self {
+        case .frame(_, let codes), .pieces(_, let codes): AnswerErrors(successes: UInt64(codes))
+        case .message(let response): AnswerErrors(response, version: version)
+        }
+    }
 }
 
 extension Call<FetchResponse> {
     /// Makes the response, which `answer` must send on the same thread.
-    func prepare(_ outcome: FetchOutcome, session: Int32) -> FetchAnswer {
+    func prepare(_ outcome: FetchOutcome, session: Int32, streamRequests: Int64? = nil)
+        -> FetchAnswer
+    {
         if outcome.isFlat, completion == nil, usage == nil, connection.loop.isCurrent {
             var writer = ByteWriter(
                 capacity: 512, limit: rules.maximumBytes, memoryLimit: rules.maximumMemory)
             writer.write(0 as Int32)
             let codes = outcome.write(
-                to: &writer, correlationID: head.correlationID, session: session, version: version)
+                to: &writer, correlationID: head.correlationID, session: session, version: version,
+                streamRequests: streamRequests)
             if !writer.isOverfull, let length = Int32(exactly: writer.totalCount - 4) {
                 writer.patch(length, at: 0)
                 if writer.count == writer.totalCount {
@@ -152,7 +180,21 @@ extension Call<FetchResponse> {
                 return .pieces(writer.finishPayloads(), codes: codes)
             }
         }
-        return .message(outcome.response(session: session))
+        return .message(outcome.response(session: session, streamRequests: streamRequests))
+    }
+
+    /// Sends a response of the stream that this request belongs to. On the connection's loop.
+    func push(_ prepared: FetchAnswer) {
+        switch prepared {
+        case .frame(let frame, _): connection.send([.bytes(frame)])
+        case .pieces(let pieces, _): connection.send(pieces)
+        case .message(let response):
+            guard let pieces = frame(response) else {
+                return close("a response of its stream is longer than \(rules.longest) bytes")
+            }
+            connection.send(pieces)
+        }
+        meter?.meters.add(prepared.errors(version: version), of: .fetch)
     }
 
     func answer(_ prepared: FetchAnswer, knowing view: CurrentView) {

@@ -68,6 +68,12 @@ struct FetchOutcome {
 
     func byteCount(at target: Int) -> Int { data[target].byteCount }
 
+    /// For the target that is added next. What is being checked takes room too, so that no more is checked than will be sent.
+    mutating func noteChecking(_ count: Int) {
+        checkingCount += count
+        if count > 0 { checking.append(targets.count) }
+    }
+
     mutating func add(_ target: FetchTarget, of partition: Partition, _ read: PartitionSlice) {
         let count = read.slice.count
         var records: Payload?

@@ -66,19 +66,24 @@ struct FetchReading: Sendable {
                 target, of: partition, room: nearer == nil ? room : 0,
                 minOneBatch: nearer == nil && !isThrottled && isFirst, isNews: isNews)
             read.preferred = nearer
-            // What is being checked takes room too, so that no more is checked than will be sent.
-            outcome.checkingCount += checkingCount
-            if checkingCount > 0 { outcome.checking.append(outcome.targets.count) }
+            outcome.noteChecking(checkingCount)
             outcome.add(target, of: partition, read)
         } catch {
-            if error.code == .offsetOutOfRange, let source {
-                checks?.checkLastSent(of: source, to: reader, asking: nil)
-            }
-            outcome.add(target, of: source, error)
+            add(error, to: &outcome, for: target, of: source)
         }
     }
 
-    private var reader: SentPlaces.Reader {
+    func add(
+        _ error: Refusal, to outcome: inout FetchOutcome, for target: FetchTarget,
+        of source: Partition?
+    ) {
+        if error.code == .offsetOutOfRange, let source {
+            checks?.checkLastSent(of: source, to: reader, asking: nil)
+        }
+        outcome.add(target, of: source, error)
+    }
+
+    var reader: SentPlaces.Reader {
         SentPlaces.Reader(connection: connection, isFollower: follower != nil)
     }
 
@@ -92,17 +97,26 @@ struct FetchReading: Sendable {
         if isNews, checks.checkLastSent(of: partition, to: reader, asking: target.fetchOffset) {
             found = try read(target, of: partition, room: room, minOneBatch: minOneBatch)
         }
-        switch checks.verdict(on: found.slice, of: partition) {
-        case .send: return (found, 0)
-        case .checking: return (found.prefix(0), found.slice.count)
-        case .sendOnly(let count): return (found.prefix(count), 0)
+        let checkingCount = try withholdUnchecked(&found, of: partition)
+        return (found, checkingCount)
+    }
+
+    /// Shortens a slice to what may be sent. Returns how many bytes are being checked.
+    @inline(__always) func withholdUnchecked(
+        _ found: inout PartitionSlice, of partition: Partition
+    ) throws(Refusal) -> Int {
+        switch checks?.verdict(on: found.slice, of: partition) {
+        case .send, nil: break
+        case .checking: return exchange(&found, with: found.prefix(0)).slice.count
+        case .sendOnly(let count): found = found.prefix(count)
         case .refuse(let refusal): throw refusal
         }
+        return 0
     }
 
     /// The partition as its leader has it, or also as a follower does where a consumer means that: who
     /// names neither the leader epoch nor its rack takes this broker for the leader, and is told who is.
-    private func partition(
+    func partition(
         _ target: FetchTarget, in cluster: ClusterView
     ) throws(Refusal) -> Partition {
         let topic = version >= 13 ? try cluster.topicName(target.topicID) : target.topic

@@ -2,13 +2,15 @@ internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusReplication
+internal import ApusSettings
 internal import ApusWireProtocol
 
 /// What a leader remembers of one follower's fetches (KIP-227), so that a fetch costs what has changed and
 /// not what there is.
 ///
 /// States: *idle* between an answer and the next request; *waiting* with a request, which is held until there
-/// are records, an error, or its time is up; *ended*.
+/// are records, an error, or its time is up; *ended*. If the first request offers it, the session is *streaming*
+/// instead of idle or waiting, and its `FollowerStream` has the partitions.
 ///
 /// The session stays parked with its partitions (`FollowedPartitions`) from request to request. It belongs to
 /// one connection.
@@ -22,7 +24,8 @@ final class FollowerSession: PartitionWaiter, Sendable {
         var nextEpoch: Int32 = 1
         var partitions = FollowedPartitions()
         var held: Held?
-        /// When the time of the held request is up.
+        var stream: FollowerStream?
+        /// When the time of the held request is up, or the stream is due.
         var deadline = MonotonicTime(nanoseconds: 0)
         /// It outlasts requests that are answered early, and is set again when it runs out.
         var timer: (token: TimerToken, time: MonotonicTime)?
@@ -32,7 +35,7 @@ final class FollowerSession: PartitionWaiter, Sendable {
         private(set) var places: [Int] = []
         /// By place, whether it is among `places`.
         private var flags: [Bool] = []
-        /// A request is held, and nobody is on the way to look.
+        /// A request is held or the session streams, and nobody is on the way to look.
         var mustTell = false
 
         mutating func insert(_ place: Int) {
@@ -82,15 +85,27 @@ final class FollowerSession: PartitionWaiter, Sendable {
             }
             state.nextEpoch = state.nextEpoch == .max ? 1 : state.nextEpoch + 1
         }
+        func makeReading() -> FetchReading {
+            FetchReading(
+                plan: FetchPlan(session: id, isIncremental: !isFirst, targets: []),
+                version: call.version, view: context.view,
+                maxBytes: max(min(Int(request.maxBytes), context.maxBytes), 0),
+                minBytes: Int(request.minBytes), isolation: .uncommitted, follower: follower,
+                connection: connection.id, checks: context.checks)
+        }
+        if isFirst, acceptStream(request, call) { return }
+        if let stream = state.stream {
+            guard stream.apply(request, call, of: self, reading: makeReading()) else {
+                context.end(self)
+                return call.close("its count of a stream's responses is wrong")
+            }
+            send(stream, isNews: true)
+            return call.answerNothing()
+        }
         // The follower has something to say that does not wait for records.
         finish()
         state.partitions.update(request, of: self)
-        let reading = FetchReading(
-            plan: FetchPlan(session: id, isIncremental: !isFirst, targets: []),
-            version: call.version, view: context.view,
-            maxBytes: max(min(Int(request.maxBytes), context.maxBytes), 0),
-            minBytes: Int(request.minBytes), isolation: .uncommitted, follower: follower,
-            connection: connection.id, checks: context.checks)
+        let reading = makeReading()
         let isLast = request.maxWaitMs <= 0 || context.longPolls.haveEnded
         if answerIfEnough(call, reading, isNews: true, isLast: isLast) { return }
         state.held = Held(call: call, reading: reading)
@@ -101,7 +116,42 @@ final class FollowerSession: PartitionWaiter, Sendable {
         awaitNews()
     }
 
-    var partitionCount: Int { state.partitions.count }
+    var partitionCount: Int { state.stream?.partitionCount ?? state.partitions.count }
+
+    // MARK: Streaming
+
+    /// Returns false, and does nothing, unless both brokers want a stream.
+    private func acceptStream(_ request: FetchRequest, _ call: Call<FetchResponse>) -> Bool {
+        let window = min(
+            Int(request.streamWindowBytes), context.view.now.settings.replicas.streamWindowBytes,
+            call.rules.maximumMemory)
+        guard window > 0 else { return false }
+        state.stream = FollowerStream(
+            request, of: self, windowBytes: window, suspect: context.suspect)
+        call.answer(.with { ($0.sessionId, $0.streamRequests) = (id, 0) })
+        return true
+    }
+
+    private func send(_ stream: FollowerStream, isNews: Bool) {
+        if connection.isClosed { return context.end(self) }
+        woken.withLock { woken in
+            woken.drain(stream.open)
+            woken.mustTell = true
+        }
+        stream.send(for: self, isNews: isNews)
+        state.deadline = stream.deadline(after: connection.loop.now)
+        watchDeadline()
+    }
+
+    /// Lets the stream go on once the socket has taken all that was sent.
+    func awaitDrain() {
+        connection.whenSent { [self] in
+            connection.loop.execute { [self] in
+                state.stream?.noteDrained()
+                readWoken()
+            }
+        }
+    }
 
     // MARK: Waiting
 
@@ -113,6 +163,7 @@ final class FollowerSession: PartitionWaiter, Sendable {
         }
         let token = connection.loop.schedule(at: deadline) { [self] in
             state.timer = nil
+            if let stream = state.stream { return send(stream, isNews: false) }
             if state.held == nil { return }
             if state.deadline <= deadline { finish() } else { watchDeadline() }
         }
@@ -150,6 +201,7 @@ final class FollowerSession: PartitionWaiter, Sendable {
     }
 
     private func readWoken() {
+        if let stream = state.stream { return send(stream, isNews: false) }
         guard let held = state.held.take() else { return }
         let isLast = context.longPolls.haveEnded
         if answerIfEnough(held.call, held.reading, isNews: false, isLast: isLast) { return }
@@ -193,144 +245,6 @@ final class FollowerSession: PartitionWaiter, Sendable {
         finish()
         if let timer = state.timer.take() { connection.loop.cancel(timer.token) }
         state.partitions.removeAll(of: self)
-    }
-}
-
-/// The followers' sessions of a broker. Callable from any thread.
-final class FollowerSessions: Sendable {
-    private struct Kept {
-        let session: FollowerSession
-        var lastUsed: MonotonicTime
-        var partitionCount = 0
-    }
-    /// A follower asks at least every half second, so one that is silent for so long is gone.
-    private static let patience: Int64 = 120_000
-    /// Partitions in one.
-    private static let partitionLimit = 100_000
-
-    let view: CurrentView
-    let longPolls: LongPolls
-    let maxBytes: Int
-    let checks: ReadChecks?
-    /// Those that append records.
-    let loops: [any EventLoop]
-    let suspect: @Sendable (Partition, Offset) -> Void
-    private let world: World
-    private let limit: Int
-    private let sessions = Guarded<[Int32: Kept]>([:])
-
-    /// - Parameter limit: `max.incremental.fetch.session.cache.slots`
-    init(
-        view: CurrentView, longPolls: LongPolls, world: World, limit: Int, maxBytes: Int,
-        checks: ReadChecks? = nil, loops: [any EventLoop] = [],
-        suspect: @escaping @Sendable (Partition, Offset) -> Void
-    ) {
-        self.view = view
-        self.longPolls = longPolls
-        self.world = world
-        self.limit = limit
-        self.maxBytes = maxBytes
-        self.checks = checks
-        self.loops = loops
-        self.suspect = suspect
-        longPolls.whenEnded { [weak self] in self?.endAll() }
-    }
-
-    /// An idle session and its partitions refer to each other, so they would outlive the broker.
-    private func endAll() {
-        let all = sessions.withLock { exchange(&$0, with: [:]) }
-        for (_, kept) in all.sorted(by: { $0.key < $1.key }) { endOnLoop(kept.session) }
-    }
-
-    /// Answers a follower's request in its session, or begins one for it. Returns false, and does nothing,
-    /// for a request without a session, and where there is no room for another.
-    func take(
-        _ request: FetchRequest, from follower: FetchingFollower, _ call: Call<FetchResponse>
-    ) -> Bool {
-        let isFirst = request.sessionEpoch == 0
-        if request.sessionEpoch <= 0, let old = remove(request.sessionId) { endOnLoop(old) }
-        if request.sessionEpoch < 0 { return false }
-        let found = isFirst ? begin(call.connection) : find(request.sessionId, call.connection)
-        guard let found else { return false }
-        if request.topics.reduce(found.partitionCount, { $0 + $1.partitions.count })
-            > Self.partitionLimit
-        {
-            end(found)
-            return false
-        }
-        let before = found.partitionCount
-        found.take(request, from: follower, call, isFirst: isFirst)
-        if found.partitionCount != before {
-            makeRoom(for: found, limit: call.rules.maximumElements)
-        }
-        return true
-    }
-
-    /// Ends the sessions that were silent longest, until all together have at most `limit` partitions.
-    private func makeRoom(for session: FollowerSession, limit: Int) {
-        let gone = sessions.withLock { sessions -> [FollowerSession] in
-            sessions[session.id]?.partitionCount = session.partitionCount
-            var total = sessions.values.reduce(0) { $0 + $1.partitionCount }
-            if total <= limit { return [] }
-            var gone: [FollowerSession] = []
-            let byAge = sessions.sorted {
-                ($0.value.lastUsed, $0.key) < ($1.value.lastUsed, $1.key)
-            }
-            for (id, kept) in byAge where total > limit {
-                total -= kept.partitionCount
-                sessions[id] = nil
-                gone.append(kept.session)
-            }
-            return gone
-        }
-        for session in gone { endOnLoop(session) }
-    }
-
-    private func begin(_ connection: any Connection) -> FollowerSession? {
-        let now = world.clock.monotonic()
-        let id = FetchPlan.newSession(world.random)
-        let (session, gone) = sessions.withLock {
-            sessions -> (FollowerSession?, [FollowerSession])
-            in
-            let silent = sessions.filter {
-                $0.value.lastUsed.adding(milliseconds: Self.patience) < now
-            }
-            for id in silent.keys { sessions[id] = nil }
-            let gone = silent.sorted { $0.key < $1.key }.map(\.value.session)
-            if sessions.count >= limit || sessions[id] != nil || longPolls.haveEnded {
-                return (nil, gone)
-            }
-            let session = FollowerSession(id: id, connection, context: self)
-            sessions[id] = Kept(session: session, lastUsed: now)
-            return (session, gone)
-        }
-        for session in gone { endOnLoop(session) }
-        return session
-    }
-
-    /// A session goes no further than its connection.
-    private func find(_ id: Int32, _ connection: any Connection) -> FollowerSession? {
-        let now = connection.loop.now
-        return sessions.withLock { sessions in
-            guard let index = sessions.index(forKey: id),
-                sessions.values[index].session.connection === connection
-            else { return nil }
-            sessions.values[index].lastUsed = now
-            return sessions.values[index].session
-        }
-    }
-
-    private func remove(_ id: Int32) -> FollowerSession? {
-        sessions.withLock { $0.removeValue(forKey: id)?.session }
-    }
-
-    /// On the session's loop.
-    func end(_ session: FollowerSession) {
-        _ = remove(session.id)
-        session.end()
-    }
-
-    private func endOnLoop(_ session: FollowerSession) {
-        session.connection.loop.execute { session.end() }
+        state.stream.take()?.end(self)
     }
 }

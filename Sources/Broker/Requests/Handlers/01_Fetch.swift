@@ -21,7 +21,7 @@ internal import ApusWireProtocol
 /// - Consumers read up to the high watermark; with `isolation_level` 1 up to the last stable offset,
 ///   and are told which transactions were aborted (KIP-98). `minBytes` counts what they may read.
 /// - Followers read up to the log's end. From where they ask says what they have, and they are told where
-///   their log is another one (KIP-101, KIP-595).
+///   their log is another one (KIP-101, KIP-595). Those of Apus may turn their session into a `FollowerStream`.
 /// - Reading from the closest replica (KIP-392), from 11 on: followers answer consumers, up to the high
 ///   watermark that they know; with `replica.selector.class` leaders name the replica in a consumer's rack.
 /// - A consumer's fetch whose partitions take long to read, as when their indexes are not cached, leaves the

@@ -170,7 +170,7 @@ package struct Call<Response: ResponseMessage>: Sendable {
     }
 
     /// The response with all that stands before it; nil where it is too long.
-    private func frame(_ response: Response) -> [Payload]? {
+    func frame(_ response: Response) -> [Payload]? {
         var writer = ByteWriter(
             capacity: 128, limit: rules.maximumBytes, memoryLimit: rules.maximumMemory)
         writer.write(0 as Int32)

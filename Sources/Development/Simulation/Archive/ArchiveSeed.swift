@@ -84,7 +84,7 @@ package final class ArchiveSeed: NodesSeed {
             "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000",
         ]
         scene = try ClusterScene(
-            of: count, seed: random.next(),
+            of: count, seed: random.next(), streaming: StreamingMix(seed: seed),
             overrides: overrides + sizes.map { "internal.remote.storage.\($0)" },
             sabotage: sabotage, trace: trace)
         let bucket = SimulatedBucket(clock: scene.agenda.clock)

@@ -66,6 +66,8 @@ package enum Sabotage: String, CaseIterable, Sendable {
     case presumedProgress
     /// What a replica had in an earlier life counts as what it has.
     case formerProgress
+    /// A leader counts the records that it has streamed as confirmed.
+    case sentAsConfirmed
     /// The high watermark is the end of the leader's log.
     case endAsWatermark
     /// Who begins to follow a leader cuts its log at the high watermark that it knows.
@@ -175,10 +177,17 @@ package enum Sabotage: String, CaseIterable, Sendable {
         switch self {
         case .lonelyAcknowledgement, .uncomparedLogs, .presumedProgress, .formerProgress,
             .endAsWatermark, .cutToWatermark, .unawaitedMember, .earlyEnd, .lostWait,
-            .anonymousCopies, .ignoredMinimum, .uncleanElection, .unreplayedJournal:
+            .anonymousCopies, .ignoredMinimum, .uncleanElection, .unreplayedJournal,
+            .sentAsConfirmed:
             true
         default: false
         }
+    }
+
+    /// It tampers with a follower's single fetches or their responses, which a stream does not have.
+    var needsPairedFetches: Bool {
+        [.presumedProgress, .formerProgress, .cutToWatermark, .unawaitedMember, .anonymousCopies]
+            .contains(self)
     }
 
     /// It needs an interleaved run.

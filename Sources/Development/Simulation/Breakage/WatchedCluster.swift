@@ -32,7 +32,9 @@ final class WatchedCluster {
         trace: (@Sendable (String) -> Void)? = nil
     ) throws(Violation) {
         let roles = layout == .dedicated ? [NodeSettings.controllerOnly] : []
-        let scene = try ClusterScene(of: 3, seed: 1, overrides: settings + roles, trace: trace)
+        // With dedicated controllers, a leader has a follower of each kind.
+        let scene = try ClusterScene(
+            of: 3, seed: 1, streaming: .allBut(node: 6), overrides: settings + roles, trace: trace)
         scene.fabric.weather = .calm
         var added: [SimulatedNode] = []
         for id in 4...6 where layout == .dedicated {

@@ -81,6 +81,7 @@ package final class ClusterSeed: NodesSeed {
             ]
         scene = try ClusterScene(
             of: Self.replicationFactor + (isBalanced ? 1 : 0), seed: random.next(),
+            streaming: StreamingMix(seed: seed),
             overrides: [
                 "replica.lag.time.max.ms=\(lag)",
                 "offsets.topic.num.partitions=\(Self.offsetsPartitions)",

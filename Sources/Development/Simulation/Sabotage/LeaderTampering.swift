@@ -148,6 +148,27 @@ final class LostWait: Tampering, @unchecked Sendable {
     }
 }
 
+/// Each response of a stream is followed by a fetch from its end, as if the follower had it.
+final class SentAsConfirmed: Tampering {
+    func forge(after streamed: [Payload], last: TamperedRequest) throws(DecodeError) -> Bytes? {
+        guard let sender = try last.read(FetchRequest.self)?.replicaState,
+            let response = try last.read(FetchResponse.self, in: streamed)
+        else { return nil }
+        var fetch = FetchRequest()
+        fetch.replicaState = sender
+        for topic in response.responses {
+            for data in topic.partitions {
+                guard let end = data.records?.end else { continue }
+                var partition = FetchRequest.FetchPartition()
+                (partition.partition, partition.fetchOffset) = (data.partitionIndex, end)
+                fetch.topics.append(
+                    .with { ($0.topicId, $0.partitions) = (topic.topicId, [partition]) })
+            }
+        }
+        return fetch.topics.isEmpty ? nil : last.frame(of: fetch)
+    }
+}
+
 extension Payload {
     /// The offset after the last whole batch.
     fileprivate var end: Int64? {

@@ -46,6 +46,7 @@ extension Sabotage {
         case .uncomparedLogs: UncomparedLogs()
         case .presumedProgress: PresumedProgress(isShared: true)
         case .formerProgress: PresumedProgress(isShared: false)
+        case .sentAsConfirmed: SentAsConfirmed()
         case .endAsWatermark: EndAsWatermark(node: node)
         case .cutToWatermark: CutToWatermark()
         case .unawaitedMember: UnawaitedMember()

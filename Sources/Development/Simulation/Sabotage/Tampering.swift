@@ -26,6 +26,9 @@ protocol Tampering: AnyObject, Sendable {
     func release(
         of request: TamperedRequest, answered: MonotonicTime
     ) throws(DecodeError) -> MonotonicTime?
+
+    /// A request that the server gets, and whose response is dropped, after it has sent a response of a stream.
+    func forge(after streamed: [Payload], last: TamperedRequest) throws(DecodeError) -> Bytes?
 }
 
 enum TamperingVerdict {
@@ -49,6 +52,10 @@ extension Tampering {
     func release(
         of request: TamperedRequest, answered: MonotonicTime
     ) throws(DecodeError) -> MonotonicTime? { nil }
+
+    func forge(after streamed: [Payload], last: TamperedRequest) throws(DecodeError) -> Bytes? {
+        nil
+    }
 }
 
 /// One request in so many is as if it had never come.

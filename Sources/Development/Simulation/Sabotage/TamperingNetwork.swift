@@ -89,6 +89,7 @@ private final class Proxy: ConnectionHandler, @unchecked Sendable {
         self.connection = connection
         self.tampering = tampering
         self.count = count
+        connection.passForged = { [weak self] in self?.passUnanswered($0, after: 0) }
     }
 
     func received(frame: Bytes, on _: any Connection) {
@@ -118,10 +119,10 @@ private final class Proxy: ConnectionHandler, @unchecked Sendable {
         let (loop, connection) = (connection.loop, connection)
         _ = loop.schedule(at: loop.now.adding(milliseconds: milliseconds)) { [self] in
             if connection.isClosed { return }
-            connection.current = nil
+            let last = connection.current.take()
             connection.isAnswered = true
             server.received(frame: frame, on: connection)
-            connection.isAnswered = false
+            (connection.current, connection.isAnswered) = (last, false)
         }
     }
 
@@ -138,6 +139,7 @@ private final class ProxiedConnection: Connection, @unchecked Sendable {
     var current: TamperedRequest?
     /// The client has an answer to that already.
     var isAnswered = false
+    var passForged: (Bytes) -> Void = { _ in }
     private var requests: [ReplySlot: TamperedRequest] = [:]
     private var answered: Set<ReplySlot> = []
 
@@ -180,7 +182,13 @@ private final class ProxiedConnection: Connection, @unchecked Sendable {
 
     func mute() { inner.mute() }
     func unmute() { inner.unmute() }
-    func send(_ payloads: [Payload]) { inner.send(payloads) }
+    func send(_ payloads: [Payload]) {
+        inner.send(payloads)
+        guard let current, let forged = try? tampering.forge(after: payloads, last: current) else {
+            return
+        }
+        passForged(forged)
+    }
     func whenSent(_ body: @escaping @Sendable () -> Void) { inner.whenSent(body) }
     func finish(_ reason: String) { inner.finish(reason) }
     func close(_ reason: String) { inner.close(reason) }

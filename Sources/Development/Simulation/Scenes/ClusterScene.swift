@@ -16,6 +16,7 @@ final class ClusterScene: ClientScene {
     /// The log directories of each node.
     let directories: [String]
     private let overrides: [String]
+    private let streaming: StreamingMix
     /// Brokers that were added later. Clients do not know them.
     private var addedBrokers: [SimulatedNode] = []
     private var metadata: MetadataTrace?
@@ -33,7 +34,8 @@ final class ClusterScene: ClientScene {
     ///   - isInterleaved: threads may stop at locks and disk calls. Half of such scenes have two log directories.
     ///   - trace: gets a line for each thing that happens, with its time.
     init(
-        of count: Int, seed: UInt64, overrides: [String], sabotage: Sabotage = .none,
+        of count: Int, seed: UInt64, streaming: StreamingMix = .all, overrides: [String],
+        sabotage: Sabotage = .none,
         isInterleaved: Bool = false, trace: (@Sendable (String) -> Void)? = nil
     ) throws(Violation) {
         var random = SeededRandom(seed: seed)
@@ -47,11 +49,13 @@ final class ClusterScene: ClientScene {
         let directories = Array(Self.allDirectories.prefix(isInterleaved ? 1 + random.below(2) : 1))
         let overrides = ["log.dirs=" + directories.joined(separator: ",")] + overrides
         (self.pauses, self.directories, self.overrides) = (pauses, directories, overrides)
+        self.streaming = sabotage.needsPairedFetches ? .off : streaming
         var nodes: [SimulatedNode] = []
         for id in 1...count {
             nodes.append(
                 try SimulatedNode(
-                    id, voters: (1...count).map { "node-\($0)" }, overrides: overrides,
+                    id, voters: (1...count).map { "node-\($0)" },
+                    overrides: overrides + self.streaming.settings(of: id),
                     sabotage: sabotage, pauses: pauses, fabric: fabric,
                     judge: judge, seed: random.next(), trace: sink))
         }
@@ -87,7 +91,8 @@ final class ClusterScene: ClientScene {
     ) throws(Violation) -> SimulatedNode {
         let node = try SimulatedNode(
             id, voters: nodes.map(\.host), brokerHost: host,
-            overrides: overrides.filter { $0 != NodeSettings.controllerOnly } + settings,
+            overrides: overrides.filter { $0 != NodeSettings.controllerOnly }
+                + streaming.settings(of: id) + settings,
             sabotage: pauses?.sabotage ?? .none, pauses: pauses, fabric: fabric, judge: judge,
             seed: UInt64(agenda.choose(below: .max)), trace: trace)
         addedBrokers.append(node)

@@ -47,7 +47,7 @@ package final class TransactionSeed: NodesSeed {
         let isAlone = seed % 5 == 0 && sabotage == .none
         flushes = isAlone && seed % 2 == 1
         scene = try ClusterScene(
-            of: isAlone ? 1 : 3, seed: random.next(),
+            of: isAlone ? 1 : 3, seed: random.next(), streaming: StreamingMix(seed: seed),
             overrides: [
                 "broker.session.timeout.ms=\(session)",
                 "broker.heartbeat.interval.ms=\(session / 4)", "replica.lag.time.max.ms=5000",

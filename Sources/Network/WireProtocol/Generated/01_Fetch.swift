@@ -23,6 +23,11 @@ package struct FetchRequest: RequestMessage {
     package var topics: [FetchTopic] = []
     package var forgottenTopicsData: [ForgottenTopic] = []
     package var rackId: String = ""
+    /// An extension of Apus: a follower's first request offers a stream with this window. Kafka
+    /// ignores it.
+    package var streamWindowBytes: Int32 = 0
+    /// An extension of Apus: how many responses of its stream the follower has received.
+    package var streamResponses: Int64 = -1
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -56,6 +61,8 @@ package struct FetchRequest: RequestMessage {
                 case 0: clusterId = try reader.readString(nullable: true, compact: true)
                 case 1 where version >= 15: replicaState = try ReplicaState(
                     from: &reader, version: version)
+                case 10000: streamWindowBytes = try reader.readInt32()
+                case 10001: streamResponses = try reader.readInt64()
                 default: unknownTaggedFields.append(try tags.unknown(&reader))
                 }
             }
@@ -93,6 +100,16 @@ package struct FetchRequest: RequestMessage {
                 var field = ByteWriter(capacity: 64)
                 replicaState.encode(into: &field, version: version)
                 tags.add(1, field.finish())
+            }
+            if streamWindowBytes != 0 {
+                var field = ByteWriter(capacity: 64)
+                field.write(streamWindowBytes)
+                tags.add(10000, field.finish())
+            }
+            if streamResponses != -1 {
+                var field = ByteWriter(capacity: 64)
+                field.write(streamResponses)
+                tags.add(10001, field.finish())
             }
             tags.finish(into: &writer)
         }
@@ -278,6 +295,9 @@ package struct FetchResponse: ResponseMessage {
     package var sessionId: Int32 = 0
     package var responses: [FetchableTopicResponse] = []
     package var nodeEndpoints: [NodeEndpoint] = []
+    /// An extension of Apus: how many requests of the stream the leader has applied. 0 accepts the
+    /// offer.
+    package var streamRequests: Int64 = -1
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -298,6 +318,7 @@ package struct FetchResponse: ResponseMessage {
                 switch tags.tag {
                 case 0 where version >= 16: nodeEndpoints = try reader.readHotArray(
                     of: NodeEndpoint.self, compact: true, version: version)
+                case 10000: streamRequests = try reader.readInt64()
                 default: unknownTaggedFields.append(try tags.unknown(&reader))
                 }
             }
@@ -318,6 +339,11 @@ package struct FetchResponse: ResponseMessage {
                 var field = ByteWriter(capacity: 64)
                 field.write(hotArray: nodeEndpoints, compact: true, version: version)
                 tags.add(0, field.finish())
+            }
+            if streamRequests != -1 {
+                var field = ByteWriter(capacity: 64)
+                field.write(streamRequests)
+                tags.add(10000, field.finish())
             }
             tags.finish(into: &writer)
         }
@@ -388,6 +414,8 @@ package struct FetchResponse: ResponseMessage {
         package var abortedTransactions: [AbortedTransaction]? = []
         package var preferredReadReplica: Int32 = -1
         package var records: Payload?
+        /// An extension of Apus: the offset from which a stream has read these records.
+        package var streamOffset: Int64 = -1
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -414,6 +442,7 @@ package struct FetchResponse: ResponseMessage {
                     case 0: divergingEpoch = try EpochEndOffset(from: &reader, version: version)
                     case 1: currentLeader = try LeaderIdAndEpoch(from: &reader, version: version)
                     case 2: snapshotId = try SnapshotId(from: &reader, version: version)
+                    case 10000: streamOffset = try reader.readInt64()
                     default: unknownTaggedFields.append(try tags.unknown(&reader))
                     }
                 }
@@ -451,6 +480,11 @@ package struct FetchResponse: ResponseMessage {
                     var field = ByteWriter(capacity: 64)
                     snapshotId.encode(into: &field, version: version)
                     tags.add(2, field.finish())
+                }
+                if streamOffset != -1 {
+                    var field = ByteWriter(capacity: 64)
+                    field.write(streamOffset)
+                    tags.add(10000, field.finish())
                 }
                 tags.finish(into: &writer)
             }

@@ -40,9 +40,18 @@ import Testing
         let expected: [[Int32]] =
             isIncremental ? [[1, 3], [4], [5]] : [[0], [1], [2], [3], [4], [5, 6]]
         #expect(response.responses.map { $0.partitions.map(\.partitionIndex) } == expected)
+        for requests in [nil, 7] as [Int64?] {
+            try compare(outcome, version, streamRequests: requests)
+        }
+    }
+
+    private func compare(_ outcome: FetchOutcome, _ version: Int16, streamRequests: Int64?) throws {
+        let response = outcome.response(session: 9, streamRequests: streamRequests)
         var flat = ByteWriter()
         var generated = ByteWriter()
-        let codes = outcome.write(to: &flat, correlationID: 4, session: 9, version: version)
+        let codes = outcome.write(
+            to: &flat, correlationID: 4, session: 9, version: version,
+            streamRequests: streamRequests)
         ResponseHeader(correlationId: 4).encode(
             into: &generated, apiKey: .fetch, apiVersion: version)
         response.encode(into: &generated, version: version)

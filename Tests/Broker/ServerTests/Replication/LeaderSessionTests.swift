@@ -53,6 +53,35 @@ import Testing
         }
     }
 
+    @Test("in a stream, what is on its way counts after a confirmation, and not after a new start")
+    func stream() throws {
+        var follower = Follower()
+        var (number, offer) = try follower.ask()
+        offer.streamWindowBytes = 1
+        var response = FetchResponse.with { ($0.sessionId, $0.streamRequests) = (5, 0) }
+        follower.session.answered(offer, with: response)
+        #expect(try follower.ask().request.streamResponses == 0)
+
+        let position = LeaderSession.Position(
+            topicID: follower.topicID, epoch: LeaderEpoch(1), end: Offset(3), start: .zero,
+            lastEpoch: .none)
+        follower.session.note(Self.second)
+        for id in [Self.first, Self.second] { follower.session.confirm(id, at: position) }
+        let request = try follower.ask().request
+        #expect(request.topics.flatMap(\.partitions).map(\.fetchOffset) == [3, 0])
+        #expect(request.forgottenTopicsData.flatMap(\.partitions) == [1])
+
+        response.streamRequests = 1
+        number = follower.session.streamed(response) ?? -1
+        let found = [Self.first, Self.second].map {
+            follower.session.relevance(of: $0, inAnswerTo: number)
+        }
+        #expect(found == [.full(position), .none])
+        response.sessionId = 7
+        #expect(follower.session.streamed(response) == nil)
+        #expect(try follower.ask().request.streamResponses == 1)
+    }
+
     @Test("after the first request each names what has changed, and no more")
     func changes() throws {
         var follower = Follower()
@@ -200,7 +229,7 @@ extension FetchRequest {
     func deadlines() throws {
         let lone = try LonePartition()
         try lone.elect(1, epoch: 6, followers: [2])
-        let handler = try handler(for: ["a": lone])
+        let handler = try FetchHandler.leading(["a": lone])
         let fixture = try HandlerFixture(handler)
         defer { withExtendedLifetime(fixture) { handler.longPolls.end() } }
         let client = try fixture.connect()
@@ -223,7 +252,7 @@ extension FetchRequest {
         for lone in [new, other] {
             _ = try lone.partition.append(batch(["x"]), acks: 1, now: PosixClock().wall())
         }
-        let handler = try handler(for: ["a": old, "b": other])
+        let handler = try FetchHandler.leading(["a": old, "b": other])
         let fixture = try HandlerFixture(handler)
         defer { withExtendedLifetime(fixture) { handler.longPolls.end() } }
         let client = try fixture.connect()
@@ -253,7 +282,7 @@ extension FetchRequest {
         // The request moves the high watermark of the second partition, when it has read the first.
         let election = Election(of: late)
         led.partition.park(election)
-        let handler = try handler(for: ["late": late, "led": led])
+        let handler = try FetchHandler.leading(["late": late, "led": led])
         let fixture = try HandlerFixture(handler)
         defer { withExtendedLifetime(fixture) { handler.longPolls.end() } }
         let client = try fixture.connect()
@@ -272,7 +301,7 @@ extension FetchRequest {
         for lone in [first, second] { try lone.elect(1, epoch: 6, followers: [2]) }
         let producers = try EventLoopGroup(count: 1, world: .posix(log: CollectedLog()))
         defer { producers.shutdown(drainMilliseconds: 0) }
-        let handler = try handler(for: ["a": first, "b": second], loops: producers.loops)
+        let handler = try FetchHandler.leading(["a": first, "b": second], loops: producers.loops)
         let fixture = try HandlerFixture(handler)
         defer { withExtendedLifetime(fixture) { handler.longPolls.end() } }
         let (follower, other) = (try fixture.connect(), try fixture.connect())
@@ -302,9 +331,11 @@ extension FetchRequest {
         let filled = news.responses.filter { ($0.partitions.first?.records?.count ?? 0) > 0 }
         #expect(filled.map(\.topic) == ["a", "b"])
     }
+}
 
-    private func handler(
-        for topics: [String: LonePartition], loops: [any EventLoop] = []
+extension FetchHandler {
+    static func leading(
+        _ topics: [String: LonePartition], loops: [any EventLoop] = [], maxBytes: Int = 1000
     ) throws -> FetchHandler {
         var replicas = LocalReplicas()
         for (name, lone) in topics { replicas.partitions[name] = [lone.partition] }
@@ -315,8 +346,9 @@ extension FetchRequest {
         return FetchHandler(
             view: view, sessions: FetchSessions(limit: 1) { _, _ in },
             followers: FollowerSessions(
-                view: view, longPolls: polls, world: world, limit: 1, maxBytes: 1000, loops: loops
-            ) { _, _ in }, longPolls: polls, world: world, maxBytes: 1000)
+                view: view, longPolls: polls, world: world, limit: 1, maxBytes: maxBytes,
+                loops: loops
+            ) { _, _ in }, longPolls: polls, world: world, maxBytes: maxBytes)
     }
 }
 

@@ -30,6 +30,19 @@ struct BrokenReplicationTests {
         }
     }
 
+    @Test("a record that is streamed and never arrives is not acknowledged")
+    func sentAsConfirmed() throws {
+        try requireNotice(of: .sentAsConfirmed) { sabotage in
+            let field = try ClusterField(of: 5, sabotage: sabotage)
+            try field.insist(field.records(0..<1))
+            let leader = try field.leader()
+            field.isolate(leader, milliseconds: 4000)
+            if try field.produce(field.records(1..<2), to: leader)?.code == .noError {
+                throw Violation("only the leader has an acknowledged record")
+            }
+        }
+    }
+
     @Test("a replica that is out of sync does not lead, though nobody else does")
     func uncleanElection() throws {
         try requireNotice(of: .uncleanElection) { sabotage in
