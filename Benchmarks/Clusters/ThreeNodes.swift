@@ -26,6 +26,7 @@ struct ThreeNodes {
                     try client.call(request, version: 9).topics.first { $0.name == topic }?
                     .partitions ?? []
             } while found.count(where: { $0.isrNodes.count == 3 }) < partitions
+            try client.awaitLogs(of: [topic], partitions: partitions)
         }
         return found.sorted { $0.partitionIndex < $1.partitionIndex }.map { Int($0.leaderId) }
     }
@@ -88,5 +89,22 @@ extension Workbench {
             let nodes = try started.map { (process) throws(BenchmarkFailed) in try Served(process) }
             return try body(ThreeNodes(nodes: nodes))
         }
+    }
+}
+
+extension KafkaClient {
+    /// Waits until this broker has a log for each partition. It creates many logs after it has listed their topics.
+    func awaitLogs(of topics: [String], partitions: Int) throws(BenchmarkFailed) {
+        var request = DescribeLogDirsRequest()
+        request.topics = nil
+        let deadline = monotonicSeconds() + 120
+        while monotonicSeconds() < deadline {
+            let found = try call(request, version: 2).results.flatMap(\.topics)
+            let count = found.filter { topics.contains($0.name) }.flatMap(\.partitions).count
+            // The logs get their partitions a moment later.
+            pause(milliseconds: 100)
+            if count == topics.count * partitions { return }
+        }
+        throw BenchmarkFailed("the logs of \(topics) were not created")
     }
 }

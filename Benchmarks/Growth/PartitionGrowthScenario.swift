@@ -102,6 +102,7 @@ struct PartitionGrowthScenario: Scenario {
         var found: [MetadataResponse.MetadataResponseTopic] = []
         let deadline = monotonicSeconds() + 120
         for client in clients {
+            try client.awaitLogs(of: names, partitions: Self.topicSize)
             while true {
                 found = try client.call(request, version: 9).topics.filter { topic in
                     names.contains { $0 == topic.name }
