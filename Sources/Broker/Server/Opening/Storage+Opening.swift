@@ -144,7 +144,10 @@ private struct StorageOpening {
     /// - Throws: `error`, where it is not about the directory's disk or files, and where the metadata
     ///   is to be in the directory.
     private mutating func doWithout(_ path: String, _ error: LogError) throws(LogError) {
+        var remedy = ""
         switch error {
+        case .io(let cause) where cause.isNoSpace:
+            remedy = ". Free some space on that disk, and restart the broker"
         case .io(let cause) where !cause.isOutOfDescriptors: break
         case .offline: break
         default: throw error
@@ -153,7 +156,7 @@ private struct StorageOpening {
         world.log(
             .error,
             "log directory \(path) cannot be used: \(error). The broker starts without it, and its "
-                + "partitions are offline until the next start")
+                + "partitions are offline until the next start\(remedy)")
         unusable.append((path, error))
     }
 }

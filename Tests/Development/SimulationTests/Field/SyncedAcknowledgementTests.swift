@@ -13,8 +13,8 @@ private struct SyncedTopic {
 
     let field: ClusterField
 
-    init(sabotage: Sabotage = .none) throws {
-        let field = try ClusterField(sabotage: sabotage)
+    init(sabotage: Sabotage = .none, overrides: [String] = []) throws {
+        let field = try ClusterField(overrides: overrides, sabotage: sabotage)
         self.field = field
         var request = CreateTopicsRequest(
             Self.name, partitions: -1, replicas: -1,
@@ -92,5 +92,22 @@ struct SyncedAcknowledgementTests {
             #expect(node.content.size(JournalFile.path(in: "/data")) != nil)
         }
         #expect(try (topic.endAfterBlackout() == 5) == (sabotage == .none))
+    }
+
+    @Test("a broker without room for a journal's records says so, and has them after a restart")
+    func fullDiskAfterBlackout() throws {
+        let topic = try SyncedTopic(overrides: ["log.dirs=/data,/more", "cordoned.log.dirs=/data"])
+        for number: Int32 in 0..<5 { try topic.produce(number) }
+        let node = topic.field.node(1)
+        let segment = "/more/synced-0/00000000000000000000.log"
+        let size = try #require(node.content.size(segment))
+        for node in topic.field.scene.nodes { node.losePower(.nothing) }
+        node.trouble(spare: 0, slowSyncs: nil)
+        node.start()
+        try topic.field.until("it asks for a restart") { node.needsRestart }
+        #expect(node.content.size(segment) != size)
+        node.repair()
+        #expect(try topic.endAfterBlackout() == 5)
+        #expect(node.content.size(segment) == size)
     }
 }
