@@ -7,7 +7,11 @@ struct Synced: Breakage {
     var name: String { "synced, \(base.name)" }
 
     var terms: BreakageTerms {
-        base.terms.with { $0.topicSettings.append(BreakageTerms.syncedTopic) }
+        base.terms.with {
+            $0.topicSettings.append(BreakageTerms.syncedTopic)
+            // A slow leader needs up to two syncs of its metadata log to learn of its successor.
+            if base is SlowBreakage { $0.tolerance *= 2 }
+        }
     }
 
     static func all(like trial: BreakageTrial) -> [any Breakage] {
