@@ -71,12 +71,11 @@ struct RefillTests {
         let (harmed, whole) = (Array(cluster.brokers[..<2]), cluster.brokers[2])
         try topic.write(14)
         try cluster.stop([whole])
-        for node in harmed {
-            try cluster.stop([node])
-            remove([1], on: node)
-            try start([node], of: cluster)
-            try topic.write()
-        }
+        // Together, or the first could fill its gap from the second.
+        try cluster.stop(harmed)
+        for node in harmed { remove([1], on: node) }
+        try start(harmed, of: cluster)
+        try topic.write()
         try cluster.scene.pass(milliseconds: 12_000)
         for node in harmed {
             let code = try topic.fetch(from: 4, on: node)?.errorCode
