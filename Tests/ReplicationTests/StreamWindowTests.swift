@@ -62,7 +62,7 @@ struct StreamWindowTests {
     @Test("live partitions have room beside a backlog, up to the limit")
     func headroom() {
         var window = StreamWindow(limit: StreamWindow.smallest + 10)
-        window.noteSent(bytes: window.roomForBacklog, at: Self.start)
+        window.noteSent(bytes: StreamWindow.smallest, at: Self.start)
         #expect(window.roomForBacklog == 0 && window.roomForLive == 10)
         window.noteSent(bytes: 10, at: Self.start)
         #expect(window.roomForLive == 0)

@@ -35,8 +35,9 @@ public struct PlacedMap<Key: Hashable, Value> {
 
     /// nil for a free place. It is for changing a value, not for inserting or removing one.
     @inlinable public subscript(at place: Int) -> Value? {
-        _read { yield place < slots.count ? slots[place].value : nil }
-        _modify { yield &slots[place].value }
+        // An accessor that yields allocates its frame unless it is inlined.
+        @inline(__always) _read { yield place < slots.count ? slots[place].value : nil }
+        @inline(__always) _modify { yield &slots[place].value }
     }
 
     @inlinable public subscript(key: Key) -> Value? {

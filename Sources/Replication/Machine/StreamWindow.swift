@@ -19,8 +19,8 @@ package struct StreamWindow {
     static let responseLimit = 4096
     static let smallest = 64 << 10
     static let headroom = 2 << 20
-    /// A backlog goes in pieces of this size, so that confirmations free the window evenly.
-    package static let piece = 1 << 20
+    /// The most of a backlog in one response.
+    static let piece = 1 << 20
     private static let queueNanoseconds: Int64 = 20_000_000
     private static let patienceMilliseconds: Int64 = 2000
 
@@ -39,8 +39,9 @@ package struct StreamWindow {
 
     package init(limit: Int) { self.limit = limit }
 
+    /// A part of the window at a time, so that the link stays busy while a receipt is on its way.
     package var roomForBacklog: Int {
-        queued < Self.piece ? min(room(within: size), Self.piece) : 0
+        awaitsDrain ? 0 : min(room(within: size), max(size / 4, Self.smallest / 2), Self.piece)
     }
     package var roomForLive: Int {
         min(room(within: size + Self.headroom), max(3 * Self.piece - queued, 0))

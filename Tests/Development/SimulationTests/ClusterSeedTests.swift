@@ -17,7 +17,7 @@ struct ClusterSeedTests {
     private static let findings: [(Sabotage, first: UInt64)] = [
         (.endAsWatermark, 1), (.lonelyAcknowledgement, 18), (.unawaitedMember, 106),
         (.formerProgress, 103), (.anonymousCopies, 5), (.uncomparedLogs, 12),
-        (.presumedProgress, 1), (.sentAsConfirmed, 2),
+        (.presumedProgress, 1), (.sentAsConfirmed, 5),
         (.ignoredMinimum, 1),
     ]
 

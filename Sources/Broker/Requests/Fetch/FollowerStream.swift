@@ -61,7 +61,7 @@ final class FollowerStream {
         return true
     }
 
-    func open(_ place: Int) { partitions.open(place) }
+    func open(_ place: Int) { partitions.open(at: place) }
 
     func noteDrained() { window.noteDrained() }
 

@@ -16,7 +16,9 @@ struct StreamedPartitions {
     /// What is left of a partition's records after a reading.
     private enum Rest { case nothing, lacksRoom, withheld }
 
-    private struct Entry {
+    private final class Entry {
+        /// Its number in `entries`, by which it wakes the session. nil once it is forgotten.
+        var place: Int?
         /// As the follower has named it last.
         var target: FetchTarget
         var cursor: StreamCursor
@@ -32,6 +34,10 @@ struct StreamedPartitions {
         /// Until when it keeps its turn while its records are being checked.
         var checkEnd: MonotonicTime?
 
+        init(_ target: FetchTarget, at cursor: StreamCursor) {
+            (self.target, self.cursor) = (target, cursor)
+        }
+
         var liveRoom: Int { isAwaited ? cursor.liveRoom : 0 }
     }
 
@@ -42,13 +48,13 @@ struct StreamedPartitions {
 
     private let windowBytes: Int
     private var entries = PlacedMap<FetchTarget.Identity, Entry>()
-    private var open: [Int] = []
-    private var backlog = Queue<Int>()
-    private var postponed: [Int] = []
+    private var open: [Entry] = []
+    private var backlog = Queue<Entry>()
+    private var postponed: [Entry] = []
     /// A postponed partition has records.
     private(set) var hasWithheld = false
-    /// The places of the targets in `outcome`. Both are empty between two readings.
-    private var places: [Int] = []
+    /// One for each target of `outcome`. Both are empty between two readings.
+    private var inOutcome: [Entry] = []
     private(set) var outcome = FetchOutcome(capacity: 0, isForFollower: true)
 
     init(windowBytes: Int) { self.windowBytes = windowBytes }
@@ -64,39 +70,42 @@ struct StreamedPartitions {
         request.forEachNamed { target in
             let identity = target.identity
             let start = StreamCursor(at: target.fetchOffset, limit: windowBytes)
-            let place =
-                entries.place(of: identity)
-                ?? entries.insert(Entry(target: target, cursor: start), forKey: identity)
-            if entries[at: place]?.cursor.confirm(upTo: target.fetchOffset) == false {
-                entries[at: place]?.cursor = start
-            }
+            let entry = entries[identity] ?? Entry(target, at: start)
+            if entry.place == nil { entry.place = entries.insert(entry, forKey: identity) }
+            if !entry.cursor.confirm(upTo: target.fetchOffset) { entry.cursor = start }
             // It is reported again, so a follower that has taken less than was sent finds that out.
-            entries[at: place]?.target = target
-            open(place)
+            entry.target = target
+            open(entry)
         }
     }
 
     private mutating func forget(_ targets: [FetchTarget], of session: FollowerSession) {
         for target in targets {
-            entries.removeValue(forKey: target.identity)?.partition?.unpark(session)
+            let entry = entries.removeValue(forKey: target.identity)
+            entry?.partition?.unpark(session)
+            entry?.place = nil
         }
-        open.removeAll { [entries] in entries[at: $0] == nil }
-        postponed.removeAll { [entries] in entries[at: $0] == nil }
+        open.removeAll { $0.place == nil }
+        postponed.removeAll { $0.place == nil }
         for _ in 0..<backlog.count {
-            if let place = backlog.popFirst(), entries[at: place] != nil { backlog.append(place) }
+            if let entry = backlog.popFirst(), entry.place != nil { backlog.append(entry) }
         }
     }
 
-    mutating func open(_ place: Int) {
-        guard entries[at: place]?.isOpen == false else { return }
-        entries[at: place]?.isOpen = true
-        open.append(place)
+    mutating func open(at place: Int) {
+        if let entry = entries[at: place] { open(entry) }
+    }
+
+    private mutating func open(_ entry: Entry) {
+        if !exchange(&entry.isOpen, with: true) { open.append(entry) }
     }
 
     mutating func openPostponed() {
-        for place in exchange(&postponed, with: []) {
-            entries[at: place]?.isPostponed = false
-            open(place)
+        for entry in exchange(&postponed, with: []) {
+            entry.isPostponed = false
+            // Otherwise the first one would take all that a throttle allows, each time.
+            if entry.rest == .withheld { enqueue(entry) }
+            open(entry)
         }
         hasWithheld = false
     }
@@ -117,10 +126,10 @@ struct StreamedPartitions {
     ) {
         let (view, room) = (reading.view.numbered, hasBacklog ? 0 : room)
         for index in open.indices {
-            let (place, used) = (open[index], outcome.byteCount + outcome.checkingCount)
-            entries[at: place]?.isOpen = false
-            let live = min(entries[at: place]?.liveRoom ?? 0, liveRoom - outcome.byteCount)
-            read(place, reading, view, room: max(live, room - used), isNews: isNews, for: session)
+            let (entry, used) = (open[index], outcome.byteCount + outcome.checkingCount)
+            entry.isOpen = false
+            let live = min(entry.liveRoom, liveRoom - outcome.byteCount)
+            read(entry, reading, view, room: max(live, room - used), isNews: isNews, for: session)
         }
         open.removeAll(keepingCapacity: true)
     }
@@ -128,57 +137,54 @@ struct StreamedPartitions {
     /// As `readOpen`, for as many queued partitions as fill the room.
     mutating func readBacklog(_ reading: FetchReading, room: Int, for session: FollowerSession) {
         let (view, room) = (reading.view.numbered, min(room, max(reading.maxBytes, 1)))
-        var checking: [Int] = []
+        var checking: [Entry] = []
         // No partition spends its turn on a scrap of room.
         while 2 * outcome.byteCount < room, checking.count < Self.checkLimit,
-            let place = backlog.popFirst()
+            let entry = backlog.popFirst()
         {
-            entries[at: place]?.isQueued = false
-            read(place, reading, view, room: room - outcome.byteCount, isNews: false, for: session)
-            if entries[at: place]?.checkEnd != nil, entries[at: place]?.rest == .lacksRoom {
-                checking.append(place)
+            entry.isQueued = false
+            read(entry, reading, view, room: room - outcome.byteCount, isNews: false, for: session)
+            if entry.checkEnd != nil, entry.rest == .lacksRoom {
+                checking.append(entry)
             }
         }
         // They keep their turns, so that what has been checked is sent while it is cached.
-        for place in checking.reversed() {
-            entries[at: place]?.isQueued = true
-            backlog.prepend(place)
+        for entry in checking.reversed() {
+            entry.isQueued = true
+            backlog.prepend(entry)
         }
     }
 
     private mutating func read(
-        _ place: Int, _ reading: FetchReading, _ view: (ClusterView, UInt64), room: Int,
+        _ entry: Entry, _ reading: FetchReading, _ view: (ClusterView, UInt64), room: Int,
         isNews: Bool, for session: FollowerSession
     ) {
-        guard var entry = entries[at: place].take() else {
-            preconditionFailure("a free place is open or queued")
+        guard let place = entry.place else {
+            preconditionFailure("a forgotten partition is listed")
         }
         entry.rest = .nothing
-        if !entry.cursor.isHalted {
-            let left = min(room, max(reading.maxBytes, 1) - outcome.byteCount)
-            let room = entry.cursor.maySend ? max(left, 0) : 0
-            let known = exchange(&entry.view, with: view.1) == view.1 ? entry.partition : nil
-            let (isAwaited, hasMore) = reading.read(
-                entry.target, at: &entry.cursor, known: known, in: view.0, room: room,
-                into: &outcome, isNews: isNews)
-            entry.isAwaited = isAwaited
-            if hasMore { entry.rest = .lacksRoom }
-            if room > 0 { noteTurn(of: &entry, on: session.connection.loop) }
-            let source = outcome.sources[places.count]
-            places.append(place)
-            if source !== entry.partition {
-                exchange(&entry.partition, with: source)?.unpark(session)
-                source?.park(session, at: place, forEnd: true)
-                // What came since it was read woke nobody.
-                session.wake(at: place)
-            }
-        }
-        entries[at: place] = entry
+        if entry.cursor.isHalted { return }
+        let left = min(room, max(reading.maxBytes, 1) - outcome.byteCount)
+        let room = entry.cursor.maySend ? max(left, 0) : 0
+        let known = exchange(&entry.view, with: view.1) == view.1 ? entry.partition : nil
+        let (isAwaited, hasMore) = reading.read(
+            entry.target, at: &entry.cursor, known: known, in: view.0, room: room,
+            into: &outcome, isNews: isNews)
+        entry.isAwaited = isAwaited
+        if hasMore { entry.rest = .lacksRoom }
+        if room > 0 { noteTurn(of: entry, on: session.connection.loop) }
+        let source = outcome.sources[inOutcome.count]
+        inOutcome.append(entry)
+        if source === entry.partition { return }
+        exchange(&entry.partition, with: source)?.unpark(session)
+        source?.park(session, at: place, forEnd: true)
+        // What came since it was read woke nobody.
+        session.wake(at: place)
     }
 
     /// The partition that was read last had room.
-    private func noteTurn(of entry: inout Entry, on loop: @autoclosure () -> any EventLoop) {
-        let index = places.count
+    private func noteTurn(of entry: Entry, on loop: @autoclosure () -> any EventLoop) {
+        let index = inOutcome.count
         if outcome.checking.last == index {
             let now = loop().now
             let end = entry.checkEnd ?? now.adding(milliseconds: Self.checkMilliseconds)
@@ -193,38 +199,41 @@ struct StreamedPartitions {
     /// Remembers what the response says.
     mutating func noteSent(to follower: UInt64, suspect: (Partition, Offset) -> Void) {
         outcome.noteSent(to: follower, isIncremental: true, suspect: suspect)
-        for (index, place) in places.enumerated() {
-            entries[at: place]?.target.sentHighWatermark = outcome.targets[index].sentHighWatermark
-            entries[at: place]?.target.sentLogStart = outcome.targets[index].sentLogStart
+        for (index, entry) in inOutcome.enumerated() {
+            entry.target.sentHighWatermark = outcome.targets[index].sentHighWatermark
+            entry.target.sentLogStart = outcome.targets[index].sentLogStart
         }
     }
 
     mutating func endReading() {
-        for index in places.indices {
-            let place = places[index]
-            guard let cursor = entries[at: place]?.cursor, !cursor.isHalted else { continue }
+        for index in inOutcome.indices {
+            let entry = inOutcome[index]
+            let cursor = entry.cursor
+            if cursor.isHalted { continue }
             let hasRecords = outcome.byteCount(at: index) > 0
-            switch entries[at: place]?.rest {
+            switch entry.rest {
             case .lacksRoom where cursor.maySend:
-                if entries[at: place]?.isQueued == false { backlog.append(place) }
-                entries[at: place]?.isQueued = true
-                if !hasRecords, entries[at: place]?.liveRoom != 0 { open(place) }
+                enqueue(entry)
+                if !hasRecords, entry.liveRoom != 0 { open(entry) }
             case .withheld:
                 hasWithheld = true
-                postpone(place)
+                postpone(entry)
             default:
                 if cursor.confirmed == cursor.sent, !outcome.targets[index].isSettled {
-                    postpone(place)
+                    postpone(entry)
                 }
             }
-            if !hasRecords, outcome.isNews(at: index) { open(place) }
+            if !hasRecords, outcome.isNews(at: index) { open(entry) }
         }
-        places.removeAll(keepingCapacity: true)
+        inOutcome.removeAll(keepingCapacity: true)
         outcome.removeAll()
     }
 
-    private mutating func postpone(_ place: Int) {
-        if entries[at: place]?.isPostponed == false { postponed.append(place) }
-        entries[at: place]?.isPostponed = true
+    private mutating func enqueue(_ entry: Entry) {
+        if !exchange(&entry.isQueued, with: true) { backlog.append(entry) }
+    }
+
+    private mutating func postpone(_ entry: Entry) {
+        if !exchange(&entry.isPostponed, with: true) { postponed.append(entry) }
     }
 }

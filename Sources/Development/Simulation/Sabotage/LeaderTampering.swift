@@ -1,3 +1,4 @@
+internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat

@@ -1,3 +1,4 @@
+import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
 import ApusTestSupport

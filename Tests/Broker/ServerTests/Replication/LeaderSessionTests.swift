@@ -1,3 +1,4 @@
+import ApusMetadata
 import ApusNetworking
 import ApusPrimitives
 import ApusTestSupport

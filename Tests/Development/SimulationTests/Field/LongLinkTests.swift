@@ -59,6 +59,32 @@ struct LongLinkTests {
         #expect(try field.partition().partitionEpoch == before)
     }
 
+    @Test("partitions take turns under a leader's throttle")
+    func throttledTurns() throws {
+        let field = try ClusterField(overrides: ["leader.replication.throttled.rate=50000"])
+        let indices: Range<Int32> = 0..<4
+        var topic = CreateTopicsRequest(
+            "slow", partitions: -1, replicas: -1, configuration: [("min.insync.replicas", "1")])
+        topic.topics[0].assignments = indices.map { index in
+            .with { ($0.partitionIndex, $0.brokerIds) = (index, [1, 2]) }
+        }
+        topic.topics[0].configs.append(
+            .with { ($0.name, $0.value) = ("leader.replication.throttled.replicas", "*") })
+        try #require(try field.call(1, topic, version: 5)?.topics.first?.errorCode == 0)
+        try field.scene.pass(milliseconds: 1000)
+        field.node(2).kill()
+        try field.scene.pass(milliseconds: 3000)
+        var request = ProduceRequest(try field.records(0..<1000), to: "slow", partitions: indices)
+        request.acks = 1
+        for _ in 0..<60 { _ = try field.call(1, request, version: 9) }
+        try field.start([2])
+        try field.scene.pass(milliseconds: 15_000)
+        let sizes = indices.map {
+            field.node(2).content.size("/data/slow-\($0)/00000000000000000000.log") ?? 0
+        }
+        #expect(sizes.allSatisfy { (70_000...400_000).contains($0) }, "\(sizes)")
+    }
+
     @Test("records that arrive during a follower's flush wait for the next one")
     func synced() throws {
         let field = try ClusterField(of: 5, settings: [("acknowledge.after.flush", "true")])
