@@ -73,6 +73,17 @@ struct FollowerHistoryTests {
         #expect(link.recover() == 5)
     }
 
+    @Test("four pauses of 3 s are enough, although each may span only two ticks")
+    func pausesBetweenTicks() {
+        var link = Link()
+        for _ in 0..<4 {
+            #expect(!link.isOnProbation)
+            link.pass(2, fetching: true)
+            link.pass(2, fetching: false)
+        }
+        #expect(link.isSilent && link.isOnProbation)
+    }
+
     @Test("a pause in every fifth second is forgiven")
     func rarePauses() {
         var link = Link()

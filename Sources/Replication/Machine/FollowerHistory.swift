@@ -75,7 +75,8 @@ package struct FollowerHistory: Sendable {
         defer { records[id] = record }
         record.steadyTicks = 0
         if record.isSilent { return }
-        if isInSync { record.debt += Self.pauseCost }
+        // A pause also takes up to a second before its first tick and after its last. Both count once it spans two ticks.
+        if isInSync { record.debt += Self.pauseCost * (count == Self.pauseTicks + 1 ? 3 : 1) }
         let isUnsteady = record.debt / Self.pauseCost / 2 >= silenceTicks
         guard count >= silenceTicks || isUnsteady || record.probation != nil else { return }
         (record.isSilent, record.debt) = (true, 0)
