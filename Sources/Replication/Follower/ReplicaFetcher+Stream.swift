@@ -63,6 +63,8 @@ extension ReplicaFetcher {
     private func handleStreamed(_ response: FetchResponse) {
         guard let number = session.streamed(response) else { return }
         responseCount += 1
+        // Records also arrive while no request gets through.
+        if exchange(&lastApplied, with: number) != number { reach.noteResponse() }
         guard accepts(response, inOpenSession: true) else { return retryLink() }
         var awaitsFlush = false
         forEachCurrent(in: response, to: number) { data, one, told in

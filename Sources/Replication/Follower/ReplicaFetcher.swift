@@ -83,7 +83,7 @@ final class ReplicaFetcher {
     private let nextFetch: Alarm
     let linkCheck: Alarm
     private let startCheck: Alarm
-    private let reach: LeaderReach
+    let reach: LeaderReach
 
     private var followed = PlacedMap<TopicPartition, Followed>()
     private var delayed: Set<TopicPartition> = []
@@ -103,6 +103,8 @@ final class ReplicaFetcher {
     /// When records that need no flush last arrived.
     private var lastUnflushed: MonotonicTime?
     var responseCount = 0
+    /// The number of the last request that a stream's leader is known to have.
+    var lastApplied = 0
     private var linkBackoff = Backoff(delays)
 
     var now: MonotonicTime { scope.loop.now }
@@ -311,6 +313,7 @@ final class ReplicaFetcher {
     /// Returns false if the leader refuses the whole request.
     private func handle(_ response: FetchResponse, to request: FetchRequest, _ number: Int) -> Bool
     {
+        reach.noteResponse()
         guard accepts(response, inOpenSession: request.sessionEpoch > 0) else { return false }
         if response.errorCode != 0 { return true }
         session.answered(request, with: response)
@@ -330,7 +333,6 @@ final class ReplicaFetcher {
     /// Ends the session after an error of the whole response. Returns false if the next request has to wait.
     func accepts(_ response: FetchResponse, inOpenSession: Bool) -> Bool {
         linkBackoff.reset()
-        reach.noteResponse()
         if response.errorCode == 0 { return true }
         session.reset()
         // The leader has forgotten the session: the next request starts another.

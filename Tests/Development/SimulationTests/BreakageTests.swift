@@ -25,6 +25,14 @@ struct BreakageTests {
     }
 
     @Test(
+        "a follower that gets records while its requests are lost says that it cannot reach the leader"
+    )
+    func oneWayStream() throws {
+        let name = "dedicated leader: staggered by 1 s, link, packets from node 5, then node 6"
+        try #require(try BreakageCase.all(containing: [name]).first).run()
+    }
+
+    @Test(
         "a case of each axis satisfies both oracles",
         arguments: [
             "staggered by 3 s, link, broker connections from",
