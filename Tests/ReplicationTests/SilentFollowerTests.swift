@@ -73,10 +73,10 @@ struct FollowerHistoryTests {
         #expect(link.recover() == 5)
     }
 
-    @Test("four pauses of 3 s are enough, although each may span only two ticks")
+    @Test("three pauses of 3 s are enough, although each may span only two ticks")
     func pausesBetweenTicks() {
         var link = Link()
-        for _ in 0..<4 {
+        for _ in 0..<3 {
             #expect(!link.isOnProbation)
             link.pass(2, fetching: true)
             link.pass(2, fetching: false)

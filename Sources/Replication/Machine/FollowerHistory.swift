@@ -6,7 +6,7 @@ package import ApusPrimitives
 ///
 /// States of a follower:
 /// - *heard*: it has fetched since the last tick.
-/// - *silent*, until its next fetch: it has not fetched for `silenceTicks`, or its shorter pauses add up to twice that.
+/// - *silent*, until its next fetch: it has not fetched for `silenceTicks`, or its shorter pauses add up to 1.5 times that.
 ///   Four ticks with a fetch make up for one without.
 /// - *on probation*, beside either: it went silent in an in-sync set for the second time, or by short pauses. It joins only
 ///   the in-sync sets that need it, and any pause makes it silent. Probation ends when it has fetched without a pause for
@@ -77,7 +77,7 @@ package struct FollowerHistory: Sendable {
         if record.isSilent { return }
         // A pause also takes up to a second before its first tick and after its last. Both count once it spans two ticks.
         if isInSync { record.debt += Self.pauseCost * (count == Self.pauseTicks + 1 ? 3 : 1) }
-        let isUnsteady = record.debt / Self.pauseCost / 2 >= silenceTicks
+        let isUnsteady = record.debt / Self.pauseCost * 2 / 3 >= silenceTicks
         guard count >= silenceTicks || isUnsteady || record.probation != nil else { return }
         (record.isSilent, record.debt) = (true, 0)
         guard isInSync, record.probation == nil else { return }
