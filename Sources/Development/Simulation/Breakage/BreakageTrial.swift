@@ -56,6 +56,8 @@ final class BreakageTrial: @unchecked Sendable {
         let healing = heals ? [] : Self.withoutHealing
         let cluster = try WatchedCluster(
             target.layout, settings: Self.settings + healing, trace: trace)
+        // Otherwise the runs with and without self-healing could lose different resets.
+        cluster.scene.fabric.weather.resetPercent = 100
         guard let controller = try cluster.activeController() else {
             throw Violation("there is no active controller")
         }

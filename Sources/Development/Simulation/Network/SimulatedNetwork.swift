@@ -205,7 +205,10 @@ package final class SimulatedNetwork: Network, @unchecked Sendable {
         lifetime.end()
         for listener in listeners { listener.close() }
         for connection in connections where !connection.isClosed {
-            if !isSilent { connection.resetByMachine(tells: fabric.agenda.chance(percent: 85)) }
+            if !isSilent {
+                connection.resetByMachine(
+                    tells: fabric.agenda.chance(percent: fabric.weather.resetPercent))
+            }
             connection.vanish()
         }
         connections = []

@@ -7,6 +7,8 @@ package struct Weather: Sendable {
     package var longLatency: ClosedRange<Int64> = 2000...200_000
     /// Of a hundred links so many have a client that reads slowly, through a small window.
     package var slowReaderPercent = 10
+    /// So many of a hundred peers of a killed process get the reset of their connection.
+    package var resetPercent = 85
 
     /// Nothing is out of the ordinary.
     package static let calm = {
