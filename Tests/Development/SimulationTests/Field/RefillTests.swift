@@ -71,10 +71,14 @@ struct RefillTests {
         let (harmed, whole) = (Array(cluster.brokers[..<2]), cluster.brokers[2])
         try topic.write(14)
         try cluster.stop([whole])
+        try cluster.stop([harmed[0]])
         // Together, or the first could fill its gap from the second.
-        try cluster.stop(harmed)
         for node in harmed { remove([1], on: node) }
-        try start(harmed, of: cluster)
+        try waitFor("incomplete", in: cluster)
+        try start([harmed[0]], of: cluster)
+        try topic.write()
+        try cluster.stop([harmed[1]])
+        try start([harmed[1]], of: cluster)
         try topic.write()
         try cluster.scene.pass(milliseconds: 12_000)
         for node in harmed {
