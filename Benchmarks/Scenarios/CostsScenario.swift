@@ -40,7 +40,7 @@ struct CostsScenario: Scenario {
             case .guardedProduce: [12_700, 0.6, 800]
             case .loneProduce: [16_200, 1, 130]
             // The timers of three nodes count too, so the margin is a tenth.
-            case .replicate: [198_000, 88, 9500]
+            case .replicate: [183_000, 75, 7000]
             case .fetch: [18_100, 11.5, 1630]
             case .commit: [75_000, 41, 4900]
             case .transaction: [358_000, 128, 16_500]
