@@ -63,6 +63,8 @@ struct BreakageTerms {
     var mayNameWitness = false
     /// Some records are gone from every disk.
     var destroysRecords = false
+    /// Syncs take so long that it matters what other threads do meanwhile.
+    var hasSlowSyncs = false
     /// Of the watched topic, to let writes depend on what is broken.
     var topicSettings: [(String, String)] = []
 

@@ -55,7 +55,8 @@ final class BreakageTrial: @unchecked Sendable {
         self.heals = heals
         let healing = heals ? [] : Self.withoutHealing
         let cluster = try WatchedCluster(
-            target.layout, settings: Self.settings + healing, trace: trace)
+            target.layout, settings: Self.settings + healing, sleepsInSyncs: terms.hasSlowSyncs,
+            trace: trace)
         // Otherwise the runs with and without self-healing could lose different resets.
         cluster.scene.fabric.weather.resetPercent = 100
         guard let controller = try cluster.activeController() else {

@@ -29,12 +29,14 @@ final class WatchedCluster {
     ///   - brokerSettings: of brokers that are not controllers.
     init(
         _ layout: Layout = .combined, settings: [String] = [], brokerSettings: [String] = [],
+        sleepsInSyncs: Bool = false,
         trace: (@Sendable (String) -> Void)? = nil
     ) throws(Violation) {
         let roles = layout == .dedicated ? [NodeSettings.controllerOnly] : []
         // With dedicated controllers, a leader has a follower of each kind.
         let scene = try ClusterScene(
-            of: 3, seed: 1, streaming: .allBut(node: 6), overrides: settings + roles, trace: trace)
+            of: 3, seed: 1, streaming: .allBut(node: 6), overrides: settings + roles,
+            sleepsInSyncs: sleepsInSyncs, trace: trace)
         scene.fabric.weather = .calm
         var added: [SimulatedNode] = []
         for id in 4...6 where layout == .dedicated {

@@ -32,20 +32,23 @@ final class ClusterScene: ClientScene {
     /// - Parameters:
     ///   - overrides: settings of all nodes, `key=value`.
     ///   - isInterleaved: threads may stop at locks and disk calls. Half of such scenes have two log directories.
+    ///   - sleepsInSyncs: threads stop for slow syncs, and nowhere else. Otherwise a job takes effect when it begins.
     ///   - trace: gets a line for each thing that happens, with its time.
     init(
         of count: Int, seed: UInt64, streaming: StreamingMix = .all, overrides: [String],
         sabotage: Sabotage = .none,
-        isInterleaved: Bool = false, trace: (@Sendable (String) -> Void)? = nil
+        isInterleaved: Bool = false, sleepsInSyncs: Bool = false,
+        trace: (@Sendable (String) -> Void)? = nil
     ) throws(Violation) {
         var random = SeededRandom(seed: seed)
-        let agenda = Agenda(seed: random.next(), isInterleaved: isInterleaved)
+        let agenda = Agenda(seed: random.next(), isInterleaved: isInterleaved || sleepsInSyncs)
         let sink = trace.map { TraceLog(agenda.clock, $0) }
         let fabric = Fabric(agenda: agenda)
         let judge = Judge(clock: agenda.clock, trace: sink)
         let pauses =
-            isInterleaved
+            isInterleaved || sleepsInSyncs
             ? PausePlan(seed: random.next(), sabotage: sabotage, judge: judge, trace: sink) : nil
+        if sleepsInSyncs, let pauses { (pauses.isScripted, pauses.longestLead) = (true, 100) }
         let directories = Array(Self.allDirectories.prefix(isInterleaved ? 1 + random.below(2) : 1))
         let overrides = ["log.dirs=" + directories.joined(separator: ",")] + overrides
         (self.pauses, self.directories, self.overrides) = (pauses, directories, overrides)

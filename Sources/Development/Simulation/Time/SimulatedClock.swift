@@ -64,6 +64,11 @@ package final class SimulatedClock: Clock {
     /// A thread runs that has a time of its own.
     var isOwnTime: Bool { isSomebodysOwn.load(ordering: .relaxed) }
 
+    /// By how much the running thread is ahead of the others.
+    var leadMilliseconds: Int64 {
+        (elapsed.load(ordering: .relaxed) - ownStart.load(ordering: .relaxed)) / 1_000_000
+    }
+
     /// Runs what one thread does. Afterwards it is as late as before. Returns when the thread was
     /// done, by its own time.
     func onOwnTime(_ body: () -> Void) -> MonotonicTime {
@@ -77,7 +82,7 @@ package final class SimulatedClock: Clock {
     /// the waiters and wakes them at one moment, so a long gap between the two is no fault of the server.
     func noteHandOver() {
         let now = elapsed.load(ordering: .relaxed)
-        if now - ownStart.load(ordering: .relaxed) < 1_000_000_000 { return }
+        if leadMilliseconds < 1000 { return }
         slowHandOver.store(max(now, slowHandOver.load(ordering: .relaxed)), ordering: .relaxed)
     }
 

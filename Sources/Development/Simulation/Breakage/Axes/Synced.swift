@@ -7,11 +7,7 @@ struct Synced: Breakage {
     var name: String { "synced, \(base.name)" }
 
     var terms: BreakageTerms {
-        base.terms.with {
-            $0.topicSettings.append(BreakageTerms.syncedTopic)
-            // A slow leader needs up to two syncs of its metadata log to learn of its successor.
-            if base is SlowBreakage { $0.tolerance *= 2 }
-        }
+        base.terms.with { $0.topicSettings.append(BreakageTerms.syncedTopic) }
     }
 
     static func all(like trial: BreakageTrial) -> [any Breakage] {

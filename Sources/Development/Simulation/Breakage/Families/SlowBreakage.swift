@@ -7,6 +7,9 @@ enum SlowBreakage: Breakage {
     /// A cluster has to put up with these, and must name no node.
     static let mild: [any Breakage] = [syncs(10), pauses(200, every: 4000)]
 
+    private static let severeTerms = BreakageTerms(
+        duration: 30_000, settling: .mostly, clearing: BreakageTerms.relapsingClearing)
+
     static func all(like _: BreakageTrial) -> [any Breakage] { severe + mild }
 
     var name: String {
@@ -20,9 +23,8 @@ enum SlowBreakage: Breakage {
         switch self {
         case .syncs(..<1000), .pauses(..<1000, _):
             BreakageTerms(duration: 30_000, isHarmless: true)
-        case .syncs, .pauses:
-            BreakageTerms(
-                duration: 30_000, settling: .mostly, clearing: BreakageTerms.relapsingClearing)
+        case .syncs: Self.severeTerms.with { $0.hasSlowSyncs = true }
+        case .pauses: Self.severeTerms
         }
     }
 

@@ -124,7 +124,11 @@ final class Interleaving: ThreadScheduler, @unchecked Sendable {
         // Many paths take one lock through one function, so the place before tells them apart.
         let edge = lastPlace &* 31 &+ place
         lastPlace = place
-        guard !plan.isScripted, let lifetime, !lifetime.isOver else { return }
+        guard let lifetime, !lifetime.isOver else { return }
+        if agenda.clock.leadMilliseconds > plan.longestLead {
+            runningThread().sleep(until: agenda.now)
+        }
+        if plan.isScripted { return }
         // Locks that are taken in another order then show, even if no thread pauses at them.
         agenda.note(UInt64(truncatingIfNeeded: place))
         let now = agenda.now

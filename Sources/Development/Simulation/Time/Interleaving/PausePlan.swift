@@ -17,6 +17,8 @@ final class PausePlan: @unchecked Sendable {
     var isGentle = true
     /// While set, no thread pauses by chance.
     var isScripted = false
+    /// A thread that is more milliseconds ahead, as after a slow sync, lets the others catch up before its next step.
+    var longestLead = Int64.max
     var breakpoint: Breakpoint?
     private(set) var pauseCount = 0
     private(set) var lastStall: (process: String, end: MonotonicTime)?
