@@ -104,6 +104,18 @@ struct FollowerHistoryTests {
             #expect(link.recover() == 0)
         }
     }
+
+    @Test(
+        "one pause of 3 s is enough if it has only just joined after a silence", arguments: [2, 30])
+    func relapseAfterJoining(steadySeconds: Int) {
+        var link = Link()
+        link.isInSync = false
+        link.pass(10, fetching: false)
+        link.isInSync = true
+        link.pass(steadySeconds, fetching: true)
+        link.pass(2, fetching: false)
+        #expect(link.isOnProbation == (steadySeconds == 2))
+    }
 }
 
 @Suite("A leader with silent followers")

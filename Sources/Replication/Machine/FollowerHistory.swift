@@ -12,12 +12,15 @@ package import ApusPrimitives
 ///   the in-sync sets that need it, and any pause makes it silent. Probation ends when it has fetched without a pause for
 ///   a time that doubles with each probation.
 ///
+/// Silence outside the in-sync sets earns no probation, because a long copy looks the same. It counts as a pause, though: a
+/// follower that joins and soon pauses again may have done so under an earlier leader too.
+///
 /// A follower is forgotten after five minutes without a pause.
 package struct FollowerHistory: Sendable {
     private struct Record {
         var isSilent = false
         var wasSilent = false
-        /// `pauseCost` for each tick without a fetch, less one for each tick with one.
+        /// `pauseCost` for each second of a pause, less one for each tick with a fetch.
         var debt = 0
         var steadyTicks: Int64 = 0
         /// The steady ticks that end its probation; nil if it is not on probation.
@@ -79,7 +82,9 @@ package struct FollowerHistory: Sendable {
         if isInSync { record.debt += Self.pauseCost * (count == Self.pauseTicks + 1 ? 3 : 1) }
         let isUnsteady = record.debt / Self.pauseCost * 2 / 3 >= silenceTicks
         guard count >= silenceTicks || isUnsteady || record.probation != nil else { return }
-        (record.isSilent, record.debt) = (true, 0)
+        (record.isSilent, record.debt) = (
+            true, isInSync ? 0 : Self.pauseCost * min(count, silenceTicks)
+        )
         guard isInSync, record.probation == nil else { return }
         if record.wasSilent || isUnsteady { record.probation = record.backoff.next() }
         record.wasSilent = true
