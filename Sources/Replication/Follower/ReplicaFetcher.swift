@@ -427,7 +427,7 @@ final class ReplicaFetcher {
         } catch {
             // Some of the records may have been appended before the error.
             one.mustFlush = partition.mustFlushCopies
-            world.log(.warn, "\(one.id) does not take what broker \(leader) sent: \(error.message)")
+            log(error, "\(one.id) does not take what broker \(leader) sent")
             backOff(one)
         }
     }
@@ -527,12 +527,17 @@ final class ReplicaFetcher {
         session.note(one.id)
         if let error {
             one.mustFlush = one.partition.mustFlushCopies
-            world.log(.warn, "log \(one.id) cannot follow its leader: \(error.message)")
+            log(error, "log \(one.id) cannot follow its leader")
             backOff(one)
         } else if let end {
             delay(one, until: end)
         }
         fetchSoon()
+    }
+
+    /// Any election can end the epoch while records are on their way, so that is no warning.
+    private func log(_ error: Refusal, _ what: String) {
+        world.log(error.code == .fencedLeaderEpoch ? .debug : .warn, "\(what): \(error.message)")
     }
 
     // MARK: Delays
