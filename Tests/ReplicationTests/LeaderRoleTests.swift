@@ -94,6 +94,37 @@ struct LeaderRoleTests {
         #expect(leader.highWatermark == 11)
     }
 
+    @Test(
+        "commits wait for a follower that makes no progress only if it is proposed",
+        arguments: [false, true])
+    func stuckCandidate(isProposed: Bool) {
+        let leader = Leader([Self.one, Self.two], inSync: [Self.one])
+        leader.time = 1000
+        leader.fetch(by: Self.two, at: 10)
+        if isProposed { #expect(leader.join(Self.two, isWelcome: true) != nil) }
+        leader.append(upTo: 11)
+        leader.role.stopAwaiting(stuckSince: Leader.time(1000))
+        leader.passTime()
+        #expect(leader.highWatermark == 10)
+        leader.role.stopAwaiting(stuckSince: Leader.time(1001))
+        leader.passTime()
+        #expect(leader.highWatermark == (isProposed ? 10 : 11))
+    }
+
+    @Test(
+        "a fetch without progress neither keeps commits waiting nor makes them wait again",
+        arguments: [false, true])
+    func fetchWithoutProgress(isBeforeCheck: Bool) {
+        let leader = Leader([Self.one, Self.two], inSync: [Self.one])
+        leader.fetch(by: Self.two, at: 10)
+        leader.append(upTo: 11)
+        leader.time = 7000
+        if isBeforeCheck { leader.fetch(by: Self.two, at: 10) }
+        leader.role.stopAwaiting(stuckSince: Leader.time(1000))
+        leader.fetch(by: Self.two, at: 10)
+        #expect(leader.highWatermark == 11)
+    }
+
     @Test("the leader knows whether it has taken records with too few replicas in sync")
     func growthBelowMinimum() {
         let replicas = [Self.one, Self.two, Self.three]

@@ -10,6 +10,8 @@ internal import ApusWireProtocol
 /// - One that sends no Fetch at all is *silent*, much sooner (`FollowerHistory`). If a commit waits for it, it leaves the
 ///   in-sync set, provided that acks=all can do without it. It stays while this broker is stalled and gives up its
 ///   partitions, because removing it could leave too few replicas to replace this broker.
+/// - Commits also wait for one that is about to join. That ends when its log has not grown for `silenceSeconds`, whatever
+///   else it fetches. This goes by the clock, because it costs the follower no place.
 /// - If several are silent, the fault is more likely this broker's. It asks the controller to let another replica
 ///   lead (`Handovers`).
 ///
@@ -26,8 +28,10 @@ package final class LagCheck: Sendable {
     private typealias Offer = (led: Led, witnesses: [BrokerID])
 
     private final class State {
-        /// As of the view with `viewNumber`, like the two sets.
+        /// As of the view with `viewNumber`, like the next three.
         var led: [Led] = []
+        /// Those with a follower that could join.
+        var underReplicated: [Partition] = []
         var followers: Set<BrokerID> = []
         var inSync: Set<BrokerID> = []
         /// A log that is opened late gives a new view of the same metadata.
@@ -44,6 +48,7 @@ package final class LagCheck: Sendable {
     private static let limit = 2000
 
     private let partitions: PartitionSet
+    private let silenceMilliseconds: Int64
     private let scope: Scope
     private let bound: LoopBound<State>
 
@@ -51,6 +56,7 @@ package final class LagCheck: Sendable {
 
     package init(_ partitions: PartitionSet, silenceSeconds: Int, loop: any EventLoop) {
         self.partitions = partitions
+        silenceMilliseconds = Int64(Int32(clamping: silenceSeconds)) * Self.tickMilliseconds
         scope = Scope(on: loop)
         bound = LoopBound(State(silenceTicks: silenceSeconds), on: loop)
     }
@@ -67,7 +73,7 @@ package final class LagCheck: Sendable {
     package func stop() {
         scope.execute { [self] in
             scope.end()
-            state.led = []
+            (state.led, state.underReplicated) = ([], [])
         }
     }
 
@@ -80,6 +86,9 @@ package final class LagCheck: Sendable {
 
     private func checkSilence() {
         tick()
+        for partition in state.underReplicated {
+            partition.step(.joinCheckDue(milliseconds: silenceMilliseconds))
+        }
         let silent = state.history.silent
         if silent.isEmpty { return }
         var offers: [Offer] = []
@@ -169,6 +178,8 @@ package final class LagCheck: Sendable {
                 return Led(partition: partition, image: image, followers: followers)
             }
         }
+        state.underReplicated = state.led.filter { !$0.followers.allSatisfy($0.image.isr.contains) }
+            .map(\.partition)
         state.followers = Set(state.led.lazy.flatMap(\.followers))
         state.inSync = Set(state.led.lazy.flatMap(\.image.isr))
     }

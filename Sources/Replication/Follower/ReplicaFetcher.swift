@@ -535,7 +535,7 @@ final class ReplicaFetcher {
         fetchSoon()
     }
 
-    /// Any election can end the epoch while records are on their way, so that is no warning.
+    /// Any election can end the epoch while records are on their way, so a fenced epoch is logged at the debug level.
     private func log(_ error: Refusal, _ what: String) {
         world.log(error.code == .fencedLeaderEpoch ? .debug : .warn, "\(what): \(error.message)")
     }

@@ -38,6 +38,8 @@ package struct LeaderRole: Sendable {
         /// When it last had everything that the leader had.
         var caughtUp: MonotonicTime
         var lastFetch: MonotonicTime
+        /// When a fetch last showed that its log had grown, or had everything.
+        var lastAdvance: MonotonicTime
         /// Once it has reached this end of the leader's log, it counts as caught up at that time.
         var goal: (time: MonotonicTime, leaderEnd: Offset)
     }
@@ -129,7 +131,7 @@ package struct LeaderRole: Sendable {
             followers[replica] = Follower(
                 id: replica,
                 progress: Progress(logEnd: .none, logStart: .none, brokerEpoch: .none),
-                caughtUp: now, lastFetch: now, goal: (now, .none))
+                caughtUp: now, lastFetch: now, lastAdvance: now, goal: (now, .none))
         }
         _ = advance(at: now) { _, _ in false }
     }
@@ -216,8 +218,13 @@ package struct LeaderRole: Sendable {
             // A stream has many confirmations in a round trip, so none would reach the goal of the one before.
             goal = last
         }
+        var lastAdvance = now
+        if let before, progress.logEnd <= before.progress.logEnd, progress.logEnd < logEnd {
+            lastAdvance = before.lastAdvance
+        }
         followers[replica] = Follower(
-            id: replica, progress: progress, caughtUp: caughtUp, lastFetch: now, goal: goal)
+            id: replica, progress: progress, caughtUp: caughtUp, lastFetch: now,
+            lastAdvance: lastAdvance, goal: goal)
         return advance(at: now, mayJoin)
     }
 
@@ -255,7 +262,14 @@ package struct LeaderRole: Sendable {
         for replica in assignment.replicas
         where silent.contains(replica) && !assignment.inSync.contains(replica) {
             followers[replica]?.caughtUp = Self.never
+            // Otherwise its next fetch would bring the wait back, however far behind it is by then.
+            followers[replica]?.goal.time = Self.never
         }
+    }
+
+    /// The high watermark stops waiting for out-of-sync followers that have made no progress since `time`.
+    package mutating func stopAwaiting(stuckSince time: MonotonicTime) {
+        stopAwaiting(Set(followers.all.lazy.filter { $0.lastAdvance < time }.map(\.id)))
     }
 
     /// The controller has refused the proposal for certain.

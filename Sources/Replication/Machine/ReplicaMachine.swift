@@ -31,6 +31,8 @@ package struct ReplicaMachine: Sendable {
         case lagCheckDue
         /// These brokers have sent no Fetch for some seconds.
         case followersSilent(Set<BrokerID>)
+        /// A replica that is about to join has to make progress at least so often.
+        case joinCheckDue(milliseconds: Int64)
         case proposalAccepted(LeaderRole.Proposal, inSync: [BrokerID], PartitionEpoch)
         case proposalRefused(LeaderRole.Proposal)
         /// Only while following, or for an install while `mustStartEpoch`.
@@ -159,6 +161,10 @@ package struct ReplicaMachine: Sendable {
             guard isLeading else { break }
             if role?.proposeLeaving(silent: silent) != nil { effects.insert(.propose) }
             role?.stopAwaiting(silent)
+            advanceHighWatermark(at: now, mayJoin)
+        case .joinCheckDue(let milliseconds):
+            guard isLeading else { break }
+            role?.stopAwaiting(stuckSince: now.adding(milliseconds: -milliseconds))
             advanceHighWatermark(at: now, mayJoin)
         // The metadata may have ended a proposal before its response arrives. That response must not end
         // the next proposal, whose replicas the high watermark has to wait for.

@@ -33,6 +33,19 @@ struct BreakageTests {
     }
 
     @Test(
+        "writes do not keep waiting for a former leader",
+        arguments: [
+            "synced, slow, syncs of 3000 ms",
+            "intermittent, 3 s on and 1 s off, link, broker connections with all nodes",
+            "intermittent, 8 s on and 4 s off, stall, the disk",
+        ])
+    func formerLeader(name: String) throws {
+        let target = BreakageTarget(layout: .dedicated, role: .leader)
+        let cases = try BreakageCase.all(for: target, of: [Synced.self, Intermittent.self])
+        try #require(cases.first { $0.breakage.name == name }).run()
+    }
+
+    @Test(
         "a case of each axis satisfies both oracles",
         arguments: [
             "staggered by 3 s, link, broker connections from",
