@@ -12,10 +12,15 @@ internal import ApusWireProtocol
 ///
 /// For the connection's loop only.
 final class FollowerStream {
-    private struct Running {
+    /// A class, because copies of it would cost each record thousands of instructions.
+    private final class Running {
         /// Every response has its version and correlation id.
         let call: Call<FetchResponse>
         let reading: FetchReading
+
+        init(call: Call<FetchResponse>, reading: FetchReading) {
+            (self.call, self.reading) = (call, reading)
+        }
     }
 
     /// Between two readings of postponed partitions. A throttle gives as much credit, so none of its rate is lost.
@@ -76,7 +81,7 @@ final class FollowerStream {
     /// - Parameter isNews: a request has just arrived.
     func send(for session: FollowerSession, isNews: Bool) {
         guard let running else { return }
-        let (reading, now) = (running.reading, session.connection.loop.now)
+        let now = session.connection.loop.now
         let isDue = heartbeat.map { $0 <= now } ?? false
         if isDue { heartbeat = nil }
         if isDue || isNews && recheck.request <= now
@@ -89,12 +94,11 @@ final class FollowerStream {
         if window.isClosed { return }
         let awaitedDrain = window.awaitsDrain
         partitions.readOpen(
-            reading, liveRoom: window.roomForLive, room: window.roomForBacklog, isNews: isNews,
-            for: session)
+            running.reading, liveRoom: window.roomForLive, room: window.roomForBacklog,
+            isNews: isNews, for: session)
         if respond(running, evenIfEmpty: isDue, at: now) { heartbeat = nil }
         while partitions.hasBacklog, window.roomForBacklog > 0 {
-            partitions.readBacklog(
-                reading, room: window.roomForBacklog, for: session)
+            partitions.readBacklog(running.reading, room: window.roomForBacklog, for: session)
             guard respond(running, evenIfEmpty: false, at: now) else { break }
         }
         if window.awaitsDrain, !awaitedDrain { session.awaitDrain() }
