@@ -10,8 +10,6 @@ struct BenchmarkOptions {
     private(set) var runs: Int?
     private(set) var rounds: Int?
     private(set) var warmRounds: Int?
-    /// The folder of the Apache Kafka to compare with.
-    private(set) var kafka: String?
 
     init(_ arguments: [String]) throws(UsageError) {
         var reader = ArgumentReader(arguments)
@@ -27,7 +25,7 @@ struct BenchmarkOptions {
                 }
             case .option("--directory"): bench.directory = try reader.text("a path")
             case .option("--brokerd"): bench.brokerPath = try reader.text("a path")
-            case .option("--kafka"): kafka = try reader.text("a path")
+            case .option("--kafka"): bench.kafka = try reader.text("a path")
             case .option, .operand("-"): throw reader.unknown
             case .operand("list"): lists = true
             case .operand(let name): names.append(name)

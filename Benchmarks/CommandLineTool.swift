@@ -67,6 +67,7 @@ enum CommandLineTool {
         usage: Benchmarks --kafka FOLDER [--warm-rounds N] [OPTION…]
         Compares with the Apache Kafka in FOLDER. --rounds are those that count (\(Comparison.usualRounds)), after at most
         --warm-rounds (20) that do not. --results replaces \(Comparison.path).
+        With the scenarios zones-latency and zones-rate, --kafka adds Kafka's figures to theirs instead.
         """
 
     /// Returns the exit status: 0, 1 when a scenario could not be carried out or fails, 2 for a wrong call.
@@ -100,10 +101,11 @@ enum CommandLineTool {
         }
         let (runs, writesResults) = (options.runs, options.writesResults)
         var bench = options.bench
-        bench.rounds =
-            options.rounds ?? (options.kafka == nil ? bench.rounds : Comparison.usualRounds)
-        if let kafka = options.kafka {
+        bench.rounds = options.rounds ?? bench.rounds
+        let isOfZones = names.contains(where: ["zones-latency", "zones-rate"].contains)
+        if let kafka = bench.kafka, !isOfZones || writesResults || options.warmRounds != nil {
             guard names.isEmpty, runs == nil else { return complain(usage, status: 2) }
+            bench.rounds = options.rounds ?? Comparison.usualRounds
             var comparison = Comparison(bench: bench, kafka: kafka)
             if let warmRounds = options.warmRounds { comparison.mostWarmRounds = warmRounds }
             // Where Kafka lies is of no use to a reader.

@@ -41,7 +41,7 @@ struct Comparison {
     func run(command: String) throws(BenchmarkFailed) -> String {
         func settings(of _: Int) -> [String] { Workloads.settings }
         var began = monotonicSeconds()
-        return try bench.withKafka(installedIn: kafka, Workloads.settings) {
+        return try bench.withKafka(installedIn: kafka, settings: settings) {
             (theirs) throws(BenchmarkFailed) in
             let first = try side("Kafka", on: theirs, startedAt: began)
             began = monotonicSeconds()

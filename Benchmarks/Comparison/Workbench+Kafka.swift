@@ -4,12 +4,18 @@ internal import ApusWireProtocol
 extension Workbench {
     /// As `withThreeNodes`, with nodes of Apache Kafka that may not serve yet. Its scripts choose the JVM's options as they usually do,
     /// so `KAFKA_HEAP_OPTS` and the like apply. Nothing is written into the installation.
+    ///
+    /// - Parameters:
+    ///   - clientPorts: of the listeners that are named PLAINTEXT; nil for any.
+    ///   - listeners: the broker's listeners, by node id; nil for that one alone.
     func withKafka<Result>(
-        installedIn folder: String, _ settings: [String],
+        installedIn folder: String, settings: (Int) -> [String], clientPorts: [UInt16]? = nil,
+        listeners: (Int) -> String? = { _ in nil },
         _ body: (ThreeNodes) throws(BenchmarkFailed) -> Result
     ) throws(BenchmarkFailed) -> Result {
         try withDirectory { (directory) throws(BenchmarkFailed) in
-            let ports = try LimitServer.freePorts(6)
+            let free = try LimitServer.freePorts(6)
+            let ports = clientPorts.map { $0 + free[3...] } ?? free
             let voters = (0..<3).map { "\($0)@127.0.0.1:\(ports[3 + $0])" }.joined(separator: ",")
             func script(_ name: String, _ arguments: [String], for id: Int) throws(BenchmarkFailed)
                 -> ChildProcess
@@ -21,15 +27,16 @@ extension Workbench {
                     errors: "\(directory)/\(id).log")
             }
             let files = try (0..<3).map { (id) throws(BenchmarkFailed) in
+                let own = listeners(id) ?? "PLAINTEXT://127.0.0.1:\(ports[id])"
                 let lines = [
                     "process.roles=broker,controller", "node.id=\(id)",
                     "controller.quorum.voters=\(voters)", "log.dirs=\(directory)/\(id)",
-                    "listeners=PLAINTEXT://127.0.0.1:\(ports[id]),CONTROLLER://127.0.0.1:\(ports[3 + id])",
-                    "advertised.listeners=PLAINTEXT://127.0.0.1:\(ports[id])",
+                    "listeners=\(own),CONTROLLER://127.0.0.1:\(ports[3 + id])",
+                    "advertised.listeners=\(own)",
                 ]
                 let file = "\(directory)/\(id).properties"
                 try writeFile(
-                    file, (lines + Self.clusterSettings + settings).joined(separator: "\n"))
+                    file, (lines + Self.clusterSettings + settings(id)).joined(separator: "\n"))
                 let format = try script(
                     "kafka-storage.sh", ["format", "-t", "QXB1c0JlbmNobWFya3MwMA", "-c", file],
                     for: id)

@@ -11,6 +11,8 @@ struct Workbench: Sendable {
     var directory = "/tmp"
     /// The broker's executable; nil: beside this one.
     var brokerPath: String?
+    /// The folder of an Apache Kafka to compare with.
+    var kafka: String?
 
     /// This executable.
     static let executable: String = {

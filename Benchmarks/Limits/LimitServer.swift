@@ -70,8 +70,16 @@ enum LimitServer {
             try listenOnFreePort(backlog: 1)
         }
         for (listener, _) in taken { close(listener) }
-        return taken.map(\.port)
+        // Whoever got a port before may not have bound it yet.
+        let new = givenPorts.withLock { given in
+            // The kernel has only some thousands.
+            if given.count > 1000 { given = [] }
+            return taken.map(\.port).filter { given.insert($0).inserted }
+        }
+        return new.count == count ? new : try new + freePorts(count - new.count)
     }
+
+    private static let givenPorts = Guarded(Set<UInt16>())
 
     private static func listenOnFreePort(backlog: CInt) throws(BenchmarkFailed) -> (
         listener: CInt, port: UInt16

@@ -10,12 +10,17 @@ struct ZoneLatencyScenario: Scenario {
     ]
 
     func run(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure] {
-        try Self.links.map { (link) throws(BenchmarkFailed) in
+        let links = Self.links + ZoneLink.ofKafka(bench, milliseconds: [1, 10])
+        return try links.map { (link) throws(BenchmarkFailed) in
             // Five records in a round trip, as far as two cores allow.
             let rate = min(5000 / Double(link.milliseconds), 1500)
             let (ours, limit) = try link.withNodes(bench) { (cluster) throws(BenchmarkFailed) in
                 let producers = try RandomProducers(
                     to: PlacedTopic("live", on: cluster, replicas: 3))
+                // The JVM compiles what it runs often.
+                for _ in 0..<bench.scaled(60) where link.kafka != nil {
+                    _ = try producers.median(perSecond: 1500, seconds: 1)
+                }
                 return try bench.compare { () throws(BenchmarkFailed) in
                     try producers.median(perSecond: rate, seconds: 4 * bench.scale)
                 } limit: { () throws(BenchmarkFailed) in

@@ -8,12 +8,21 @@ struct ZoneLink: Hashable, CustomStringConvertible {
     var megabits = 0
     var streams = true
     var usesTLS = false
+    /// The folder of the Apache Kafka whose brokers use the link; nil for Apus.
+    var kafka: String?
+
+    /// Empty unless there is a Kafka to compare with.
+    static func ofKafka(_ bench: Workbench, milliseconds: [Int]) -> [ZoneLink] {
+        guard let kafka = bench.kafka else { return [] }
+        return milliseconds.map { ZoneLink(milliseconds: $0, streams: false, kafka: kafka) }
+    }
 
     var bytesPerSecond: Int { megabits * 125_000 }
 
     var description: String {
-        "\(milliseconds) ms" + (megabits > 0 ? ", \(megabits) Mbit/s" : "")
-            + (usesTLS ? ", TLS" : "") + (streams ? "" : ", streaming off")
+        let brokers = kafka != nil ? ", Kafka" : streams ? "" : ", streaming off"
+        return "\(milliseconds) ms" + (megabits > 0 ? ", \(megabits) Mbit/s" : "")
+            + (usesTLS ? ", TLS" : "") + brokers
     }
 
     /// Lends three nodes that each advertise a relay to the other brokers. Clients and the quorum connect directly.
@@ -30,10 +39,20 @@ struct ZoneLink: Hashable, CustomStringConvertible {
                 "PEER://127.0.0.1:\(peer),PLAINTEXT://127.0.0.1:\(ports[3 + node])"
             }
             let common = try settings(in: directory)
-            return try bench.withThreeNodes(
-                settings: {
-                    common + ["advertised.listeners=" + listeners(of: $0, peer: relays[$0].port)]
-                }, listeners: { listeners(of: $0, peer: ports[$0]) }, body)
+            func bound(by node: Int) -> String { listeners(of: node, peer: ports[node]) }
+            func lines(of node: Int) -> [String] {
+                common + ["advertised.listeners=" + listeners(of: node, peer: relays[node].port)]
+            }
+            guard let kafka else {
+                return try bench.withThreeNodes(settings: lines, listeners: bound, body)
+            }
+            return try bench.withKafka(
+                installedIn: kafka, settings: lines, clientPorts: Array(ports[3...]),
+                listeners: bound
+            ) { (cluster) throws(BenchmarkFailed) in
+                try cluster.waitForBrokers()
+                return try body(cluster)
+            }
         }
     }
 

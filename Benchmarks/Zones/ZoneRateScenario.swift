@@ -19,7 +19,8 @@ struct ZoneRateScenario: Scenario {
         // The first write to a virtual machine's memory is slow, which would lower the limit.
         _ = try measure(Self.links[0], bench)
         var (produced, copied) = ([ZoneLink: Double](), [ZoneLink: Double]())
-        for link in repeatElement(Self.links, count: bench.rounds).joined() {
+        let links = Self.links + ZoneLink.ofKafka(bench, milliseconds: [10])
+        for link in repeatElement(links, count: bench.rounds).joined() {
             let rates = try measure(link, bench)
             produced[link] = max(produced[link] ?? 0, rates.produced)
             copied[link] = max(copied[link] ?? 0, rates.copied)
@@ -27,13 +28,16 @@ struct ZoneRateScenario: Scenario {
         let longest = ZoneLink(milliseconds: 30)
         let relay = Figure(
             what: "\(longest): the relay alone", unit: "MB/s", ours: try longest.measureRate(bench))
-        return figures("acks=all", produced) + figures("a new replica", copied) + [relay]
+        return figures("acks=all", links, produced) + figures("a new replica", links, copied)
+            + [relay]
     }
 
-    private func figures(_ what: String, _ rates: [ZoneLink: Double]) -> [Figure] {
-        Self.links.filter { $0.milliseconds > 0 }.map { link in
+    private func figures(_ what: String, _ links: [ZoneLink], _ rates: [ZoneLink: Double])
+        -> [Figure]
+    {
+        links.filter { $0.milliseconds > 0 }.map { link in
             Figure(
-                what: "\(link): \(what), beside no delay", unit: "MB/s", ours: rates[link] ?? 0,
+                what: "\(link): \(what), beside Apus with no delay", unit: "MB/s", ours: rates[link] ?? 0,
                 limit: rates[ZoneLink(milliseconds: 0, usesTLS: link.usesTLS)],
                 budget: link.streams ? .ratioAtLeast(0.8) : nil)
         }
@@ -46,7 +50,10 @@ struct ZoneRateScenario: Scenario {
         // A fetch carries one batch in each round trip, so without streaming this takes a second.
         let batches = bench.scaled(link.streams ? 384 : 1000 / link.milliseconds)
         return try link.withNodes(bench) { (cluster) throws(BenchmarkFailed) in
-            (try catchUp(on: cluster, batches: batches), try produce(on: cluster, batches: batches))
+            // The JVM compiles what it runs often.
+            if link.kafka != nil { _ = try produce(to: "warm", on: cluster, batches: 4 * batches) }
+            let copied = try catchUp(on: cluster, batches: batches)
+            return (copied, try produce(to: "live", on: cluster, batches: batches))
         }
     }
 
@@ -60,8 +67,10 @@ struct ZoneRateScenario: Scenario {
         return Double(bytes) / 1e6 / (monotonicSeconds() - start)
     }
 
-    private func produce(on cluster: ThreeNodes, batches: Int) throws(BenchmarkFailed) -> Double {
-        let topic = try PlacedTopic("live", on: cluster, replicas: 3)
+    private func produce(to name: String, on cluster: ThreeNodes, batches: Int)
+        throws(BenchmarkFailed) -> Double
+    {
+        let topic = try PlacedTopic(name, on: cluster, replicas: 3)
         let loader = try TopicLoader(
             topic.leader, topic: topic.name, partition: 0, batchBytes: Self.batchBytes, acks: -1,
             window: Self.window)
