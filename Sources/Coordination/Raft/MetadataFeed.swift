@@ -234,9 +234,12 @@ package final class MetadataFeed: Sendable {
 
     /// Their owners refer to this feed. They are released outside the locks.
     private func releaseCallbacks() {
-        _ = state.withLock { ($0.publish.take(), exchange(&$0.waiters, with: .init())) }
-        _ = followers.withLock { exchange(&$0, with: []) }
-        _ = publishedWork.withLock { $0.take() }
+        let callbacks = (
+            state.withLock { ($0.publish.take(), exchange(&$0.waiters, with: .init())) },
+            followers.withLock { exchange(&$0, with: []) }, publishedWork.withLock { $0.take() }
+        )
+        // The optimiser may release an unused result while its lock is still held.
+        withExtendedLifetime(callbacks) {}
     }
 
     /// Reports the first failure, and goes idle so that `end` does not wait.
