@@ -37,7 +37,8 @@ struct ZoneRateScenario: Scenario {
     {
         links.filter { $0.milliseconds > 0 }.map { link in
             Figure(
-                what: "\(link): \(what), beside Apus with no delay", unit: "MB/s", ours: rates[link] ?? 0,
+                what: "\(link): \(what), beside Apus with no delay", unit: "MB/s",
+                ours: rates[link] ?? 0,
                 limit: rates[ZoneLink(milliseconds: 0, usesTLS: link.usesTLS)],
                 budget: link.streams ? .ratioAtLeast(0.8) : nil)
         }

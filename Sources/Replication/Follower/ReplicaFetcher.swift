@@ -587,18 +587,3 @@ extension FetchRequest {
             (follower.id.rawValue, follower.brokerEpoch.rawValue)
     }
 }
-
-extension Partition {
-    fileprivate func copy(
-        _ records: Bytes, from data: FetchResponse.PartitionData, in generation: ReplicaGeneration,
-        at end: Offset
-    ) throws(Refusal) -> Bool {
-        try copy(
-            records, in: generation, at: end, highWatermark: Offset(data.highWatermark),
-            logStart: Offset(data.logStartOffset))
-    }
-
-    fileprivate func flushCopies() throws(Refusal) {
-        do throws(LogError) { try flush() } catch { throw Refusal(error) }
-    }
-}

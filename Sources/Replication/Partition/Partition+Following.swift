@@ -214,3 +214,18 @@ extension Partition {
         return records.slice(0..<batches.position)
     }
 }
+
+extension Partition {
+    func copy(
+        _ records: Bytes, from data: FetchResponse.PartitionData, in generation: ReplicaGeneration,
+        at end: Offset
+    ) throws(Refusal) -> Bool {
+        try copy(
+            records, in: generation, at: end, highWatermark: Offset(data.highWatermark),
+            logStart: Offset(data.logStartOffset))
+    }
+
+    func flushCopies() throws(Refusal) {
+        do throws(LogError) { try flush() } catch { throw Refusal(error) }
+    }
+}
