@@ -16,7 +16,8 @@ def committed(address, topic, partitions=1) -> list:
     try:
         found = [[] for _ in range(partitions)]
         places = [TopicPartition(topic, index, 0) for index in range(partitions)]
-        for message in confluent.read_to_end(client, places):
+        ends = confluent.listed_ends(client, places)
+        for message in confluent.read_to_end(client, places, least_ends=ends):
             found[message.partition()].append(message.value())
         return found
     finally:

@@ -92,5 +92,10 @@ def throttled(context: Context):
         found = committed(cluster.bootstrap, TOPIC, PARTITIONS)
         for index, values in enumerate(found):
             written = [value.encode() for value in feeding.values[index::PARTITIONS]]
-            if values != [LARGE.value] * (LARGE_COUNT // PARTITIONS) + written:
-                raise AssertionError(f"partition {index} does not have what was written")
+            large = LARGE_COUNT // PARTITIONS
+            if values != [LARGE.value] * large + written:
+                again = committed(cluster.bootstrap, TOPIC, PARTITIONS)[index]
+                raise AssertionError(
+                    f"partition {index} does not have what was written: {large + len(written)} records"
+                    f" were written, {len(values)} were read, and {len(again)} in a second read"
+                )

@@ -79,8 +79,28 @@ def as_consumed(message) -> Consumed:
     )
 
 
-def read_to_end(client, partitions, seconds=90, at_once=10_000):
-    """Every message of `partitions` ([TopicPartition] with offsets) up to each one's end."""
+def listed_ends(client, partitions, seconds=90) -> dict:
+    """The end of each (topic, partition), which a new leader refuses to list until it is sure (KIP-207)."""
+    deadline = time.monotonic() + seconds
+    while True:
+        latest = [TopicPartition(p.topic, p.partition, -1) for p in partitions]
+        try:
+            ends = client.offsets_for_times(latest, timeout=10)
+            problem = next((end for end in ends if end.error or end.offset < 0), None)
+            if problem is None:
+                return {(end.topic, end.partition): end.offset for end in ends}
+        except KafkaException as error:
+            problem = error
+        if time.monotonic() > deadline:
+            raise AssertionError(f"no end is listed after {seconds} s: {problem}")
+        time.sleep(0.05)
+
+
+def read_to_end(client, partitions, seconds=90, at_once=10_000, least_ends=None):
+    """Every message of `partitions` ([TopicPartition] with offsets) up to each one's end.
+
+    A new leader shows an older end until its followers have fetched. One below `least_ends` does not count.
+    """
     client.assign(partitions)
     open_ends = {(p.topic, p.partition) for p in partitions}
     deadline = time.monotonic() + seconds
@@ -95,7 +115,9 @@ def read_to_end(client, partitions, seconds=90, at_once=10_000):
             if error is None:
                 yield message
             elif error.code() == KafkaError._PARTITION_EOF:
-                open_ends.discard((message.topic(), message.partition()))
+                place = (message.topic(), message.partition())
+                if not least_ends or message.offset() >= least_ends[place]:
+                    open_ends.discard(place)
             elif not error.retriable() and error.code() not in (
                 KafkaError._TRANSPORT,
                 KafkaError._ALL_BROKERS_DOWN,
