@@ -15,7 +15,7 @@ from machines import Machine, give_back_disk, own_disk
 def free_ports(count: int) -> list:
     """Ports that nobody uses now, below those that the system gives away by itself."""
     # Cases that start together have neighbouring pids, and must not choose the same ports.
-    ports, candidates = [], iter(range(20_000 + os.getpid() % 500 * 20, 32_000))
+    ports, candidates = [], iter(range(20_000 + os.getpid() * 67 % 8_000, 32_000))
     while len(ports) < count:
         port = next(candidates)
         with socket.socket() as probe:
