@@ -1,5 +1,6 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
@@ -85,6 +86,35 @@ struct ClusterIncidentTests {
             violation = "\(error)"
         }
         #expect(wereLostBefore ? violation.isEmpty : violation.contains("node 1 discards"))
+        withExtendedLifetime(check) {}
+    }
+
+    @Test(
+        "a replica may truncate only what was first read without it, two epochs later",
+        arguments: [(2, false, true), (1, false, false), (2, true, false)])
+    func overtakenTruncation(elections: Int32, wasInSync: Bool, isExcused: Bool) throws {
+        let field = try ClusterField()
+        let topic = ReplicatedTopic(ClusterField.topicName, partitions: 1, judge: field.scene.judge)
+        let check = CommittedBatchCheck(topic, in: field.scene)
+        var image = try field.partition()
+        field.isolate(1, milliseconds: 5000)
+        #expect(try field.produce(field.records(0..<1), to: 1, acks: 1)?.code == .noError)
+        field.node(1).kill()
+        #expect(try field.insist(field.records(1..<3)) == 0)
+
+        image.leaderEpoch = LeaderEpoch(image.leaderEpoch.rawValue + elections)
+        if !wasInSync { image.isr.removeAll { $0.rawValue == 1 } }
+        let tail = StoredLog("/data/\(ClusterField.partition)", on: field.node(1).content).batches
+        try #require(tail.count == 1)
+        topic.noteRead(tail, of: 0, under: image)
+        var violation = ""
+        do {
+            try field.start([1])
+            try field.requireEqualReplicas()
+        } catch {
+            violation = "\(error)"
+        }
+        #expect(isExcused ? violation.isEmpty : violation.contains("node 1 discards"))
         withExtendedLifetime(check) {}
     }
 

@@ -32,6 +32,7 @@ package enum Excuse: String, CaseIterable, Sendable {
     case belowMinimumWhileChanging
     case reassignedReplica
     case revivedBatches
+    case overtakenTruncation
     case logStartMovesBack
 
     // Time
@@ -74,6 +75,8 @@ package enum Excuse: String, CaseIterable, Sendable {
             "acks=all succeeds below the minimum ISR, which changes within a second"
         case .reassignedReplica: "a replica is deleted after a reassignment"
         case .revivedBatches: "a restored node discards batches that every replica had lost"
+        case .overtakenTruncation:
+            "an out-of-sync replica truncates batches that were first read two epochs later"
         case .logStartMovesBack: "deleted records return after a restart or a change of the ISR"
         case .pausedNode: "a paused node does not respond in time"
         case .waitingForOthers: "a request that waits for other clients does not end in time"

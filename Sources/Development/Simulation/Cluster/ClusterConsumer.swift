@@ -149,7 +149,7 @@ final class ClusterConsumer: @unchecked Sendable {
             name: name, history: history, judge: judge, highWatermark: highWatermark)
         log.records += reading.marks(in: data.records, from: Int64(log.end))
         if case .bytes(let bytes)? = data.records {
-            link.topic.committed[partition].formUnion(StoredLog.Batch.all(in: bytes))
+            link.noteRead(StoredLog.Batch.all(in: bytes), of: partition)
         }
         link.later(0...20) { [weak self] in self?.goOn() }
     }

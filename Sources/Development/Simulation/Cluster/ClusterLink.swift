@@ -81,8 +81,12 @@ final class ClusterLink: LinkOwner, @unchecked Sendable {
     /// A leader that was deposed, and has not heard of it, may call an offset out of range that was read
     /// at its successor. Kafka's consumers know the epoch of their offset, and do not ask it (KIP-320).
     func isDeposed(_ node: Int32, asLeaderOf index: Int) -> Bool {
-        let partition = TopicPartition(topic: topic.name, partition: PartitionIndex(Int32(index)))
-        return nodes.image?.partition(partition)?.leader.rawValue != node
+        topic.partition(index, in: nodes.image)?.leader.rawValue != node
+    }
+
+    /// Tells the checkers that a consumer has read these batches.
+    func noteRead(_ batches: [StoredLog.Batch], of index: Int) {
+        topic.noteRead(batches, of: index, under: topic.partition(index, in: nodes.image))
     }
 
     /// Asks a node. Where there is none of that id the request fails at once.
@@ -153,6 +157,8 @@ final class ReplicatedTopic {
     let minimumInSync = 2
     /// By partition, the batches that a consumer has read, and so were committed.
     var committed: [Set<StoredLog.Batch>]
+    /// By partition, those that were first read at least two leader epochs after they were written, and the ISR then.
+    private(set) var committedLate: [[StoredLog.Batch: [BrokerID]]]
     private let judge: Judge
     /// A leader epoch. Another topic of the same name has its own.
     struct Term: Hashable {
@@ -171,6 +177,19 @@ final class ReplicatedTopic {
         }
         leaders = histories.map { _ in [:] }
         committed = histories.map { _ in [] }
+        committedLate = histories.map { _ in [:] }
+    }
+
+    func partition(_ index: Int, in image: MetadataImage?) -> PartitionImage? {
+        image?.partition(TopicPartition(topic: name, partition: PartitionIndex(Int32(index))))
+    }
+
+    /// - Parameter image: the partition according to the newest metadata.
+    func noteRead(_ batches: [StoredLog.Batch], of index: Int, under image: PartitionImage?) {
+        for batch in batches where committed[index].insert(batch).inserted {
+            guard let image, image.leaderEpoch.rawValue - 2 >= batch.epoch else { continue }
+            committedLate[index][batch] = image.isr
+        }
     }
 
     /// Some node says who leads a partition in an epoch.

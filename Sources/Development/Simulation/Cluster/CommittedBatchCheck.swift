@@ -1,3 +1,4 @@
+internal import ApusMetadata
 internal import ApusPrimitives
 
 /// Checks that no committed batch leaves an undamaged disk unless an operator asked.
@@ -7,6 +8,8 @@ internal import ApusPrimitives
 /// - another segment on that disk has it, such as a tail that was set aside;
 /// - a loss of power damaged the log before it;
 /// - a reassignment took the replica from the node, and the whole directory goes;
+/// - it was first read two leader epochs after it was written, and the node was out of sync then and is now. A leader in
+///   between may have lacked it, and the truncation for that leader can end after the next one has committed it;
 /// - a backup brought it back after every replica had lost it. `PartitionHistory` judges that loss.
 ///
 /// `@unchecked Sendable`: the thread that runs the agenda and those of its processes take turns.
@@ -14,6 +17,7 @@ final class CommittedBatchCheck: @unchecked Sendable {
     private let topic: ReplicatedTopic
     private let judge: Judge
     private let nodeIDs: [Int]
+    private weak var scene: ClusterScene?
     /// By partition, the nodes that a reassignment has left out.
     private var unassigned: [Set<Int>]
     /// By node, the batches of its backup that the cluster no longer had.
@@ -23,6 +27,7 @@ final class CommittedBatchCheck: @unchecked Sendable {
     init(_ topic: ReplicatedTopic, in scene: ClusterScene) {
         (self.topic, judge, nodeIDs) = (topic, scene.judge, scene.nodes.map(\.id))
         unassigned = topic.histories.map { _ in [] }
+        self.scene = scene
         for node in scene.nodes {
             node.whenDiscarding = { [weak self, id = node.id] in self?.check($0, on: $1, of: id) }
         }
@@ -88,10 +93,17 @@ final class CommittedBatchCheck: @unchecked Sendable {
                 && !affected.contains($0)
         }
         let kept = others.flatMap { batches(in: $0, on: disk) }
-        guard let first = Set(lost).subtracting(kept).min(by: { $0.start < $1.start }) else {
-            return
-        }
+        let gone = Set(lost).subtracting(kept)
+        guard let first = gone.min(by: { $0.start < $1.start }) else { return }
+        let isLate = isFile && isOvertaken(node, by: gone, of: index)
+        if judge.excuse(.overtakenTruncation, if: isLate) { return }
         judge.accuse("node \(node) discards committed records of \(name): \(first.text)")
+    }
+
+    private func isOvertaken(_ node: Int, by batches: Set<StoredLog.Batch>, of index: Int) -> Bool {
+        let id = BrokerID(Int32(node))
+        return batches.allSatisfy { topic.committedLate[index][$0]?.contains(id) == false }
+            && topic.partition(index, in: scene?.newestImage)?.isr.contains(id) == false
     }
 
     private func batches(

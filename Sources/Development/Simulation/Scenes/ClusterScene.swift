@@ -21,6 +21,8 @@ final class ClusterScene: ClientScene {
     private var addedBrokers: [SimulatedNode] = []
     private var metadata: MetadataTrace?
     private var metadataOffset = Offset.none
+    /// The newest metadata as of the last step. Reading it takes no lock of a server, so a disk's observer may.
+    private(set) var newestImage: MetadataImage?
     private var relocations = 0
     /// Called with the newest metadata when a node knows more than any did before.
     var whenMetadataChanges: (MetadataImage) -> Void = { _ in }
@@ -81,7 +83,7 @@ final class ClusterScene: ClientScene {
         afterEachStep()
         guard nodes.contains(where: { $0.metadataOffset > metadataOffset }), let image = nodes.image
         else { return }
-        metadataOffset = image.provenance.offset
+        (metadataOffset, newestImage) = (image.provenance.offset, image)
         metadata?.note(image)
         whenMetadataChanges(image)
     }
