@@ -143,7 +143,7 @@ final class NodeThread: Sendable {
 
     private func finish(isClean: Bool) {
         // Released outside the lock, and before anybody is resumed: this deletes it.
-        _ = state.withLock { $0.directory.take() }
+        withExtendedLifetime(state.withLock { $0.directory.take() }) {}
         let waiters = state.withLock { state in
             state.isClean = isClean
             return exchange(&state.waiters, with: [])
