@@ -31,6 +31,7 @@ extension ReplicaFetcher {
                 }
                 handleStreamed(response)
             })
+        startTurns()
         linkCheck.cancel()
         expectResponse(within: Self.requestMilliseconds)
     }

@@ -28,6 +28,8 @@ final class ReplicaFetcher {
         case busy
         /// After an error, or for a throttle.
         case delayed(until: MonotonicTime)
+        /// A throttled copy that waits for a turn.
+        case queued
         /// Until the next generation.
         case stale
     }
@@ -42,6 +44,9 @@ final class ReplicaFetcher {
         /// Records may be unflushed, so the leader must not learn the log's end yet.
         var mustFlush = false
         var received: Received?
+        /// According to the last response; nil before the first.
+        var leaderHighWatermark: Offset?
+        var turnEnd = MonotonicTime(nanoseconds: .min)
         /// An empty log tries once to start at the archive's end.
         var hasTriedInstall = false
         var doubts = HeaderDoubts()
@@ -59,7 +64,7 @@ final class ReplicaFetcher {
     /// `replica.fetch.wait.max.ms`, `replica.fetch.response.max.bytes`
     private static let (maxWait, maxBytes): (Int32, Int32) = (500, 10 << 20)
     /// Kafka's followers wait a second after each error, which is most of the time that a failover takes.
-    private static let delays: ClosedRange<Int64> = 10...1000
+    static let delays: ClosedRange<Int64> = 10...1000
     static let requestMilliseconds: Int64 = 30_000
     /// Between two requests for the leader's log start of a paused partition.
     private static let startCheckMilliseconds: Int64 = 5000
@@ -85,8 +90,8 @@ final class ReplicaFetcher {
     private let startCheck: Alarm
     let reach: LeaderReach
 
-    private var followed = PlacedMap<TopicPartition, Followed>()
-    private var delayed: Set<TopicPartition> = []
+    var followed = PlacedMap<TopicPartition, Followed>()
+    var waiting = Waiting()
     /// Not fetched, so that they do not rejoin the in-sync sets: their disk is full or hangs.
     private var paused: Set<TopicPartition> = []
     var session = LeaderSession()
@@ -167,7 +172,7 @@ final class ReplicaFetcher {
 
     func stop() {
         scope.end()
-        followed = PlacedMap()
+        (followed, waiting) = (PlacedMap(), Waiting())
         peers.close()
         reach.stop()
     }
@@ -176,7 +181,7 @@ final class ReplicaFetcher {
 
     /// Tells the leader what is new, even if it holds a request.
     func fetchSoon() {
-        endDelays()
+        endWaits()
         if session.isStreaming { return postSoon() }
         if flushCount > 0, now < flushWaitEnd { return fetchSoon(at: flushWaitEnd) }
         if requestsInFlight == 0 { return fetch() }
@@ -190,7 +195,10 @@ final class ReplicaFetcher {
     }
 
     func nextRequest() -> (number: Int, request: FetchRequest)? {
-        let next = session.nextRequest(all: followed.keys) { [self] in position(of: $0) }
+        let isStreaming = session.isStreaming
+        let next = session.nextRequest(all: followed.keys) { [self] in
+            position(of: $0, isStreaming: isStreaming)
+        }
         guard let number = next?.number, var request = next?.request else { return nil }
         request.setSender(own)
         (request.minBytes, request.maxBytes) = (1, Self.maxBytes)
@@ -220,7 +228,7 @@ final class ReplicaFetcher {
                     return retryLink()
                 }
                 if session.isStreaming { startStream(on: link) }
-                endDelays()
+                endWaits()
                 // The leader may hold the other request, and records would wait for its end.
                 if requestsInFlight == 0 || isFetchOwed { fetchSoon() }
             })
@@ -243,7 +251,7 @@ final class ReplicaFetcher {
     }
 
     /// nil if the partition is not to be fetched now. It must not touch the session, which is calling.
-    private func position(of id: TopicPartition) -> Position? {
+    private func position(of id: TopicPartition, isStreaming: Bool) -> Position? {
         followed[id]?.received = nil
         guard let one = followed[id], one.phase == .fetching, !paused.contains(id) else {
             return nil
@@ -254,7 +262,7 @@ final class ReplicaFetcher {
                 (one.phase, one.hasTriedInstall) = (.busy, true)
                 one.scope.schedule(after: 0) { [self] in install(one, isNeeded: false) }
             case .ready(let position), .mayInstall(let position):
-                guard one.mustFlush else { return position }
+                guard one.mustFlush else { return !isStreaming || takeTurn(one) ? position : nil }
                 flush(one)
             case .throttled(let end): setDelayed(one, until: end)
             case .truncating:
@@ -379,6 +387,7 @@ final class ReplicaFetcher {
                     ownEnd: try log.logEndOffset, highWatermark: log.highWatermark ?? .zero)
             }
         case .noError:
+            one.leaderHighWatermark = Offset(data.highWatermark)
             guard case .bytes(let records)? = data.records ?? .bytes(.empty) else { return }
             append(records, from: data, to: one, at: position)
         case .offsetOutOfRange: findRange(one, position)
@@ -540,37 +549,7 @@ final class ReplicaFetcher {
         world.log(error.code == .fencedLeaderEpoch ? .debug : .warn, "\(what): \(error.message)")
     }
 
-    // MARK: Delays
-
-    private func backOff(_ one: Followed) {
-        delay(one, until: now.adding(milliseconds: one.backoff.next()))
-    }
-
-    private func delay(_ one: Followed, until end: MonotonicTime) {
-        setDelayed(one, until: end)
-        session.note(one.id)
-    }
-
-    private func setDelayed(_ one: Followed, until end: MonotonicTime) {
-        // A long throttle is checked again meanwhile, because a new rate ends it.
-        let time = min(end, now.adding(milliseconds: Self.delays.upperBound))
-        one.phase = .delayed(until: time)
-        delayed.insert(one.id)
-        fetchSoon(at: time)
-    }
-
-    private func endDelays() {
-        if delayed.isEmpty { return }
-        for id in exchange(&delayed, with: []).sorted() {
-            guard let one = followed[id], case .delayed(let time) = one.phase else { continue }
-            if let end = time > now ? time : one.partition.receivingThrottleEnd {
-                setDelayed(one, until: end)
-            } else {
-                one.phase = .fetching
-                session.note(id)
-            }
-        }
-    }
+    // MARK: Timers
 
     func retryLink() { fetchSoon(at: now.adding(milliseconds: linkBackoff.next())) }
 
