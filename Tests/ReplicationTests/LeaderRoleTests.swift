@@ -125,6 +125,18 @@ struct LeaderRoleTests {
         #expect(leader.highWatermark == 11)
     }
 
+    @Test("commits keep waiting for a joining follower whose log grows")
+    func fetchWithProgress() {
+        let leader = Leader([Self.one, Self.two], inSync: [Self.one])
+        leader.fetch(by: Self.two, at: 10)
+        leader.append(upTo: 20)
+        leader.time = 7000
+        leader.fetch(by: Self.two, at: 11)
+        leader.role.stopAwaiting(stuckSince: Leader.time(1000))
+        leader.passTime()
+        #expect(leader.highWatermark == 11)
+    }
+
     @Test("the leader knows whether it has taken records with too few replicas in sync")
     func growthBelowMinimum() {
         let replicas = [Self.one, Self.two, Self.three]

@@ -15,6 +15,9 @@ internal import ApusWireProtocol
 /// - If several are silent, the fault is more likely this broker's. It asks the controller to let another replica
 ///   lead (`Handovers`).
 ///
+/// A producer with few requests in flight reaches its next partition only when the previous one responds. So after a removal
+/// or an offer, the partitions are judged many times a second.
+///
 /// Silence is counted in ticks, so that a paused process does not blame its followers. The checks take partitions'
 /// locks, so they run on a client loop and not on the control loop.
 package final class LagCheck: Sendable {
@@ -39,11 +42,19 @@ package final class LagCheck: Sendable {
         var history: FollowerHistory
         var handovers = Handovers()
         var requestsInFlight = 0
+        /// Since the last tick, the partitions that silent followers were asked to leave, and whether any was offered.
+        var shrinking: Set<TopicPartition> = []
+        var hasOffered = false
+        /// Until when the partitions are judged between the ticks too.
+        var hurriesUntil = MonotonicTime(nanoseconds: .min)
+        var isJudgementScheduled = false
 
         init(silenceTicks: Int) { history = FollowerHistory(silenceTicks: silenceTicks) }
     }
 
     private static let tickMilliseconds: Int64 = 1000
+    /// Between two checks after a removal or an offer. Each 100 partitions add a millisecond.
+    private static let hurryMilliseconds: Int64 = 20
     /// Partitions in one request.
     private static let limit = 2000
 
@@ -89,6 +100,11 @@ package final class LagCheck: Sendable {
         for partition in state.underReplicated {
             partition.step(.joinCheckDue(milliseconds: silenceMilliseconds))
         }
+        (state.shrinking, state.hasOffered) = ([], false)
+        judgePartitions()
+    }
+
+    private func judgePartitions() {
         let silent = state.history.silent
         if silent.isEmpty { return }
         var offers: [Offer] = []
@@ -97,6 +113,7 @@ package final class LagCheck: Sendable {
         let accepted = liveness.acceptedSets.withLock { $0 }
         let isGivingWay = liveness.isOnlyStalled
         for var led in state.led where led.followers.contains(where: silent.contains) {
+            if state.shrinking.contains(led.partition.id) { continue }
             // With a disk that hangs, the view does not show this broker's own last proposal.
             led.image = accepted.updating(led.image, of: led.partition.topicID)
             guard let situation = situation(of: led) else { continue }
@@ -108,23 +125,42 @@ package final class LagCheck: Sendable {
                 shrinking.append(led.partition.id)
             }
         }
+        hurry(hasActed: !shrinking.isEmpty || !offers.isEmpty)
         let names = silent.sorted().map { "\($0)" }.joined(separator: ", ")
-        if !shrinking.isEmpty {
+        if !shrinking.isEmpty, state.shrinking.isEmpty {
             partitions.context.warn(
                 "followers do not fetch (\(names)), and are to leave the in-sync replicas of \(shrinking.firstFew)"
             )
         }
+        state.shrinking.formUnion(shrinking)
         if offers.isEmpty { return }
-        partitions.context.warn(
-            "no follower fetches (\(names)): this broker offers them its partitions")
+        if !exchange(&state.hasOffered, with: true) {
+            partitions.context.warn(
+                "no follower fetches (\(names)): this broker offers them its partitions")
+        }
         for start in stride(from: 0, to: offers.count, by: Self.limit) {
             send(offers[start...].prefix(Self.limit))
         }
     }
 
+    private func hurry(hasActed: Bool) {
+        let now = scope.loop.now
+        if hasActed { state.hurriesUntil = now.adding(milliseconds: Self.tickMilliseconds) }
+        guard now < state.hurriesUntil, !exchange(&state.isJudgementScheduled, with: true) else {
+            return
+        }
+        scope.schedule(after: Self.hurryMilliseconds + Int64(state.led.count / 100)) { [self] in
+            state.isJudgementScheduled = false
+            // The other links may be about to return too.
+            if partitions.view.liveness.hasFetchedSinceTick(anyOf: state.history.silent) { return }
+            findFollowers()
+            judgePartitions()
+        }
+    }
+
     private func tick() {
-        let ((view, number), liveness) = (partitions.view.numbered, partitions.view.liveness)
-        if exchange(&state.viewNumber, with: number) != number { findFollowers(in: view) }
+        let liveness = partitions.view.liveness
+        findFollowers()
         state.handovers.tick()
         state.history.tick(liveness.tick(expecting: state.followers), inSync: state.inSync)
         for id in liveness.putOnProbation(state.history.onProbation).sorted() {
@@ -163,7 +199,9 @@ package final class LagCheck: Sendable {
             request, scope.callback { [self] _ in state.requestsInFlight -= 1 })
     }
 
-    private func findFollowers(in view: ClusterView) {
+    private func findFollowers() {
+        let (view, number) = partitions.view.numbered
+        if exchange(&state.viewNumber, with: number) == number { return }
         let node = view.settings.nodeID
         state.led = view.image.topicsByName.flatMap { topic in
             zip(view.partitions(of: topic.name), topic.partitions).compactMap {

@@ -2,7 +2,7 @@ package import ApusPrimitives
 
 /// Decides whether a leader with silent followers removes them, or offers them the partition. Performs no I/O.
 ///
-/// Input: once a tick, the situation of each partition that has a silent replica. Output: a `Verdict`.
+/// Input: at least once a tick, the situation of each partition that has a silent replica. Output: a `Verdict`.
 ///
 /// One silent follower says nothing about the leader, so it never gets the partition. Two or more are *witnesses* that the
 /// fault is the leader's, however far apart they went silent. The leader offers the partition if all of this holds:

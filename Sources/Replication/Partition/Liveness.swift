@@ -108,6 +108,10 @@ package final class Liveness: Sendable {
         }
     }
 
+    func hasFetchedSinceTick(anyOf followers: Set<BrokerID>) -> Bool {
+        state.withLock { state in followers.contains { state.followers[$0] == 0 } }
+    }
+
     /// Replaces the followers that are on probation (`FollowerHistory`), and returns the new ones.
     func putOnProbation(_ followers: Set<BrokerID>) -> Set<BrokerID> {
         state.withLock { followers.subtracting(exchange(&$0.onProbation, with: followers)) }
