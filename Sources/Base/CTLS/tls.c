@@ -57,9 +57,17 @@ static const char *check_dates(const void *certificate, char *text, size_t size)
     return text;
 }
 
-// Returns `text`, which is `what` and OpenSSL's reason for the last failure.
+static const char WEAK_DIGEST[] = "it is signed with a weak digest such as SHA-1; sign it again with SHA-256, "
+                                  "by openssl x509 -sha256 or keytool -sigalg SHA256withRSA";
+static const char WEAK_KEY[] = "its key is too short; make a new one, such as RSA with 2048 bits or more";
+
+// Returns `text`, which is `what` and the reason for OpenSSL's last failure.
 static const char *with_reason(const char *what, char *text, size_t size) {
-    const char *reason = ssl.ERR_reason_error_string(ssl.ERR_get_error());
+    enum { SSL_R_CA_MD_TOO_WEAK_ = 398, SSL_R_EE_KEY_TOO_SMALL_ = 399 };
+    unsigned long error = ssl.ERR_get_error(), code = error - (ERR_LIB_SSL_ << ERR_LIB_OFFSET_);
+    const char *reason = ssl.ERR_reason_error_string(error);
+    if (code == SSL_R_CA_MD_TOO_WEAK_) reason = WEAK_DIGEST;
+    if (code == SSL_R_EE_KEY_TOO_SMALL_) reason = WEAK_KEY;
     snprintf(text, size, "%s (%s)", what, reason ? reason : "no reason given");
     return text;
 }
@@ -267,7 +275,10 @@ long apus_tls_read(void *session, void *into, size_t size) {
 
 // Why this side refuses the peer's certificate.
 static const char *our_refusal(long result) {
+    enum { X509_V_ERR_EE_KEY_TOO_SMALL_ = 66, X509_V_ERR_CA_MD_TOO_WEAK_ = 68 };
     switch (result) {
+    case X509_V_ERR_EE_KEY_TOO_SMALL_: return WEAK_KEY;
+    case X509_V_ERR_CA_MD_TOO_WEAK_: return WEAK_DIGEST;
     case X509_V_ERR_CERT_HAS_EXPIRED_: return "it has expired, or one that signed it has";
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT_:
     case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN_:

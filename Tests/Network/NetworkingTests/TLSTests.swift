@@ -93,6 +93,15 @@ import Testing
         #expect(try pair.exchange([1]) == [1])
     }
 
+    @Test(
+        "a weak certificate is refused with the remedy",
+        arguments: [("sha1.pem", "SHA256withRSA)"), ("short.pem", "2048 bits")])
+    func weakIdentity(certificate: String, words: String) throws {
+        let settings = try TLSPair.settings(isServer: true, certificate)
+        let error = try #require(throws: TLSUnavailable.self) { try TLSContext(settings) }
+        #expect(error.description.contains(words))
+    }
+
     @Test("settings print no password")
     func hidden() {
         let store = TLSSettings.Store(content: .empty, password: "hunter2")
