@@ -343,7 +343,7 @@ extension Broker {
         _ routers: [RequestRouter], _ configuration: BrokerConfiguration,
         _ security: NodeSecurity, _ view: CurrentView, _ metrics: MetricsService?, _ world: World
     ) -> HandlerFactory {
-        let reachability = AdvertisedAddressCheck(configuration.advertisedListeners, log: world.log)
+        let reachability = AdvertisedAddressCheck(configuration.advertisedListeners, world)
         return { connection in
             reachability.check(connection)
             let loop = metrics?.meters.number(of: connection.loop) ?? 0

@@ -21,6 +21,8 @@ final class RecoveryLines: Sendable {
     }
 
     func note(_ progress: RecoveryReport.Progress) {
+        // A directory that was just formatted has an empty log, and no mark of a clean stop.
+        if progress.byteCount == 0 { return }
         let now = world.clock.monotonic()
         let interval =
             world.log.isWatched ? Self.watchedMilliseconds : Self.loggedMilliseconds

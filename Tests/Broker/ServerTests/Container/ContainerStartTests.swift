@@ -16,6 +16,16 @@ struct ContainerStartTests {
         #expect(try fixture.clusterID() == id)
         fixture.container.variables["CLUSTER_ID"] = nil
         #expect(try fixture.clusterID() == id)
+        #expect(!fixture.log.all.contains { $0.contains("crash") })
+    }
+
+    @Test("a client at the default gateway has come through a published port")
+    func publishedPort() {
+        let found = AdvertisedAddressCheck.forwarders(
+            routes:
+                "Iface\tDestination\tGateway\neth0\t00000000\t010012AC\neth0\t0000000A\t020012AC\n")
+        #expect(found.isSuperset(of: ["172.18.0.1", "::ffff:172.18.0.1"]))
+        #expect(!found.contains("172.18.0.2"))
     }
 
     @Test("a mounted file takes the id too")
