@@ -19,7 +19,7 @@ enum Apus {
         }
         // Others have nothing to put in order when a signal comes.
         let endsInOrder =
-            ConsumeCommand.joinsGroup(arguments)
+            ConsumeCommand.joinsGroup(arguments) || KafkaScripts.joinsGroup(arguments)
             || arguments.starts(with: ["broker", "decommission"])
         let stop = endsInOrder ? StopRequest.bySignal() : StopRequest()
         Task.detached {

@@ -70,6 +70,13 @@ struct KafkaScriptTests {
             ("kafka-topics.sh --delete --topic a.*", "patterns are not supported"),
             ("kafka-topics.sh --alter --topic a --config x=y", "cannot be combined"),
             ("kafka-cluster.sh unregister", "use apus broker"),
+            ("kafka-console-producer --topic a --line-reader x", "no option --line-reader"),
+            ("kafka-console-consumer --topic a --offset 1", "needs --partition"),
+            ("kafka-configs --alter --user= --add-config a=1", "needs a name"),
+            ("kafka-configs --describe --entity-type broker-loggers", "not supported"),
+            ("kafka-consumer-groups --delete --group g --topic a", "cannot be combined"),
+            ("kafka-acls --remove --force", "give --topic"),
+            ("kafka-acls --remove --topic a --operation Read", "needs --allow-principal"),
             ("cub zk-ready localhost:1 5", "only kafka-ready"),
             ("cub kafka-ready 1", "the seconds to wait"),
         ])

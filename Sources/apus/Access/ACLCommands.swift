@@ -130,7 +130,7 @@ struct ACLRemove: ClusterCommand {
 }
 
 extension ClusterSession {
-    fileprivate func acls(matching filters: [ACL]) async throws -> [ACL] {
+    func acls(matching filters: [ACL]) async throws -> [ACL] {
         var found: [ACL] = []
         for filter in filters { found += try await admin.acls(matching: filter) }
         return found

@@ -28,7 +28,7 @@ struct ACLSelection {
     static let filterOptions = options + [Option("--principal", "PRINCIPAL", repeats: true)]
 
     /// What each role needs, as kafka-acls.sh grants it.
-    private static let roles: [(option: String, needs: [ACL.Resource: [ACL.Operation]])] = [
+    static let roles: [(option: String, needs: [ACL.Resource: [ACL.Operation]])] = [
         (
             "--producer",
             [.topic: [.write, .describe, .create], .transactionalId: [.write, .describe]]
@@ -59,7 +59,7 @@ struct ACLSelection {
         }
     }
 
-    private static func resources(_ options: Options) -> [(ACL.Resource, String?)] {
+    static func resources(_ options: Options) -> [(ACL.Resource, String?)] {
         let kinds: [(String, ACL.Resource)] = [
             ("--topic", .topic), ("--group", .group), ("--transactional-id", .transactionalId),
         ]
@@ -69,7 +69,7 @@ struct ACLSelection {
         return found.isEmpty ? [(.any, nil)] : found
     }
 
-    private static func principals(_ options: Options) throws(UsageError) -> [(
+    static func principals(_ options: Options) throws(UsageError) -> [(
         ACL.Permission, String?
     )] {
         var found: [(ACL.Permission, String?)] = []
@@ -90,9 +90,8 @@ struct ACLSelection {
         return found.isEmpty ? [(.any, nil)] : found
     }
 
-    private static func operations(on resource: ACL.Resource, _ options: Options) throws(UsageError)
-        -> [ACL.Operation]
-    {
+    /// Those of `--operation`.
+    static func namedOperations(_ options: Options) throws(UsageError) -> [ACL.Operation] {
         let known = ACL.Operation.allCases.filter { $0 != .unknown && $0 != .any }
         var found: [ACL.Operation] = []
         for text in options.texts("--operation") {
@@ -105,6 +104,13 @@ struct ACLSelection {
             }
             found.append(operation)
         }
+        return found
+    }
+
+    private static func operations(on resource: ACL.Resource, _ options: Options) throws(UsageError)
+        -> [ACL.Operation]
+    {
+        var found = try namedOperations(options)
         let given = roles.filter { options.has($0.option) }
         if given.isEmpty { return found.isEmpty ? [.any] : found }
         found += given.flatMap { $0.needs[resource] ?? [] }

@@ -12,22 +12,23 @@ struct ClientFile {
     private let files: any FileSystem
     private let javaOptions: JavaOptions
 
-    /// - Parameter path: nil for no settings.
-    init(_ path: String?, _ shell: Shell) throws(UsageError) {
-        self.path = path ?? ""
+    /// - Parameters:
+    ///   - path: nil for no file.
+    ///   - overrides: settings from the command line, which count over the file's.
+    init(_ path: String?, overrides: [(name: String, value: String)] = [], _ shell: Shell)
+        throws(UsageError)
+    {
+        self.path = path ?? "the client's settings"
         files = shell.files
         javaOptions = shell.javaOptions
-        guard let path else { return }
-        let (properties, problems) = PropertiesFile.parse(try shell.text(ofFile: path), name: path)
-        if let problem = problems.first { throw UsageError(reason: problem) }
-        for property in properties {
+        for property in try shell.properties(ofFile: path) + overrides {
             var value = property.value
             while value.last?.isWhitespace == true { value.removeLast() }
-            settings[property.key] = value
+            settings[property.name] = value
         }
         if let text = settings["bootstrap.servers"] ?? settings["metadata.broker.list"] {
             servers = try BootstrapServers(
-                text.filter { $0 != " " }, from: "\(path): bootstrap.servers")
+                text.filter { $0 != " " }, from: "\(self.path): bootstrap.servers")
         }
     }
 

@@ -63,15 +63,16 @@ struct ClusterRun {
                 return .success
             }
             let command = try type.init(options)
-            let configuration = try ClusterOptions.configuration(options, shell, for: type)
+            let (configuration, settings) = try ClusterOptions.configuration(
+                options, shell, for: type)
             return try await Cluster.with(configuration) { cluster in
-                var code = try await run(command, options, cluster)
+                var code = try await run(command, options, settings, cluster)
                 while options.has("--watch") {
                     shell.output.flush()
                     guard shell.output.isOpen, await !cluster.hasRefusedLogin else { break }
                     await cluster.pause(milliseconds: 2000)
                     if !options.has("--json") { shell.output.beginPage() }
-                    code = try await run(command, options, cluster)
+                    code = try await run(command, options, settings, cluster)
                 }
                 return code
             }
@@ -83,11 +84,15 @@ struct ClusterRun {
         }
     }
 
-    private func run(_ command: any ClusterCommand, _ options: Options, _ cluster: Cluster)
+    private func run(
+        _ command: any ClusterCommand, _ options: Options, _ settings: [String: String],
+        _ cluster: Cluster
+    )
         async throws(UsageError) -> ExitCode
     {
         let session = ClusterSession(
             cluster: cluster, shell: shell, usesJSON: options.has("--json"))
+        session.clientSettings = settings
         let code: ExitCode
         do {
             if options.has("--wait") { try await session.waitForCluster() }

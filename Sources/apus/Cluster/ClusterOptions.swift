@@ -37,13 +37,15 @@ enum ClusterOptions {
     /// Where the cluster is and how to log in, from the command line, the environment and the profile.
     static func configuration(
         _ options: Options, _ shell: Shell, for command: any ClusterCommand.Type
-    ) throws(UsageError) -> ClusterConfiguration {
-        var file = try ClientFile(options.text("--command-config"), shell)
+    ) throws(UsageError) -> (configuration: ClusterConfiguration, settings: [String: String]) {
+        // Only Kafka's console scripts have this option.
+        let overrides = try options.pairs("--command-property")
+        var file = try ClientFile(options.text("--command-config"), overrides: overrides, shell)
         var servers = try options.servers("--bootstrap-server") ?? file.servers
         if servers == nil, let text = shell.bootstrapServers {
             servers = try BootstrapServers(text, from: variable)
         }
-        if !options.has("--command-config"), let path = shell.profile,
+        if !options.has("--command-config"), overrides.isEmpty, let path = shell.profile,
             (try? shell.files.attributes(path)) != nil
         {
             let profile = try ClientFile(path, shell)
@@ -53,8 +55,9 @@ enum ClusterOptions {
         }
         if !options.has("--bootstrap-server") { try file.checkAddress() }
         file.warn(of: command.ignoredSettings, unlessIn: options, shell)
-        return try file.configuration(
+        let configuration = try file.configuration(
             servers ?? file.servers ?? .local, timeout: options.timeSpan("--timeout"))
+        return (configuration, file.settings)
     }
 }
 

@@ -8,6 +8,8 @@ final class ClusterSession: AdminSession {
     let cluster: Cluster
     let shell: Shell
     let usesJSON: Bool
+    /// The client's properties. Their file may be a pipe, which cannot be read again.
+    var clientSettings: [String: String] = [:]
     /// When all that is asked of the cluster has to be done, but for records that are read and
     /// written, which have their own time.
     private(set) var deadline: MonotonicTime
@@ -84,7 +86,7 @@ final class ClusterSession: AdminSession {
             } catch let error as ClientError where error.isUnreachable {
                 failure = error
             }
-        } while await pauseForRetry()
+        } while await pauseForRetry() && !shell.stop.isMade
         throw failure
     }
 

@@ -4,6 +4,14 @@ internal import ApusPrimitives
 extension Shell {
     func text(ofFile path: String) throws(UsageError) -> String { try saved(path).string }
 
+    /// The entries of a Java properties file, in their order. None if `path` is nil.
+    func properties(ofFile path: String?) throws(UsageError) -> [(name: String, value: String)] {
+        guard let path else { return [] }
+        let (properties, problems) = PropertiesFile.parse(try text(ofFile: path), name: path)
+        if let problem = problems.first { throw UsageError(reason: problem) }
+        return properties.map { ($0.key, $0.value) }
+    }
+
     /// A small file that a person saved. It may be a pipe.
     func saved(_ path: String) throws(UsageError) -> TypedText {
         do { return try files.readText(path, limit: 1 << 20) } catch {

@@ -38,7 +38,10 @@ struct GroupResetOffsets: ClusterCommand {
     private var group: String { reset.group }
 
     init(_ options: Options) throws(UsageError) {
-        let group = try options.operand("GROUP")
+        try self.init(options, group: options.operand("GROUP"))
+    }
+
+    init(_ options: Options, group: String) throws(UsageError) {
         let target = try ResetTarget(options)
         executes = options.has("--execute")
         var selections: [PartitionSelection] = []
@@ -57,6 +60,15 @@ struct GroupResetOffsets: ClusterCommand {
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
+        let (plan, stored, code) = try await apply(session)
+        write(plan, stored: stored, session)
+        return code
+    }
+
+    /// Makes the plan, and stores it with `--execute`. It prints only failures.
+    func apply(_ session: ClusterSession) async throws -> (
+        plan: ResetPlan, stored: Set<TopicPartition>, code: ExitCode
+    ) {
         let (plan, isShareGroup) = try await reset.plan(session)
         var code = plan.failures.reduce(ExitCode.success) { $0.combined(with: session.say($1)) }
         if plan.steps.contains(where: { $0.new == nil }) { code = code.combined(with: .failed) }
@@ -65,8 +77,7 @@ struct GroupResetOffsets: ClusterCommand {
             stored = try await store(
                 plan, asShare: isShareGroup, session, &code)
         }
-        write(plan, stored: stored, session)
-        return code
+        return (plan, stored, code)
     }
 
     /// Returns the partitions whose offsets were stored.

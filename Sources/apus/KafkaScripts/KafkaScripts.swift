@@ -6,18 +6,47 @@ internal import ApusPrimitives
 /// Confluent's images have them without `.sh`.
 ///
 /// Like the originals they wait for a broker that is starting, print what scripts search for, and exit
-/// with 1 after any failure.
+/// with 1 after a failure.
 enum KafkaScripts {
+    /// Whether a whole command line starts a consumer, which leaves its group at a signal.
+    static func joinsGroup(_ arguments: [String]) -> Bool {
+        Habits.command(in: arguments[...]).word?.hasPrefix("kafka-console-consumer") == true
+    }
+
+    private static let longNames: Set<String> = {
+        let options = [
+            ClusterOptions.known, TopicsScript.options, ProducerScript.options,
+            ConsumerScript.options, ConfigsScript.options, GroupsScript.options, ACLsScript.options,
+        ]
+        return Set(options.joined().flatMap { [$0.name] + $0.synonyms } + ["--zookeeper"])
+    }()
+
+    private static func withTwoDashes(_ argument: String) -> String {
+        let isLong =
+            argument.hasPrefix("-") && longNames.contains(Option.split("-" + argument).name)
+        return isLong ? "-" + argument : argument
+    }
+
     /// Returns nil if `word` is not one of the scripts.
     static func run(_ word: String, _ arguments: ArraySlice<String>, _ shell: Shell) async
         -> ExitCode?
     {
         let command: any ClusterCommand.Type
-        var arguments = arguments
+        // Kafka's scripts also take a long option with one dash.
+        var arguments = word.hasPrefix("kafka-") ? arguments.map(withTwoDashes)[...] : arguments
         switch word {
         case "cub", "ub":
             (command, arguments) = (ReadyScript.self, ReadyScript.arguments(arguments))
         case "kafka-topics.sh", "kafka-topics": command = TopicsScript.self
+        case "kafka-console-producer.sh", "kafka-console-producer":
+            (command, arguments) = (ProducerScript.self, ProducerScript.arguments(arguments))
+        case "kafka-console-consumer.sh", "kafka-console-consumer": command = ConsumerScript.self
+        case "kafka-configs.sh", "kafka-configs":
+            (command, arguments) = (ConfigsScript.self, ConfigEntity.arguments(arguments))
+        case "kafka-consumer-groups.sh", "kafka-consumer-groups":
+            (command, arguments) = (GroupsScript.self, GroupsScript.arguments(arguments))
+        case "kafka-acls.sh", "kafka-acls":
+            (command, arguments) = (ACLsScript.self, ACLsScript.arguments(arguments))
         case "kafka-broker-api-versions.sh", "kafka-broker-api-versions":
             command = APIVersionsScript.self
         case "kafka-cluster.sh", "kafka-cluster":

@@ -19,14 +19,12 @@ struct TopicsScript: ClusterCommand {
 
         """
 
-    private enum Action: String, CaseIterable {
+    private enum Action: String, ScriptAction {
         case list, describe, create, alter, delete
-
-        var option: String { "--" + rawValue }
     }
 
     static let options =
-        Action.allCases.map { Option($0.option) } + [
+        Action.options + [
             Option("--topic", "NAMES"), Option("--partitions", "N"),
             Option("--replication-factor", "N"), Option("--config", "NAME=VALUE", repeats: true),
             Option("--if-exists"), Option("--if-not-exists"), Option("--exclude-internal"),
@@ -43,11 +41,7 @@ struct TopicsScript: ClusterCommand {
 
     init(_ options: Options) throws(UsageError) {
         try options.expectNoOperands()
-        let actions = Action.allCases.filter { options.has($0.option) }
-        guard let action = actions.first, actions.count == 1 else {
-            let all = Action.allCases.map(\.option).joined(separator: ", ")
-            throw UsageError(reason: "give exactly one of \(all)")
-        }
+        let action = try Action(options)
         try options.refuse("--config", with: "--list", "--describe", "--alter", "--delete")
         try options.refuse("--replication-factor", with: "--alter")
         self.action = action

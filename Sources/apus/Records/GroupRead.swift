@@ -77,23 +77,24 @@ struct GroupRead {
                 committed[partition].map { $0 != position.offset } ?? false
             }
             committed.merge(offsets.mapValues(\.offset)) { $1 }
-            try await commit(offsets, records.consumer, session)
+            try await Self.commit(offsets, of: group, records.consumer, session)
             if batch == nil { break }
         }
         return shown
     }
 
-    private nonisolated(nonsending) func commit(
-        _ offsets: [KafkaPartition: GroupOffset], _ consumer: KafkaConsumer,
+    /// A rebalance that prevents the commit is reported, and is not a failure.
+    static nonisolated(nonsending) func commit(
+        _ offsets: [KafkaPartition: GroupOffset], of group: String, _ consumer: KafkaConsumer,
         _ session: ClusterSession
     ) async throws {
         if offsets.isEmpty { return }
         do { try await consumer.commit(offsets) } catch let error as KafkaError
             where error.kind == .notAssigned
         {
-            tell(
-                "it rebalances without waiting: what was printed last may be printed again", session
-            )
+            session.note(
+                "group \"\(group)\": it rebalances without waiting: "
+                    + "what was printed last may be printed again")
         }
     }
 

@@ -6,7 +6,7 @@ internal import ApusRecordFormat
 internal import ApusSchemas
 
 /// How a line becomes a record.
-struct LineForm {
+struct LineForm: LineParser {
     /// What is wrong with a line.
     struct Malformed: Error { let reason: String }
 

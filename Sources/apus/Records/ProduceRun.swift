@@ -1,12 +1,21 @@
 internal import ApusClient
 internal import ApusPrimitives
 
+/// Turns lines into the records of one topic.
+protocol LineParser {
+    var topic: String { get }
+    /// Whether lines are taken byte for byte.
+    var isRaw: Bool { get }
+    /// Returns nil for a line that is skipped.
+    func record(_ line: Bytes) throws(LineForm.Malformed) -> ProducerRecord?
+}
+
 /// One run of `apus produce`: takes the input line by line, and says what fails when it is known, not
 /// only at the end, which may never come (`tail -f`).
-struct ProduceRun {
+struct ProduceRun<Form: LineParser> {
     private let writer: RecordWriter
     private let showsDetails: Bool
-    private let form: LineForm
+    private let form: Form
     private let session: ClusterSession
     private var lines: TypedLines
     /// Lines that were sent, or skipped because they are blank.
@@ -16,7 +25,7 @@ struct ProduceRun {
     /// That of what failed first: what follows is its consequence as a rule.
     private(set) var code = ExitCode.success
 
-    init(_ writer: RecordWriter, _ form: LineForm, showsDetails: Bool, _ session: ClusterSession) {
+    init(_ writer: RecordWriter, _ form: Form, showsDetails: Bool, _ session: ClusterSession) {
         self.writer = writer
         self.showsDetails = showsDetails
         self.form = form
