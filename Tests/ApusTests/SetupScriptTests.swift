@@ -62,6 +62,8 @@ struct SetupScriptTests {
     func configs() async throws {
         let desk = try Desk()
         await desk("kafka-topics --create --topic t --config retention.ms=5")
+        // The topic inherits this one, which does not make it the topic's own.
+        await desk("kafka-configs --broker 1 --alter --add-config message.max.bytes=2000000")
         let topic = "kafka-configs --entity-type topics --entity-name t"
         let change = "--add-config cleanup.policy=[compact,delete] --delete-config retention.ms"
         #expect(

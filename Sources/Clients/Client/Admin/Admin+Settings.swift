@@ -35,7 +35,7 @@ package struct Setting: Sendable {
         /// The topic, broker or group itself.
         case own
         case allBrokers
-        /// The broker's file or command line.
+        /// The broker's file or command line. For a topic or group, also the broker's own setting.
         case file
         case defaultValue
     }
@@ -160,7 +160,8 @@ extension Setting {
         // ConfigSource of Kafka's protocol: a topic's, a broker's and a group's own are 1, 2 and 8.
         source =
             switch config.configSource {
-            case 1, 2, 8: .own
+            case 1, 8: .own
+            case 2: if case .broker = owner { .own } else { .file }
             case 3: owner == .allBrokers ? .own : .allBrokers
             case 5: .defaultValue
             default: .file
