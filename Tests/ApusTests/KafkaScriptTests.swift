@@ -77,6 +77,10 @@ struct KafkaScriptTests {
             ("kafka-consumer-groups --delete --group g --topic a", "cannot be combined"),
             ("kafka-acls --remove --force", "give --topic"),
             ("kafka-acls --remove --topic a --operation Read", "needs --allow-principal"),
+            ("kafka-acls --add --topic a --producer --deny-host ::1", "cannot be combined"),
+            ("kafka-console-producer --topic a --command-property sasl.password:hush", "NAME="),
+            ("kafka-console-producer --topic a --command-property sasl.password hush", "quote"),
+            ("kafka-console-consumer --topic a --command-property sasl.password= hush", "quote"),
             ("cub zk-ready localhost:1 5", "only kafka-ready"),
             ("cub kafka-ready 1", "the seconds to wait"),
         ])
@@ -85,6 +89,6 @@ struct KafkaScriptTests {
         let outcome = Outcome(
             await Apus.run(line.split(separator: " ").map(String.init), shell), shell)
         #expect(outcome.code == .failed)
-        #expect(outcome.errors.contains(reason))
+        #expect(outcome.errors.contains(reason) && !outcome.errors.contains("hush"))
     }
 }

@@ -38,8 +38,10 @@ enum ClusterOptions {
     static func configuration(
         _ options: Options, _ shell: Shell, for command: any ClusterCommand.Type
     ) throws(UsageError) -> (configuration: ClusterConfiguration, settings: [String: String]) {
-        // Only Kafka's console scripts have this option.
-        let overrides = try options.pairs("--command-property")
+        // Only Kafka's console scripts have this option. Its text may hold a password.
+        guard let overrides = try? options.pairs("--command-property") else {
+            throw UsageError(reason: "give each of the client's properties as NAME=VALUE")
+        }
         var file = try ClientFile(options.text("--command-config"), overrides: overrides, shell)
         var servers = try options.servers("--bootstrap-server") ?? file.servers
         if servers == nil, let text = shell.bootstrapServers {
@@ -139,9 +141,10 @@ extension Options {
         return BrokerID(id)
     }
 
-    func expectNoOperands() throws(UsageError) {
-        if let first = operands.first {
-            throw UsageError(reason: "it takes options only; leave out \"\(first)\"")
-        }
+    /// - Parameter mayBeSecret: an operand may be part of a password, so the error leaves it out.
+    func expectNoOperands(mayBeSecret: Bool = false) throws(UsageError) {
+        guard let first = operands.first else { return }
+        let advice = mayBeSecret ? "quote a value that has blanks" : "leave out \"\(first)\""
+        throw UsageError(reason: "it takes options only; \(advice)")
     }
 }

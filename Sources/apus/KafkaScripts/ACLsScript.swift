@@ -50,7 +50,7 @@ struct ACLsScript: ClusterCommand {
         try options.refuse("--principal", with: "--add", "--remove")
         try options.refuse("--list", with: "--allow", "--deny")
         for role in ACLSelection.roles {
-            try options.refuse(role.option, with: "--operation", "--deny")
+            try options.refuse(role.option, with: "--operation", "--deny", "--deny-host")
         }
         for (option, needed) in [
             ("--producer", "--topic"), ("--consumer", "--topic"), ("--consumer", "--group"),

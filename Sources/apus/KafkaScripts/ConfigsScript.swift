@@ -38,9 +38,7 @@ struct ConfigsScript: ClusterCommand {
     private let entities: [ConfigEntity]
 
     init(_ options: Options) throws(UsageError) {
-        guard options.operands.isEmpty else {
-            throw UsageError(reason: "it takes options only; quote a value that has blanks")
-        }
+        try options.expectNoOperands(mayBeSecret: true)
         action = try Action(options)
         try options.refuse(
             "--describe", with: "--add-config", "--add-config-file", "--delete-config")

@@ -49,7 +49,7 @@ struct ConsumerScript: ClusterCommand {
     private let idleMilliseconds: Int
 
     init(_ options: Options) throws(UsageError) {
-        try options.expectNoOperands()
+        try options.expectNoOperands(mayBeSecret: true)
         try options.refuse("--include", with: "--topic", "--partition")
         try options.refuse("--offset", with: "--from-beginning")
         self.options = options

@@ -53,7 +53,7 @@ struct ProducerScript: ClusterCommand {
     private let topic: String
 
     init(_ options: Options) throws(UsageError) {
-        try options.expectNoOperands()
+        try options.expectNoOperands(mayBeSecret: true)
         guard let topic = options.text("--topic") else { throw UsageError(reason: "give --topic") }
         (self.options, self.topic) = (options, topic)
     }
