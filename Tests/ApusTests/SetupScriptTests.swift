@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import apus
@@ -56,6 +57,38 @@ struct SetupScriptTests {
         #expect(await desk(next) == ["c"])
         await desk("\(group) --delete")
         #expect(await desk("\(group) --delete").last == "Error: Consumer group 'g' does not exist.")
+    }
+
+    @Test("a bad record is named and can be skipped, and batches have max.poll.records")
+    func badRecord() async throws {
+        let desk = try Desk(["group.initial.rebalance.delay.ms=0"])
+        await desk(produce, input: "aaaa\nb\naaab\n")
+        let read =
+            "\(consume) --group g --from-beginning --max-messages 2 --property print.key=true "
+            + "--value-deserializer org.apache.kafka.common.serialization.IntegerDeserializer"
+        let failed = await desk.run("\(read) --consumer-property max.poll.records=1")
+        #expect(failed.lines == ["null\t1633771873"])
+        #expect(failed.errors.contains("offset 1 of partition t-0"))
+        #expect(
+            await desk("kafka-consumer-groups --group g --describe").last == "g t 0 1 3 2 - - -")
+        #expect(await desk("\(read) --skip-message-on-error") == ["null\t1633771874"])
+    }
+
+    @Test("without a group, the consumer keeps its positions when a topic is added")
+    func addedTopic() async throws {
+        let desk = try Desk(["group.initial.rebalance.delay.ms=0"])
+        await desk(produce, input: "a\n")
+        async let read = desk(
+            "kafka-console-consumer --include t.* --from-beginning --max-messages 2 "
+                + "--consumer-property metadata.max.age.ms=100")
+        for (count, command) in [(1, "kafka-topics --create"), (2, "kafka-console-producer")] {
+            try await eventually(every: .milliseconds(50)) {
+                let members = await desk("kafka-consumer-groups --describe --all-groups --members")
+                return members.last?.hasSuffix(" \(count)") == true
+            }
+            await desk("\(command) --topic t2", input: "b\n")
+        }
+        #expect(await read.sorted() == ["a", "b"])
     }
 
     @Test("kafka-configs changes and describes settings and quotas")

@@ -20,6 +20,7 @@ struct ConsumerScript: ClusterCommand {
                     headers.separator, null.literal
           --key-deserializer CLASS, --value-deserializer CLASS
                     Kafka's classes for String, Integer and Long
+          --skip-message-on-error goes past a record that they cannot read
           --consumer-property, --command-property NAME=VALUE; --consumer.config FILE
                     the consumer's settings
 
@@ -32,7 +33,7 @@ struct ConsumerScript: ClusterCommand {
         Option("--from-beginning"), Option("--group", "NAME"), Option("--isolation-level", "LEVEL"),
         Option("--partition", "N"), Option("--offset", "OFFSET"), Option("--max-messages", "N"),
         Option("--timeout-ms", "N"), Option("--formatter", "CLASS"),
-        Option("--formatter-config", "FILE"),
+        Option("--formatter-config", "FILE"), Option("--skip-message-on-error"),
         Option("--key-deserializer", "CLASS"), Option("--value-deserializer", "CLASS"),
         Option("--property", "NAME=VALUE", repeats: true, or: ["--formatter-property"]),
         Option("--command-property", "NAME=VALUE", repeats: true, or: ["--consumer-property"]),
@@ -108,6 +109,10 @@ struct ConsumerScript: ClusterCommand {
         let creates = given.removeValue(forKey: "allow.auto.create.topics")?.lowercased() != "false"
         var settings = try KafkaSettings(ofScript: given, session)
         settings.closeTimeout = .seconds(5)
+        // Without commits, a partition that is revoked would be read again or skip to its end.
+        if given["group.id"] == nil { settings.consumer.assignors = [.cooperativeSticky] }
+        // A slow reader has to take each batch within max.poll.interval.ms.
+        let batchSize = settings.consumer.maxPollRecords
         var count = 0
         defer { session.shell.errors.write("Processed a total of \(count) messages\n") }
         try await session.waitForCluster()
@@ -121,7 +126,7 @@ struct ConsumerScript: ClusterCommand {
             try await kafka.read(
                 [KafkaPartition(partition): start], key: .optional(.bytes), value: .optional(.bytes)
             ) {
-                try await print($0, formatter, &count, session)
+                try await print($0, batchSize, formatter, &count, session)
             }
         case .subscription(let topics):
             let group =
@@ -129,7 +134,7 @@ struct ConsumerScript: ClusterCommand {
             try await kafka.consume(
                 topics, key: .optional(.bytes), value: .optional(.bytes), group: group
             ) { records in
-                try await print(records, formatter, &count, session)
+                try await print(records, batchSize, formatter, &count, session)
                 if settings.consumer.commitMode == .automatic, session.output.isOpen {
                     // Also where no record came, because setup steps create their groups this way.
                     try await GroupRead.commit(
@@ -141,16 +146,23 @@ struct ConsumerScript: ClusterCommand {
     }
 
     private nonisolated(nonsending) func print(
-        _ records: ConsumerRecords<KafkaBytes?, KafkaBytes?>, _ formatter: ScriptFormatter,
-        _ count: inout Int, _ session: ClusterSession
+        _ records: ConsumerRecords<KafkaBytes?, KafkaBytes?>, _ batchSize: Int,
+        _ formatter: ScriptFormatter, _ count: inout Int, _ session: ClusterSession
     ) async throws {
         let clock = session.cluster.clock
         var idleSince = clock.monotonic()
         while count < limit, session.output.isOpen, !session.shell.stop.isMade,
-            let batch = try await records.nextBatchToPrint(limit: limit - count)
+            let batch = try await records.nextBatchToPrint(limit: min(batchSize, limit - count))
         {
             for record in batch {
-                try formatter.write(record, session.output)
+                do { try formatter.write(record, session.output) } catch {
+                    let problem =
+                        "offset \(record.offset) of partition \(record.topic)-\(record.partition): \(error)"
+                    guard options.has("--skip-message-on-error") else {
+                        throw ClientError.invalid("\(problem); --skip-message-on-error skips it")
+                    }
+                    session.note("skipped \(problem)")
+                }
                 count += 1
             }
             // Asking for the next batch allows this one to be committed.

@@ -47,8 +47,11 @@ struct ScriptFormatter {
         }
     }
 
+    /// Writes nothing if it throws.
     func write(_ consumed: ConsumerRecord<KafkaBytes?, KafkaBytes?>, _ output: Output) throws {
         let record = consumed.stored.record
+        let headers = try record.headers.map { (key: $0.key, text: try text($0.value, .headers)) }
+        let (key, value) = try (text(record.key, .key), text(record.value, .value))
         for column in columns {
             switch column {
             case .timestamp:
@@ -57,22 +60,24 @@ struct ScriptFormatter {
             case .partition: output.write("Partition:\(consumed.partition)")
             case .offset: output.write("Offset:\(record.offset.rawValue)")
             case .headers:
-                if record.headers.isEmpty { output.write("NO_HEADERS") }
-                for (number, header) in record.headers.enumerated() {
+                if headers.isEmpty { output.write("NO_HEADERS") }
+                for (number, header) in headers.enumerated() {
                     if number > 0 { output.write(betweenHeaders) }
                     output.write(content: header.key)
                     output.write(UInt8(ascii: ":"))
-                    output.write(content: try text(header.value, column))
+                    output.write(content: header.text)
                 }
-            case .key: output.write(content: try text(record.key, column))
-            case .value: output.write(content: try text(record.value, column))
+            case .key: output.write(content: key)
+            case .value: output.write(content: value)
             }
             output.write(column == columns.last ? lineEnd : betweenColumns)
         }
     }
 
     private func text(_ bytes: Bytes?, _ column: Column) throws -> Bytes {
-        guard let bytes, let width = widths[column] else { return bytes ?? null }
+        guard let bytes, let width = widths[column], columns.contains(column) else {
+            return bytes ?? null
+        }
         guard bytes.count == width else {
             throw ClientError.invalid(
                 "\(column.rawValue).deserializer needs \(width) bytes, and got \(bytes.count)")
