@@ -70,6 +70,17 @@ struct KafkaScriptTests {
             ("kafka-topics.sh --delete --topic a.*", "patterns are not supported"),
             ("kafka-topics.sh --alter --topic a --config x=y", "cannot be combined"),
             ("kafka-cluster.sh unregister", "use apus broker"),
+            ("kafka-console-producer --topic a --line-reader x", "no option --line-reader"),
+            ("kafka-console-consumer --topic a --offset 1", "needs --partition"),
+            ("kafka-configs --alter --user= --add-config a=1", "needs a name"),
+            ("kafka-configs --describe --entity-type broker-loggers", "not supported"),
+            ("kafka-consumer-groups --delete --group g --topic a", "cannot be combined"),
+            ("kafka-acls --remove --force", "give --topic"),
+            ("kafka-acls --remove --topic a --operation Read", "needs --allow-principal"),
+            ("kafka-acls --add --topic a --producer --deny-host ::1", "cannot be combined"),
+            ("kafka-console-producer --topic a --command-property sasl.password:hush", "NAME="),
+            ("kafka-console-producer --topic a --command-property sasl.password hush", "quote"),
+            ("kafka-console-consumer --topic a --command-property sasl.password= hush", "quote"),
             ("cub zk-ready localhost:1 5", "only kafka-ready"),
             ("cub kafka-ready 1", "the seconds to wait"),
         ])
@@ -78,6 +89,6 @@ struct KafkaScriptTests {
         let outcome = Outcome(
             await Apus.run(line.split(separator: " ").map(String.init), shell), shell)
         #expect(outcome.code == .failed)
-        #expect(outcome.errors.contains(reason))
+        #expect(outcome.errors.contains(reason) && !outcome.errors.contains("hush"))
     }
 }
