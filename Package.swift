@@ -197,7 +197,7 @@ let sources: [Target] = [
         "Registry/Gateway",
         [
             "AccessControl", "Arguments", "Client", "HTTP", "JSONText", "Networking", "Primitives",
-            "RecordFormat", "Schemas", "Security", "WireProtocol",
+            "RecordFormat", "SchemaClient", "Schemas", "Security", "WireProtocol",
         ]),
 
     module("Events/Events", ["Codecs", "LogCore", "Primitives", "RecordFormat"]),

@@ -225,4 +225,37 @@ import Testing
             }
         }
     }
+
+    @Test("records get their ids from the registry that is named, within the caller's rights")
+    func remoteRegistry() async throws {
+        try await Site.with(broker: Self.broker, client: Self.client) { site in
+            try await site.create("t")
+            try await allow("ada", [.write], site)
+            try await site.startGateway {
+                ($0.authentication, $0.superUsers, $0.topic) = (.login, ["User:gateway"], "other")
+            }
+            let (url, own) = (site.registry, [Site.basic("gateway", "g"), Site.json])
+            _ = try await site.ask("POST /subjects/u/versions", own, Self.schema, at: url)
+            try await site.startGateway {
+                ($0.authentication, $0.registry, $0.recordsUseSchemas) = (.login, [], true)
+                $0.remoteRegistry = [
+                    "schema.registry.url": url, "basic.auth.user.info": "gateway:g",
+                ]
+            }
+            let (long, second) = (#""type":"AVRO","schema":"\"long\"""#, #""schema_id":2"#)
+            let cases = [
+                (long, second), (long, second), (second, second), (#""subject":"t-value""#, second),
+                (#""schema_id":1"#, "40301"), (#""subject":"u""#, "40301"),
+                (long + #","subject":"v""#, "40301"), (#""schema_id":3"#, "40403"),
+                (#""type":"AVRO","schema":"\"int\"""#, ":409,"),
+                (#""type":"AVRO","schema":"{""#, "42205"),
+            ]
+            for (choice, expected) in cases {
+                let answer = try await site.ask(
+                    site.v3Line("t"), [Self.ada, Site.json], #"{"value":{\#(choice),"data":7}}"#)
+                #expect(answer.body.contains(expected), "\(choice): \(answer.body)")
+            }
+            #expect(site.gateways.last?.registry == nil)
+        }
+    }
 }

@@ -60,9 +60,12 @@ struct SettingsTests {
             "KAFKA_REST_SCHEMA_REGISTRY_URL": "http://r:8081",
             "KAFKA_REST_BOOTSTRAP_SERVERS": "SASL_PLAINTEXT://a:1",
             "KAFKA_REST_CLIENT_SASL_MECHANISM": "PLAIN",
+            "KAFKA_REST_CLIENT_BASIC_AUTH_CREDENTIALS_SOURCE": "USER_INFO",
+            "KAFKA_REST_CLIENT_SCHEMA_REGISTRY_BASIC_AUTH_USER_INFO": "a:b",
         ]
         (settings, lines) = try parse(["--container"], proxy)
         #expect(addresses(settings) == "[] [0.0.0.0:80]" && settings?.recordsUseSchemas == true)
+        #expect(settings?.remoteRegistry.values.sorted() == ["a:b", "http://r:8081"])
         #expect(
             settings?.authentication == nil, "the gateway's own login must not be open to everybody"
         )

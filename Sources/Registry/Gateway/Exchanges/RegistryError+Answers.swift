@@ -3,6 +3,7 @@ internal import ApusHTTP
 internal import ApusJSONText
 internal import ApusNetworking
 internal import ApusPrimitives
+internal import ApusSchemaClient
 internal import ApusWireProtocol
 
 extension RegistryError {
@@ -14,6 +15,7 @@ extension RegistryError {
     init(answering error: any Error) {
         switch KafkaError.wrapping(error) {
         case let error as RegistryError: self = error
+        case let error as SchemaRegistryError: self.init(remote: error)
         case let error as HTTPRefusal: self.init(error.status.rawValue, error.sentence)
         case let error as JSONError:
             self.init(error.isOverLimit ? 413 : 400, "The body is \(error).")

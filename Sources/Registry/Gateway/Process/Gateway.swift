@@ -29,7 +29,8 @@ final class Gateway: Sendable {
             count: settings.threads > 0 ? settings.threads : min(PosixProcess.processorCount, 4),
             name: "http", world: world,
             limits: ConnectionLimits(maximum: settings.maximumConnections))
-        let hasRegistry = !settings.registry.isEmpty || settings.recordsUseSchemas
+        let hasRegistry =
+            !settings.registry.isEmpty || settings.recordsUseSchemas && !settings.usesRemoteRegistry
         let registry = hasRegistry ? try Registry(settings, world: world) : nil
         let status = StatusRoutes(registry: registry, world: world)
         let server: GatewayServer

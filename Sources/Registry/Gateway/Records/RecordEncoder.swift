@@ -61,10 +61,13 @@ struct RecordEncoder {
     private func lookUp(_ choice: SchemaChoice) async -> Result<RegisteredSchema, RegistryError> {
         guard let registry = writer.registry else {
             return .failure(
-                RegistryError(501, "This gateway has no schemas: set records.schemas=true."))
+                RegistryError(
+                    501,
+                    "This gateway has no schemas: set records.schemas=true, or schema.registry.url."
+                ))
         }
         let rights = writer.rights
-        do throws(RegistryError) {
+        do {
             switch choice {
             case .id(let id, let subject):
                 return .success(
@@ -79,6 +82,7 @@ struct RecordEncoder {
                         text.text, type: type, subject: subject.text, rights: rights))
             }
         } catch {
+            let error = RegistryError(answering: error)
             // Here 42201 means that the key's schema is missing.
             return .failure(error.code == 42201 ? RegistryError(42205, error.message) : error)
         }

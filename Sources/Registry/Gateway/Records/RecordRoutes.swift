@@ -21,7 +21,7 @@ struct RecordRoutes: Sendable {
     static let v2Type = "application/vnd.kafka.v2+json"
 
     /// Nil if it is switched off.
-    let registry: Registry?
+    let registry: (any RecordSchemas)?
     /// No caller may write to it.
     let schemasTopic: String
     let bodyLimit: Int

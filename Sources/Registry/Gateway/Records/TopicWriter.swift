@@ -14,7 +14,7 @@ struct TopicWriter: Sendable {
 
     let kafka: Kafka
     let topic: String
-    let registry: Registry?
+    let registry: (any RecordSchemas)?
     var rights: (any SubjectRights)?
     let bodyLimit: Int
     let meters: ServingMeters

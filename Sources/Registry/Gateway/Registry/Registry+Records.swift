@@ -11,7 +11,17 @@ struct RegisteredSchema: Sendable {
     let schema: ParsedSchema
 }
 
-extension Registry {
+/// Where records get their schemas: this gateway's registry, or another one.
+protocol RecordSchemas: Sendable {
+    func schema(id: Int32, subject: String?, rights: (any SubjectRights)?) async throws
+        -> RegisteredSchema
+    func schema(subject: String, version: Int32?, rights: (any SubjectRights)?) async throws
+        -> RegisteredSchema
+    func register(_ text: String, type: SchemaType, subject: String, rights: (any SubjectRights)?)
+        async throws -> RegisteredSchema
+}
+
+extension Registry: RecordSchemas {
     /// - Parameter subject: gives the context.
     func schema(id: Int32, subject: String? = nil, rights: (any SubjectRights)?)
         async throws(RegistryError) -> RegisteredSchema

@@ -140,7 +140,7 @@ extension Registry.View {
         }
         guard let found else { throw .schemaNotFound(number) }
         guard rights?.allowsReading(found.versions, in: state) ?? true else {
-            throw RegistryError(40301, "User is denied operation Describe on schema \(number)")
+            throw .denied(schema: number)
         }
         return (id, found.schema)
     }

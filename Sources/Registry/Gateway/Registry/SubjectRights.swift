@@ -11,6 +11,12 @@ protocol SubjectRights: Sendable {
     var allowsCluster: Bool { get }
 }
 
+extension RegistryError {
+    static func denied(schema id: Int32) -> Self {
+        Self(40301, "User is denied operation Describe on schema \(id)")
+    }
+}
+
 extension SubjectRights {
     /// Everybody may read the settings of a context.
     func allows(_ action: SubjectAction, _ subject: Subject) -> Bool {

@@ -67,12 +67,14 @@ final class GatewayServer: Sendable {
         _ routes: RegistryRoutes?,
         _ status: StatusRoutes, _ world: World
     ) throws -> Serving {
+        let schemas: (any RecordSchemas)? =
+            settings.usesRemoteRegistry ? try RemoteRegistry(settings) : registry
         let admission = try Admission(settings, beside: kafka, world: world)
         let meters = ServingMeters()
         let busy = RegistryError(50302, "The gateway has too many requests under way. Try again.")
         let bodies = Allowance(settings.maximumBodyBytes * bodyCount, exhausted: busy)
         let recordRoutes = RecordRoutes(
-            registry: registry, schemasTopic: settings.topic, bodyLimit: settings.maximumBodyBytes,
+            registry: schemas, schemasTopic: settings.topic, bodyLimit: settings.maximumBodyBytes,
             bodies: bodies, admission: admission, meters: meters, random: world.random)
         let full = RegistryError(
             50302, "All \(settings.maximumStreams) streams of this gateway are in use. Try again.")

@@ -7,6 +7,8 @@ enum ForeignSettings {
     static let ownPrefix = "APUS_GATEWAY_"
     /// Before a property of the Kafka client.
     static let clientPrefix = "kafkastore."
+    /// Before a property of the client of another registry.
+    static let remotePrefix = "schema.registry."
 
     /// The settings in the variables. Ours come last, and so count over the others.
     static func properties(in variables: [String: String]) -> [Property] {
@@ -32,6 +34,11 @@ enum ForeignSettings {
 
     /// Our name for a setting.
     static func renamed(_ key: String) -> String {
+        let bare = key.trimmingPrefix("client.").trimmingPrefix("producer.")
+        if bare.hasPrefix(remotePrefix) { return String(bare) }
+        if bare.hasPrefix("basic.auth.") || bare.hasPrefix("bearer.auth.") {
+            return remotePrefix + bare
+        }
         for prefix in ["client.", "producer."] where key.hasPrefix(prefix) && key != "client.id" {
             return clientPrefix + key.dropFirst(prefix.count)
         }
@@ -72,7 +79,10 @@ enum ForeignSettings {
 
     /// Whether a value must stay out of messages and of `ps`.
     static func isSecret(_ key: String) -> Bool {
-        [".password", ".secret", ".key", ".key.pem", ".jaas.config", ".user.info"].contains(
+        [
+            ".password", ".secret", ".key", ".key.pem", ".jaas.config", ".user.info", ".token",
+            ".registry.url",
+        ].contains(
             where: key.hasSuffix)
     }
 }

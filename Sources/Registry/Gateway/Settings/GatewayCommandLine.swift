@@ -70,6 +70,7 @@ enum GatewayCommandLine {
             [("bootstrap.servers", "the cluster (127.0.0.1:9092)")]
             + GatewayKey.all.map { ($0.name, $0.help) }
             + [
+                ("schema.registry.url", "another registry, from which records get their schemas"),
                 ("kafkastore.*", "a property of the Kafka client, such as security.protocol"),
                 ("ssl.*", "the key store and trust store of https listeners, by Kafka's names"),
             ]

@@ -37,6 +37,12 @@ struct GatewaySettings: Sendable, Unprintable {
     ]
     /// Whether records may use schemas although the registry has no listener.
     var recordsUseSchemas = false
+    /// `schema.registry.url` with its login and TLS, by the names of Confluent's serializers.
+    var remoteRegistry: [String: String] = [:]
+    var usesRemoteRegistry: Bool {
+        remoteRegistry["schema.registry.url"]?.isEmpty == false && !records.isEmpty
+            && (recordsUseSchemas || !registry.isEmpty)
+    }
     /// The `ssl.*` settings of the listeners, unread.
     var tls: [String: String] = [:]
     var principalMappingRules = "DEFAULT"

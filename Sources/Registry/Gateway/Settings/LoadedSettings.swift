@@ -14,6 +14,11 @@ struct LoadedSettings {
         "key.password", "truststore.location", "truststore.password", "truststore.certificates",
         "client.auth", "enabled.protocols", "cipher.suites",
     ].map { "ssl.\($0)" }
+    private static let remoteKeys =
+        (tlsKeys + [
+            "ssl.keystore.type", "ssl.truststore.type", "ssl.endpoint.identification.algorithm",
+            "basic.auth.user.info", "bearer.auth.token",
+        ]).map { ForeignSettings.remotePrefix + $0 }
 
     /// - Parameters:
     ///   - properties: a later one counts over an earlier one.
@@ -79,9 +84,15 @@ struct LoadedSettings {
                     settings.records[0].endpoint.port = port
                 }
             case "host.name", "records.host.name": settings.allowedHosts.append(value)
-            // The gateway reads the registry's topic itself.
             case "schema.registry.url":
                 if given["records.schemas"] == nil { settings.recordsUseSchemas = true }
+                settings.remoteRegistry[key] = value
+            case _ where Self.remoteKeys.contains(key): settings.remoteRegistry[key] = value
+            case "schema.registry.basic.auth.credentials.source",
+                "schema.registry.bearer.auth.credentials.source":
+                guard ["URL", "USER_INFO", "STATIC_TOKEN"].contains(value.uppercased()) else {
+                    throw GatewayKey.Expected(text: "URL, USER_INFO or STATIC_TOKEN")
+                }
             case "ssl.client.auth", "ssl.client.authentication":
                 let old = ["true": "required", "false": "none"]
                 settings.tls["ssl.client.auth"] = old[value.lowercased()] ?? value.lowercased()
@@ -104,7 +115,8 @@ struct LoadedSettings {
     /// in something that protects, stops the start.
     private mutating func reportUnknown(_ property: Property) {
         let key = property.key
-        let names = GatewayKey.all.map(\.name) + Self.tlsKeys + ["bootstrap.servers"]
+        let names =
+            GatewayKey.all.map(\.name) + Self.tlsKeys + Self.remoteKeys + ["bootstrap.servers"]
         let isOfClient = key == "security.protocol" || key.hasPrefix("sasl.")
         let meant =
             isOfClient ? ForeignSettings.clientPrefix + key : NearestName.find(key, among: names)
