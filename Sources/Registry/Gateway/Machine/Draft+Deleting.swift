@@ -56,14 +56,20 @@ extension Draft {
             return
         }
         // Compaction will remove these records, and one of them may have the highest id.
-        let highest = state.highestIDs.keys.map {
-            ($0.contextName, JSONValue.integer(state.highestIDs[$0] ?? 0))
-        }
-        write(.noop, JSONValue.object(["highestIds": .object(JSONMembers(highest))]).bytes())
+        writeHighestIDs()
         for version in versions.reversed() { erase(.schema(VersionKey(subject, version.number))) }
         guard state.subjects[subject] == nil else { return }
         if state.configs[subject] != nil { erase(.config(subject)) }
         if state.modes[subject] != nil { erase(.mode(subject)) }
+    }
+
+    /// Returns the ids by context.
+    @discardableResult mutating func writeHighestIDs() -> JSONMembers {
+        let highest = state.highestIDs.keys.map {
+            ($0.contextName, JSONValue.integer(state.highestIDs[$0] ?? 0))
+        }
+        write(.noop, JSONValue.object(["highestIds": .object(JSONMembers(highest))]).bytes())
+        return JSONMembers(highest)
     }
 
     /// A soft-deleted referrer prevents only a permanent deletion.

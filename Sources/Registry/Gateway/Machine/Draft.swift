@@ -12,6 +12,8 @@ enum Change: Sendable {
     case deleteConfig(Subject)
     case setMode(Subject, RegistryMode, isForced: Bool)
     case deleteMode(Subject)
+    /// Stores the highest ids that this instance has seen.
+    case reserveIDs
 }
 
 /// What a change that succeeds is answered with.
@@ -57,6 +59,7 @@ struct Draft: Sendable {
         case .setMode(let scope, let mode, let isForced):
             .settings(try setMode(of: scope, to: mode, isForced: isForced))
         case .deleteMode(let scope): .settings(try deleteMode(of: scope))
+        case .reserveIDs: .settings(writeHighestIDs())
         }
     }
 
