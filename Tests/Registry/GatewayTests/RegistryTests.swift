@@ -122,4 +122,25 @@ struct RegistryTests {
         await running.stop()
         broker.stop()
     }
+
+    @Test("it waits for a restore of its topic, and then no other instance reuses an id")
+    func restoredTopic() async throws {
+        let broker = try RunningRegistry.broker()
+        let running = try await RunningRegistry(broker)
+        _ = await running.call("POST /subjects/s/versions", int)
+        try await withKafka(broker.address) { kafka in
+            try await kafka.admin.deleteTopic("_schemas")
+            let loading = ["retention.ms": "-1", "max.message.bytes": "\(1 << 30)"]
+            try await kafka.admin.createTopic("_schemas", partitions: 1, settings: loading)
+            try await eventually { running.registry.log.problem?.contains("apus restore") == true }
+            try await Admin(kafka.cluster).alter(
+                .topic("_schemas"), [.set(name: "cleanup.policy", value: "compact")])
+        }
+        try await eventually { running.registry.meters[.transactions] == 2 }
+        await running.stop()
+        let next = try await RunningRegistry(broker)
+        #expect(await next.call("POST /subjects/t/versions", fixed(1)) == #"200 {"id":2}"#)
+        await next.stop()
+        broker.stop()
+    }
 }

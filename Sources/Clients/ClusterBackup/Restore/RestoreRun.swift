@@ -10,7 +10,7 @@ internal import ApusWireProtocol
 /// 4. Apply the real settings. Quotas and ACLs are last, since they could hinder the restore.
 /// 5. Delete the marker, unless the cluster has refused something.
 package final class RestoreRun {
-    /// What a topic has until all records are restored.
+    /// What a topic has until all records are restored. The gateway's `SchemasTopic` recognizes them.
     private static let loadingSettings = [
         "cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1",
         "max.message.bytes": "\(1 << 30)", "segment.bytes": "\(1 << 30)",

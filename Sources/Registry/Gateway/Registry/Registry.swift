@@ -50,11 +50,28 @@ final class Registry: Sendable {
     func run(loaded: @escaping @Sendable () -> Void) async -> UnusableTopic? {
         let failure = await withTaskGroup { tasks in
             tasks.addTask { await self.writer.run() }
+            if !rules.isReadOnly { tasks.addTask { await self.reserveLostIDs() } }
             defer { tasks.cancelAll() }
             return await log.run(loaded: loaded)
         }
         await close()
         return failure
+    }
+
+    /// Writes the highest ids to a topic that has lost them, so that no instance gives them out again.
+    private func reserveLostIDs() async {
+        let topic = log.topic
+        for await _ in log.losses.stream {
+            var backoff = Backoff(500...60_000)
+            while case .failure(let error) = await writer.submit(.reserveIDs) {
+                if Task.isCancelled { return }
+                topic.log(
+                    .warn,
+                    "cannot reserve the ids that were in use, and keeps trying: \(error.message)")
+                await kafka.cluster.pause(milliseconds: backoff.next())
+            }
+            topic.log(.info, "reserved the ids that were in use in \(topic.name)")
+        }
     }
 
     /// For a registry that never ran. Nothing waits to be sent, so closing cannot lose anything.

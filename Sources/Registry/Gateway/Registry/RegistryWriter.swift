@@ -12,7 +12,7 @@ final class RegistryWriter: Sendable {
     private struct Shared {
         var queue: [Request] = []
         var isStopped = false
-        /// Until then, no other registry counts as running.
+        /// Until then, no other registry or restore counts as running.
         var aloneUntil = MonotonicTime(nanoseconds: .min)
     }
 
@@ -121,7 +121,7 @@ final class RegistryWriter: Sendable {
                 continue
             }
             do {
-                try await requireNoOtherRegistry()
+                try await requireNoOtherWriter()
                 try await topic.kafka.fencingTransaction(id: topic.settings.transactionalID) {
                     transaction in
                     receive(.done)
@@ -176,10 +176,11 @@ final class RegistryWriter: Sendable {
         return first...last
     }
 
-    private func requireNoOtherRegistry() async throws {
+    private func requireNoOtherWriter() async throws {
         let now = world.clock.monotonic()
         if now < shared.withLock({ $0.aloneUntil }) { return }
         try await topic.requireNoOtherRegistry()
+        try await topic.requireNoRestore()
         shared.withLock { $0.aloneUntil = now.adding(milliseconds: 1000) }
     }
 

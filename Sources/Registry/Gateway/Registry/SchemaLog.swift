@@ -1,5 +1,6 @@
 internal import ApusClient
 internal import ApusPrimitives
+internal import ApusSchemas
 
 /// Follows the topic, and publishes what it has read. For any thread.
 ///
@@ -33,6 +34,8 @@ final class SchemaLog: Sendable {
     }
 
     let topic: SchemasTopic
+    /// Yields when the topic has been read again, and may lack the highest id of a context.
+    let losses = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
     private let meters: RegistryMeters
     private let clock: any Clock
     private let shared = Guarded(Shared())
@@ -162,17 +165,36 @@ final class SchemaLog: Sendable {
                 try await topic.prepare(mayCreate: previous == nil && !topic.settings.isReadOnly)
                 try await replay(into: previous?.restarted ?? LogReplica()) {
                     backoff.reset()
-                    if previous == nil { loaded() }
+                    if let previous { reportLosses(since: previous.state) } else { loaded() }
                 }
-            } catch let error as UnusableTopic {
+            } catch let error as UnusableTopic where snapshot == nil || error.isFinal {
                 return error
             } catch {
+                // An instance that has loaded waits for a repair: it may be the last to know some ids.
                 shared.withLock { $0.isFollowing = false }
                 report("\(error)")
             }
             await topic.kafka.cluster.pause(milliseconds: backoff.next())
         }
         return nil
+    }
+
+    private func reportLosses(since old: RegistryState) {
+        guard let state = snapshot?.state else { return }
+        let lost = old.ids.keys.filter { state.ids[$0]?.schema.guid != old.ids[$0]?.schema.guid }
+        if !lost.isEmpty {
+            let names = lost.suffix(100).flatMap { id in
+                (old.ids[id]?.versions ?? []).prefix(1).map {
+                    "\(id.number) (\($0.subject.description.abridged), version \($0.number))"
+                }
+            }
+            topic.log(
+                .error,
+                "\(topic.name) has lost \(lost.count) of its schemas. Their records cannot be read "
+                    + "until you import them with their ids: \(names.joined(separator: ", "))")
+        }
+        let highest = state.highestIDs.keys.map { SchemaID(state.highestIDs[$0] ?? 0, near: $0) }
+        if highest.contains(where: { state.ids[$0] == nil }) { losses.continuation.yield() }
     }
 
     /// Reads the topic from its start, and goes on until that fails.
@@ -225,7 +247,7 @@ final class SchemaLog: Sendable {
     private func publish(_ replica: LogReplica) throws {
         if let obstacle = replica.state.obstacle {
             throw UnusableTopic(
-                description: "cannot take over the topic \(topic.name): \(obstacle)")
+                description: "cannot take over the topic \(topic.name): \(obstacle)", isFinal: true)
         }
         let snapshot = Snapshot(replica)
         // The old one is freed outside the lock.

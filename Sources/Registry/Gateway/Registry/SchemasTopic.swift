@@ -1,9 +1,11 @@
 internal import ApusClient
 internal import ApusPrimitives
 
-/// Why the registry cannot run on this topic. The process ends with it.
+/// Why the registry cannot run on this topic. A process that is starting ends with it.
 struct UnusableTopic: Error, CustomStringConvertible {
     let description: String
+    /// Whether a process that has loaded the topic ends too.
+    var isFinal = false
 }
 
 /// The topic `_schemas` in its cluster: whether it is fit for use, and who else writes to it.
@@ -29,12 +31,27 @@ struct SchemasTopic: Sendable {
                 description: "the topic \(name) has \(partitions) partitions, but must have one. "
                     + "Name another topic in kafkastore.topic")
         }
-        let policy = try await kafka.admin.settings(ofTopic: name)["cleanup.policy"] ?? "compact"
-        if ConfigurationText.list(policy).contains("delete") {
+        if let policy = try await deletingPolicy() {
             throw UnusableTopic(
                 description: "the topic \(name) has cleanup.policy=\(policy), and would lose "
                     + "schemas. Set cleanup.policy=compact on it")
         }
+    }
+
+    /// Throws while `apus restore` fills the topic, which then lacks some of its ids.
+    func requireNoRestore() async throws { _ = try await deletingPolicy() }
+
+    /// The topic's `cleanup.policy`, if that deletes. Throws if an unfinished restore explains it.
+    private func deletingPolicy() async throws -> String? {
+        let settings = try await kafka.admin.settings(ofTopic: name)
+        guard let policy = settings["cleanup.policy"],
+            ConfigurationText.list(policy).contains("delete")
+        else { return nil }
+        // A restore loads every topic with these. ACLs may hide its marker topic from the gateway.
+        if settings["retention.ms"] == "-1", settings["max.message.bytes"] == "\(1 << 30)" {
+            throw KafkaError(.timedOut, "apus restore has not finished writing \(name)")
+        }
+        return policy
     }
 
     private func create() async throws {
