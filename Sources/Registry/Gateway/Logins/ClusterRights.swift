@@ -12,7 +12,7 @@ final class ClusterRights: Sendable {
     private enum State {
         case unknown
         case noAuthorizer
-        case rules(AccessRules)
+        case rules(AccessRules, verbatim: AccessRules)
     }
 
     private static let intervalMilliseconds: Int64 = 3000
@@ -59,11 +59,15 @@ final class ClusterRights: Sendable {
         {
             return .noAuthorizer
         }
-        var rules = AccessRules()
+        var (rules, verbatim) = (AccessRules(), AccessRules())
         for (number, rule) in all.compactMap(AccessRule.init).enumerated() {
-            rules.add(rule, id: UUID128(high: 0, low: UInt64(number)))
+            let (id, name) = (UUID128(high: 0, low: UInt64(number)), rule.pattern.name)
+            rules.add(rule, id: id)
+            if name != AccessPattern.wildcard, !name.allSatisfy(\.isLegalInTopic) {
+                verbatim.add(rule, id: id)
+            }
         }
-        return .rules(rules)
+        return .rules(rules, verbatim: verbatim)
     }
 
     func waitForFirstAttempt() async { try? await firstAttempt.value }
@@ -73,22 +77,24 @@ final class ClusterRights: Sendable {
     {
         switch state.withLock({ $0 }) {
         case .noAuthorizer: return nil
-        case .rules(let rules):
+        case .rules(let rules, let verbatim):
             let host = ClientHost(address, for: rules)
-            return UserRights(principal: principal, host: host, policy: policy, rules: rules)
+            return UserRights(
+                principal: principal, host: host, policy: policy, rules: rules, verbatim: verbatim)
         case .unknown:
             throw RegistryError(50301, "The gateway cannot read the ACLs. Its log says why.")
         }
     }
 }
 
-/// What one user may do with subjects. `T-key` and `T-value` follow the topic T, and any other subject follows a
-/// topic of its own name.
+/// What one user may do with subjects, each of which follows its `SubjectTopic`.
 struct UserRights: SubjectRights {
     let principal: Principal
     let host: ClientHost
     let policy: AccessPolicy
     let rules: AccessRules
+    /// The rules for names that no topic can have, which some brokers accept.
+    let verbatim: AccessRules
 
     func allows(_ action: SubjectAction, on subject: String) -> Bool {
         let operation: AccessOperation =
@@ -98,9 +104,10 @@ struct UserRights: SubjectRights {
             case .delete: .delete
             case .configure: .alterConfigs
             }
-        let name = subject.utf8
-        let suffix = ["-key".utf8, "-value".utf8].first { name.suffix($0.count).elementsEqual($0) }
-        let topic = String(decoding: name.dropLast(suffix?.count ?? 0), as: UTF8.self)
+        var topic = SubjectTopic.name(of: subject)
+        if verbatim.verdict(on: operation, of: principal, from: host, for: .topic(topic)) == nil {
+            topic = SubjectTopic.legalName(topic)
+        }
         return policy.allows(operation, of: principal, from: host, .topic(topic), by: rules)
     }
 

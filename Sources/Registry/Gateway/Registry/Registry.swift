@@ -118,12 +118,21 @@ final class Registry: Sendable {
         let state = try loadedView().state
         var submission = given
         submission.subject = state.resolving(given.subject)
-        try rights?.require(.register, submission, in: state)
         func registered(in state: RegistryState) -> StoredVersion? {
             guard var candidate = try? Candidate(submission, in: state, rules: rules) else {
                 return nil
             }
             return try? candidate.registered(id: submission.id, version: submission.version)
+        }
+        do { try rights?.require(.register, submission, in: state) } catch {
+            // A serializer registers every import again. If that changes nothing, it is only a read.
+            let known = try await read(isFixed: false) { view in
+                rights?.readableVersion(of: submission.subject, in: view.state) {
+                    registered(in: view.state)
+                }
+            }
+            guard let known else { throw error }
+            return (submission.subject, known)
         }
         if registered(in: state) != nil,
             let version = try await read(isFixed: false, { registered(in: $0.state) })
@@ -134,6 +143,21 @@ final class Registry: Sendable {
             preconditionFailure("a registration was answered like another change")
         }
         return (submission.subject, version)
+    }
+
+    /// A lookup by a caller who may not read the subject, but may read a schema that imports the
+    /// version. nil in every other case.
+    func lookUpImport(_ given: Submission, in state: RegistryState, rights: any SubjectRights) -> (
+        subject: Subject, version: StoredVersion
+    )? {
+        var submission = given
+        submission.subject = state.resolving(given.subject)
+        if rights.allows(.read, submission.subject) { return nil }
+        let version = rights.readableVersion(of: submission.subject, in: state) {
+            var candidate = try? Candidate(submission, in: state, rules: rules)
+            return try? candidate?.lookUp(includingDeleted: false)
+        }
+        return version.map { (submission.subject, $0) }
     }
 }
 
@@ -180,10 +204,9 @@ extension Registry.View {
         rights: (any SubjectRights)?
     ) throws(RegistryError) -> (subject: Subject, version: StoredVersion) {
         let subject = snapshot.state.resolving(given)
-        if let rights,
-            number.map({ rights.allowsReading([VersionKey(subject, $0)], in: state) }) != true
-        {
-            try rights.require(.read, subject)
+        if let rights {
+            let key = VersionKey(subject, number ?? state.latest(of: subject)?.number ?? -1)
+            if !rights.allowsReading([key], in: state) { try rights.require(.read, subject) }
         }
         let version = try snapshot.state.version(
             number, of: subject, includingDeleted: includingDeleted)

@@ -3,6 +3,21 @@ internal import ApusSchemas
 
 enum SubjectAction: Sendable { case read, register, delete, configure }
 
+/// The topic whose ACLs a subject follows.
+enum SubjectTopic {
+    /// T for `T-key` and `T-value`, and otherwise the subject's own name.
+    static func name(of subject: String) -> String {
+        let name = subject.utf8
+        let suffix = ["-key".utf8, "-value".utf8].first { name.suffix($0.count).elementsEqual($0) }
+        return String(decoding: name.dropLast(suffix?.count ?? 0), as: UTF8.self)
+    }
+
+    /// The name with `_` for each character that a topic cannot have, so that an ACL can name it.
+    static func legalName(_ name: String) -> String {
+        String(name.unicodeScalars.lazy.map { Character($0) }.map { $0.isLegalInTopic ? $0 : "_" })
+    }
+}
+
 /// What one caller may do. Where it is optional, nil allows everything.
 protocol SubjectRights: Sendable {
     /// - Parameter subject: without its context.
@@ -33,8 +48,11 @@ extension SubjectRights {
             case .delete: "Delete"
             case .configure: "AlterConfigs"
             }
+        let topic = SubjectTopic.legalName(SubjectTopic.name(of: subject.local))
         throw RegistryError(
-            40301, "User is denied operation \(operation) on the topic of subject '\(subject)'")
+            40301,
+            "User is denied operation \(operation) on the topic of subject '\(subject)', "
+                + "which is '\(topic)'")
     }
 
     func requireCluster() throws(RegistryError) {
@@ -53,6 +71,16 @@ extension SubjectRights {
             if !allowsReading([target], in: state) { try require(.read, target.subject) }
         }
         if action == .register, submission.id != nil { try requireCluster() }
+    }
+
+    /// What `find` returns, if the caller may read that version. It is not called for a caller who
+    /// may read no version of the subject.
+    func readableVersion(of subject: Subject, in state: RegistryState, _ find: () -> StoredVersion?)
+        -> StoredVersion?
+    {
+        let all = (state.subjects[subject] ?? []).map { VersionKey(subject, $0.number) }
+        guard allowsReading(all, in: state), let found = find() else { return nil }
+        return allowsReading([VersionKey(subject, found.number)], in: state) ? found : nil
     }
 
     /// A version is readable through its subject, or through a schema that refers to it: whoever reads

@@ -88,9 +88,7 @@ struct GatewayKey: Sendable {
 
     private static let registry = [
         Self("kafkastore.topic", "the registry's topic (_schemas)") {
-            let isLegal = $0.allSatisfy {
-                $0.isASCII && ($0.isLetter || $0.isNumber || "._-".contains($0))
-            }
+            let isLegal = $0.allSatisfy(\.isLegalInTopic)
             guard isLegal, (1...249).contains($0.count) else {
                 throw Expected(text: "a topic's name")
             }
@@ -159,4 +157,8 @@ struct GatewayKey: Sendable {
                 isEncrypted: isEncrypted)
         }
     }
+}
+
+extension Character {
+    var isLegalInTopic: Bool { isASCII && (isLetter || isNumber || "._-".contains(self)) }
 }
