@@ -45,11 +45,13 @@ import Testing
         return "Authorization: Bearer \(try #require(line?.split(separator: " ").last))"
     }
 
-    private func allow(_ user: String, _ operations: [ACL.Operation], _ site: Site) async throws {
+    private func allow(
+        _ user: String, _ operations: [ACL.Operation], _ site: Site, topic: String = "t"
+    ) async throws {
         try await site.admin.add(
             operations.map { operation in
                 var rule = ACL()
-                (rule.resource, rule.name, rule.pattern) = (.topic, "t", .literal)
+                (rule.resource, rule.name, rule.pattern) = (.topic, topic, .literal)
                 (rule.principal, rule.operation, rule.permission) = (
                     "User:\(user)", operation, .allow
                 )
@@ -256,6 +258,38 @@ import Testing
                 #expect(answer.body.contains(expected), "\(choice): \(answer.body)")
             }
             #expect(site.gateways.last?.registry == nil)
+        }
+    }
+
+    @Test("a producer finds the imports of its schema, and only an ACL lets it change them")
+    func imports() async throws {
+        try await Site.with(broker: Self.broker, client: Self.client) { site in
+            try await allow("ada", [.write], site)
+            try await allow("bob", [.write], site)
+            try await allow("bob", [.write], site, topic: "a_m.proto")
+            try await site.startGateway { $0.authentication = .login }
+            let head = #"{"schemaType":"PROTOBUF","schema":"syntax = 'proto3'; "#
+            let (old, new) = (head + #"message M {}"}"#, head + #"message M { int32 a = 1; }"}"#)
+            let order =
+                head + #"import 'a/m.proto'; message O { M m = 1; }","references":"#
+                + #"[{"name":"a/m.proto","subject":"a/m.proto","version":1}]}"#
+            let (find, register) = (
+                "POST /subjects/a%2Fm.proto", "POST /subjects/a%2Fm.proto/versions"
+            )
+            let (latest, ada, bob) = (
+                "GET /subjects/a%2Fm.proto/versions/latest", Self.ada, Self.bob
+            )
+            let cases: [(String, String, String, Int)] = [
+                (register, bob, old, 200), (find, ada, old, 403), (register, ada, old, 403),
+                ("POST /subjects/t-value/versions", bob, order, 200),
+                (find, ada, old, 200), (register, ada, old, 200), (latest, ada, "", 200),
+                (register, ada, new, 403), (register, bob, new, 200), (find, ada, new, 403),
+                (register, ada, new, 403), (latest, ada, "", 403), (find, ada, old, 200),
+            ]
+            for (line, login, body, status) in cases {
+                let answer = try await site.ask(line, [login, Site.json], body, at: site.registry)
+                #expect(answer.status == status, "\(line) \(body): \(answer.body)")
+            }
         }
     }
 }

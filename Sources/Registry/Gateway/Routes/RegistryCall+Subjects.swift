@@ -118,6 +118,12 @@ extension RegistryCall {
 
     private func lookUp(_ name: String) -> Plan {
         .read(isFixed: true) { view in
+            if let rights,
+                let found = registry.lookUpImport(
+                    try submission(to: name), in: view.state, rights: rights)
+            {
+                return try json(found.version, of: found.subject, in: view)
+            }
             var candidate = try candidate(name, in: view)
             let found = try candidate.lookUp(includingDeleted: flag("deleted"))
             return try json(found, of: candidate.subject, in: view)
