@@ -10,9 +10,11 @@ import Testing
 
 /// A broker with gateways before it, and the ways to speak to them.
 final class Site {
-    private struct Quiet: LogSink {
-        let minimum = LogLevel.error
-        func write(_: LogLevel, _: String) {}
+    final class Log: LogSink {
+        let minimum = LogLevel.info
+        private let lines = Guarded<[String]>([])
+        func write(_: LogLevel, _ line: String) { lines.withLock { $0.append(line) } }
+        func has(_ text: String) -> Bool { lines.withLock { $0 }.contains { $0.contains(text) } }
     }
 
     static let json = "Content-Type: application/json"
@@ -29,6 +31,8 @@ final class Site {
     }
 
     let broker: TestBroker
+    /// What the gateways have logged, and why they failed.
+    let log = Log()
     /// With the gateway's own login.
     let kafka: Kafka
     private(set) var gateways: [Gateway] = []
@@ -51,7 +55,7 @@ final class Site {
         all["bootstrap.servers"] = broker.address
         self.client = all
         kafka = try Kafka(KafkaSettings(properties: all))
-        network = try EventLoopGroup(count: 1, name: "browser", world: .posix(log: Quiet()))
+        network = try EventLoopGroup(count: 1, name: "browser", world: .posix(log: NoLog()))
     }
 
     static func with(
@@ -68,7 +72,8 @@ final class Site {
 
     /// Later requests go to the new gateway.
     func startGateway(
-        clock: (any Clock)? = nil, _ change: (inout GatewaySettings) -> Void = { _ in }
+        clock: (any Clock)? = nil, files: (any FileSystem)? = nil,
+        _ change: (inout GatewaySettings) -> Void = { _ in }
     )
         async throws
     {
@@ -77,15 +82,18 @@ final class Site {
         (settings.registry[0].endpoint.port, settings.records[0].endpoint.port) = (0, 0)
         (settings.threads, settings.writeMilliseconds) = (1, HangDeadline.milliseconds)
         change(&settings)
-        let real = World.posix(log: Quiet())
+        let real = World.posix(log: log)
         let world = World(
-            clock: clock ?? real.clock, random: real.random, files: real.files,
+            clock: clock ?? real.clock, random: real.random, files: files ?? real.files,
             background: real.background, log: real.log)
         let loaded = Promise<Void>()
         gateways.append(
             try Gateway(
                 settings, world: world, ready: { loaded.succeed() },
-                failed: { loaded.finish(.failure(RegistryError(500, $0))) }))
+                failed: { [log] in
+                    log.write(.error, "failed: \($0)")
+                    loaded.finish(.failure(RegistryError(500, $0)))
+                }))
         try await loaded.value
     }
 

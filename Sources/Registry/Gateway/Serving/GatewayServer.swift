@@ -18,6 +18,7 @@ final class GatewayServer: Sendable {
     let recordsEndpoints: [Endpoint]
     private let listeners: [any Listener]
     private let serving: Serving
+    private let tls: TLSContext?
     private let cluster: Cluster
     private let watchers = TaskSet(on: nil)
 
@@ -32,7 +33,8 @@ final class GatewayServer: Sendable {
         let tlsSettings = isEncrypted ? try Self.tlsSettings(settings, world.files) : nil
         try Self.checkLogins(
             settings, kafka, takesCertificates: tlsSettings?.takesCertificates == true)
-        let tls = try tlsSettings.map { try TLSContext($0) }
+        let certificates = try tlsSettings.map { try ListenerCertificates($0) }
+        tls = certificates?.context
         let serving = try Self.serving(settings, kafka, registry, routes, status, world)
 
         var bound: [any Listener] = []
@@ -55,6 +57,13 @@ final class GatewayServer: Sendable {
         (listeners, self.serving, cluster) = (bound, serving, kafka.cluster)
 
         if let rights = serving.admission.rights { watchers.start { await rights.follow() } }
+        watchers.start {
+            guard var certificates else { return }
+            while !Task.isCancelled {
+                await kafka.cluster.pause(milliseconds: settings.watchMilliseconds)
+                certificates.reload(log: world.log) { try Self.tlsSettings(settings, world.files) }
+            }
+        }
         for (listener, part) in zip(bound, wanted.map(\.part)) {
             let sources = SourceRules(settings, needsLogin: serving.admission.needsLogin(for: part))
             let service = GatewayService(part: part, sources: sources, serving: serving)
@@ -137,7 +146,14 @@ final class GatewayServer: Sendable {
     }
 
     var metrics: [GatewayMetric] {
-        serving.meters.metrics(logins: serving.admission.logins, streams: serving.streams.inUse)
+        let all = serving.meters.metrics(
+            logins: serving.admission.logins, streams: serving.streams.inUse)
+        guard let end = tls?.certificateEnd else { return all }
+        let expiry = GatewayMetric(
+            name: "apus_gateway_certificate_expiry_timestamp_seconds",
+            help: "When the certificate of the https listeners expires.", isCounter: false,
+            samples: [([:], .signed(end.rawValue / 1000))])
+        return all + [expiry]
     }
 
     /// Accepts no more connections, ends the streams, waits a moment for other requests, and closes the users'

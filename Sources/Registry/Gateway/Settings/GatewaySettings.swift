@@ -60,6 +60,8 @@ struct GatewaySettings: Sendable, Unprintable {
     var maximumStreams = 256
     /// Event loops. 0 for one a processor, up to four.
     var threads = 0
+    /// The time between two checks of the certificates, and of the cluster. Only tests change it.
+    var watchMilliseconds: Int64 = 3000
 
     // MARK: The registry
 
