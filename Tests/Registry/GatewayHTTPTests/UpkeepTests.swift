@@ -31,4 +31,19 @@ import Testing
             }
         }
     }
+
+    @Test("batches take turns, small requests pass them, and a cancelled one leaves the queue")
+    func memory() async throws {
+        let memory = ParsingMemory(limit: 8 << 20, clock: PosixClock())
+        let cost = ParsingMemory.cost(of: Bytes(String(repeating: "{},", count: 20_000)))
+        let first = Guarded<ParsingMemory.Reservation?>(try await memory.reserve(cost))
+        let others = (0..<3).map { _ in Task { _ = try await memory.reserve(cost) } }
+        try await eventually { memory.waitingCount == 3 }
+        _ = try await memory.reserve(1000)
+        others[0].cancel()
+        _ = await others[0].result
+        #expect(memory.waitingCount == 2)
+        first.withLock { $0 = nil }
+        for task in others.dropFirst() { try await task.value }
+    }
 }

@@ -8,6 +8,7 @@ internal import ApusWireProtocol
 
 extension RegistryError {
     static var stopping: Self { Self(50301, "The gateway is stopping. Try another instance.") }
+    static var busy: Self { Self(50302, "The gateway has too many requests under way. Try again.") }
     static var notFound: Self { Self(404, "HTTP 404 Not Found") }
     static var wrongMethod: Self { Self(405, "HTTP 405 Method Not Allowed") }
 

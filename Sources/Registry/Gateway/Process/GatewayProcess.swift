@@ -47,6 +47,7 @@ package enum GatewayProcess {
         let world = World.posix(log: log)
         for warning in warnings { log(.warn, warning) }
         PosixProcess.raiseDescriptorLimit()
+        PosixProcess.keepHeapSmall(within: settings.maximumParsedBytes)
         let failure = Guarded<String?>(nil)
         let loaded = AsyncStream<Void>.makeStream()
         let gateway = try Gateway(settings, world: world) {

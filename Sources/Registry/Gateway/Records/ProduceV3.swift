@@ -41,7 +41,8 @@ struct ProduceV3 {
     ///   - bodies: pays for a record that has arrived in part.
     ///   - rights: throws if the caller's login no longer holds.
     func flow(
-        _ open: OpenRequest, bodies: Allowance, rights: () async throws -> (any SubjectRights)?
+        _ open: OpenRequest, bodies: Allowance, parsing: ParsingMemory,
+        rights: () async throws -> (any SubjectRights)?
     ) async throws {
         // A missing topic or right is still worth a status.
         _ = try await writer.partitionCount()
@@ -49,27 +50,38 @@ struct ProduceV3 {
         let lastPiece = { (error: RegistryError) in Self.lines([.failure(error)]) }
         await open.flow(contentType: HTTPResponse.plainJSON, lastPiece: lastPiece) {
             var isAtEnd = false
-            var (memory, held) = (Allowance.Share(of: bodies), 0)
+            var (memory, held, cost) = (Allowance.Share(of: bodies), 0, 0)
             while !isAtEnd {
                 let piece = try await open.read(withinMilliseconds: Self.silenceMilliseconds)
                 if let piece { reader.append(piece) } else { isAtEnd = true }
-                var given: [JSONValue] = []
+                let added = piece.map(ParsingMemory.cost) ?? 0
+                cost += added
                 var failure: JSONError?
-                do throws(JSONError) {
-                    while let value = try isAtEnd ? reader.finish() : reader.next() {
-                        given.append(value)
+                var lines: Bytes?
+                // The memory is given back before the write, which a slow peer holds up.
+                do {
+                    let parsed = try await parsing.reserve(cost)
+                    defer { withExtendedLifetime(parsed) {} }
+                    var given: [JSONValue] = []
+                    do throws(JSONError) {
+                        while let value = try isAtEnd ? reader.finish() : reader.next() {
+                            given.append(value)
+                        }
+                    } catch {
+                        failure = error
                     }
-                } catch {
-                    failure = error
+                    if !given.isEmpty {
+                        this.writer.rights = try await rights()
+                        lines = try await Self.lines(this.answers(to: given))
+                    }
                 }
-                if given.isEmpty {
+                if let lines {
+                    try await open.write(lines)
+                    (memory, held, cost) = (Allowance.Share(of: bodies), 0, added)
+                } else {
                     let more = min(piece?.count ?? 0, writer.bodyLimit - held)
                     held += more
                     try memory.grow(by: more)
-                } else {
-                    this.writer.rights = try await rights()
-                    try await open.write(Self.lines(this.answers(to: given)))
-                    (memory, held) = (Allowance.Share(of: bodies), 0)
                 }
                 if let failure { throw failure }
             }

@@ -26,6 +26,7 @@ struct RecordRoutes: Sendable {
     let schemasTopic: String
     let bodyLimit: Int
     let bodies: Allowance
+    let parsing: ParsingMemory
     let admission: Admission
     let meters: ServingMeters
     let random: any RandomSource
@@ -66,7 +67,7 @@ struct RecordRoutes: Sendable {
             try await events.run { _ = try await admission.confirm(caller) }
         case .produce(let cluster, let topic):
             let produce = try await produceV3(cluster, topic, open.head, for: caller)
-            try await produce.flow(open, bodies: bodies) {
+            try await produce.flow(open, bodies: bodies, parsing: parsing) {
                 try await admission.confirm(caller).rights
             }
         }
@@ -102,6 +103,8 @@ struct RecordRoutes: Sendable {
     private func produce(
         _ request: HTTPRequest, _ path: [String], for caller: Caller
     ) async throws -> HTTPResponse? {
+        let memory = try await parsing.reserve(ParsingMemory.cost(of: request.body))
+        defer { withExtendedLifetime(memory) {} }
         if let found = path.matching("topics", nil)
             ?? path.matching("topics", nil, "partitions", nil)
         {

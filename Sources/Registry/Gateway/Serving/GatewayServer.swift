@@ -80,11 +80,12 @@ final class GatewayServer: Sendable {
             settings.usesRemoteRegistry ? try RemoteRegistry(settings) : registry
         let admission = try Admission(settings, beside: kafka, world: world)
         let meters = ServingMeters()
-        let busy = RegistryError(50302, "The gateway has too many requests under way. Try again.")
-        let bodies = Allowance(settings.maximumBodyBytes * bodyCount, exhausted: busy)
+        let parsing = ParsingMemory(limit: settings.maximumParsedBytes, clock: world.clock)
+        let bodies = Allowance(settings.maximumBodyBytes * bodyCount, exhausted: .busy)
         let recordRoutes = RecordRoutes(
             registry: schemas, schemasTopic: settings.topic, bodyLimit: settings.maximumBodyBytes,
-            bodies: bodies, admission: admission, meters: meters, random: world.random)
+            bodies: bodies, parsing: parsing, admission: admission, meters: meters,
+            random: world.random)
         let full = RegistryError(
             50302, "All \(settings.maximumStreams) streams of this gateway are in use. Try again.")
         return Serving(
@@ -92,8 +93,10 @@ final class GatewayServer: Sendable {
             recordRoutes: recordRoutes, meters: meters, clock: world.clock,
             bodyLimit: settings.maximumBodyBytes,
             bodies: bodies,
+            registryParsing: ParsingMemory(
+                limit: settings.maximumParsedBytes / 4, clock: world.clock),
             // A place is given back a moment after its response, when the next request may have come.
-            requests: Allowance(settings.maximumConnections * 2 + 64, exhausted: busy),
+            requests: Allowance(settings.maximumConnections * 2 + 64, exhausted: .busy),
             streams: Allowance(settings.maximumStreams, exhausted: full))
     }
 

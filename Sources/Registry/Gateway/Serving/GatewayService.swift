@@ -16,6 +16,8 @@ struct Serving: Sendable {
     let bodyLimit: Int
     /// The memory of bodies that are too long to be collected before the login.
     let bodies: Allowance
+    /// Apart from that of the records, whose requests may be waiting for this registry.
+    let registryParsing: ParsingMemory
     /// Requests under way, including those whose connection has closed.
     let requests: Allowance
     let streams: Allowance
@@ -158,8 +160,12 @@ struct GatewayService: HTTPService {
         guard part == .registry, let registry = serving.registry,
             let routes = serving.registryRoutes
         else { return complete(try await serving.recordRoutes.respond(to: request, for: caller)) }
+        let memory = try await serving.registryParsing.reserve(ParsingMemory.cost(of: request.body))
+        defer { withExtendedLifetime(memory) {} }
         guard Self.isForConsole(request) else {
-            return routes.respond(to: request, rights: caller.rights, complete)
+            return routes.respond(to: request, rights: caller.rights) { response in
+                withExtendedLifetime(memory) { complete(response) }
+            }
         }
         guard request.method == "POST" else { throw RegistryError.wrongMethod }
         switch request.path {

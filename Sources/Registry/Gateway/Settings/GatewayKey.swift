@@ -72,6 +72,9 @@ struct GatewayKey: Sendable {
         Self("max.request.bytes", "the longest body (8388608)") {
             $1.maximumBodyBytes = try number($0, in: 1024...1 << 30)
         },
+        Self("max.parsed.bytes", "memory for parsed requests; others wait (134217728)") {
+            $1.maximumParsedBytes = try number($0, in: 1 << 20...1 << 40)
+        },
         Self("max.connections", "open connections (1024)") {
             $1.maximumConnections = try number($0, in: 1...1 << 20)
         },

@@ -55,6 +55,7 @@ struct GatewaySettings: Sendable, Unprintable {
     var allowedOrigins: [String] = []
     var allowedHosts: [String] = []
     var maximumBodyBytes = 8 << 20
+    var maximumParsedBytes = 128 << 20
     var maximumConnections = 1024
     var maximumClients = 256
     var maximumStreams = 256
