@@ -46,4 +46,19 @@ import Testing
         first.withLock { $0 = nil }
         for task in others.dropFirst() { try await task.value }
     }
+
+    @Test("it fails when another cluster has taken the address of its own")
+    func replacedCluster() async throws {
+        try await Site.with { site in
+            try await site.startGateway { $0.watchMilliseconds = 20 }
+            _ = try await site.gateways[0].kafka.cluster.identifier()
+            let port = try #require(
+                site.broker.address.split(separator: ":").last.flatMap { UInt16($0) })
+            site.broker.stop()
+            let other = try TestBroker(port: port)
+            defer { other.stop() }
+            try await eventually { site.log.has("Start the gateway again") }
+            #expect(try await site.ask("GET /health").status == 503)
+        }
+    }
 }

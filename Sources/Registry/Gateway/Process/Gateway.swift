@@ -10,8 +10,8 @@ final class Gateway: Sendable {
     private static let drainMilliseconds: Int64 = 10_000
 
     let registry: Registry?
+    let kafka: Kafka
     private let settings: GatewaySettings
-    private let kafka: Kafka
     private let network: EventLoopGroup
     private let status: StatusRoutes
     private let server: GatewayServer
@@ -51,9 +51,20 @@ final class Gateway: Sendable {
         status.include { server.metrics }
         (self.settings, self.kafka, self.network) = (settings, kafka, network)
         (self.registry, self.status, self.server) = (registry, status, server)
+        let watch = ClusterWatch(
+            cluster: kafka.cluster, registry: registry, status: status, settings: settings,
+            log: world.log)
         following = Task {
-            guard let registry else { return ready() }
-            if let failure = await registry.run(loaded: ready) { failed(failure.description) }
+            await withTaskGroup(of: String?.self) { tasks in
+                tasks.addTask { await watch.run() }
+                if let registry {
+                    tasks.addTask { await registry.run(loaded: ready)?.description }
+                } else {
+                    ready()
+                }
+                if let reason = await tasks.next() ?? nil { failed(reason) }
+                tasks.cancelAll()
+            }
         }
     }
 

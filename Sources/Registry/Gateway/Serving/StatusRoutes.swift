@@ -4,6 +4,9 @@ internal import ApusPrimitives
 
 /// `/health` and `/metrics`. They name no subject and no user, so they need no login.
 final class StatusRoutes: Sendable {
+    enum ClusterState { case reachable, unreachable, replaced }
+
+    private let cluster = Guarded(ClusterState.reachable)
     private let registry: Registry?
     private let files: any FileSystem
     private let others = Guarded<(@Sendable () -> [GatewayMetric])?>(nil)
@@ -13,6 +16,11 @@ final class StatusRoutes: Sendable {
     /// Adds the metrics of a part that is created later. nil lets go of it.
     func include(_ metrics: (@Sendable () -> [GatewayMetric])?) { others.withLock { $0 = metrics } }
 
+    /// Returns whether the state has changed.
+    @discardableResult func note(_ state: ClusterState) -> Bool {
+        cluster.withLock { exchange(&$0, with: state) } != state
+    }
+
     /// nil for other requests.
     func response(to request: HTTPRequest) -> HTTPResponse? {
         guard request.path == "/health" || request.path == "/metrics",
@@ -21,11 +29,19 @@ final class StatusRoutes: Sendable {
         if request.path == "/metrics" {
             return HTTPResponse(.ok, contentType: ExpositionWriter.contentType, body: metrics)
         }
+        let (status, text) = health
+        return HTTPResponse(status, contentType: "text/plain", body: Bytes(text + "\n"))
+    }
+
+    private var health: (HTTPStatus, String) {
+        let state = cluster.withLock { $0 }
+        if state == .replaced { return (.unavailable, "replaced") }
+        guard let registry else {
+            return state == .reachable ? (.ok, "ok") : (.unavailable, "unreachable")
+        }
+        if registry.known == nil { return (.unavailable, "loading") }
         // During an outage it still serves the schemas that it knows, so it should still get requests.
-        let isLoading = registry != nil && registry?.known == nil
-        let text = isLoading ? "loading" : registry?.log.problem == nil ? "ok" : "stale"
-        return HTTPResponse(
-            isLoading ? .unavailable : .ok, contentType: "text/plain", body: Bytes(text + "\n"))
+        return (.ok, state == .reachable && registry.log.problem == nil ? "ok" : "stale")
     }
 
     private var metrics: Bytes {
@@ -36,6 +52,10 @@ final class StatusRoutes: Sendable {
                 name: "apus_build_info", help: "Always 1; the label has the version.",
                 isCounter: false,
                 samples: [(["version": Release.version], .integer(1))]))
+        all.append(
+            Self.gauge(
+                "apus_gateway_cluster_reachable", "0 while no broker of its cluster responds.",
+                cluster.withLock { $0 } == .reachable ? 1 : 0))
         if let usage = ProcessUsage(files) {
             let seconds = MetricValue.decimal(
                 UInt64(clamping: usage.processorHundredths), places: 2)

@@ -1,0 +1,43 @@
+# Alert rules for gatewayd: name this file under `rule_files` in Prometheus.
+groups:
+  - name: apus-gateway
+    rules:
+      - alert: ApusGatewayDown
+        expr: (up and on (job, instance) last_over_time(apus_gateway_streams[1d])) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer. Check its process and its log."
+
+      - alert: ApusGatewayWithoutCluster
+        expr: apus_gateway_cluster_reachable == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reaches no broker. Its log says why."
+
+      - alert: ApusRegistryStale
+        expr: apus_registry_up_to_date == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot read the topic of its schemas. Read its log before you restart it: it may be the last to know some ids."
+
+      - alert: ApusRegistryIdConflict
+        expr: increase(apus_registry_skipped_records_total{reason="id_conflict"}[15m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has read two schemas with one id. Stop any other registry that writes to its topic."
+
+      - alert: ApusGatewayErrors
+        expr: sum by (job, instance) (rate(apus_gateway_responses_total{status=~"5.."}[5m])) / sum by (job, instance) (rate(apus_gateway_responses_total[5m])) > 0.05
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} fails more than 5% of its requests. Check the cluster and the limits of the gateway."
+
+      - alert: ApusGatewayCertificateExpires
+        expr: apus_gateway_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has a certificate that expires within a week. Replace its key store."
