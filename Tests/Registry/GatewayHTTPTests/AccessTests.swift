@@ -292,4 +292,33 @@ import Testing
             }
         }
     }
+
+    @Test("right passwords at once are all accepted, and of wrong ones only five are tried")
+    func loginsAtOnce() async throws {
+        try await Site.with(broker: Self.broker, client: Self.client) { site in
+            let logins = UserLogins(
+                GatewaySettings(), beside: site.kafka, world: .posix(log: NoLog()))
+            for (login, expected) in [("bob:b", [200: 12]), ("bob:x", [401: 5, 429: 7])] {
+                // Each spelling of the field is a credential of its own.
+                let tasks = (1...12).map { count in
+                    let field =
+                        "Basic" + String(repeating: " ", count: count)
+                        + Base64.encode(Array(login.utf8))
+                    return Task {
+                        _ = try await logins.client(for: logins.credential(in: field), from: "a")
+                    }
+                }
+                var counts: [Int: Int] = [:]
+                for task in tasks {
+                    var status = 200
+                    do { try await task.value } catch {
+                        status = RegistryError(answering: error).status
+                    }
+                    counts[status, default: 0] += 1
+                }
+                #expect(counts == expected)
+            }
+            await logins.close()
+        }
+    }
 }

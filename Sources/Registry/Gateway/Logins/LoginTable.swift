@@ -31,7 +31,9 @@ struct LoginTable<Client: Sendable>: Sendable {
     private let limit: Int
     private var entries: [Credential.Key: Entry] = [:]
     private var refusals: [Credential.Key: MonotonicTime] = [:]
+    /// Logins that failed or are under way, and only those that failed.
     private var attempts = LoginAttempts()
+    private var failures = LoginAttempts()
 
     /// - Parameter limit: one more client takes the place of the one that was used longest ago.
     init(limit: Int) { self.limit = limit }
@@ -43,6 +45,13 @@ struct LoginTable<Client: Sendable>: Sendable {
         guard let entry = entries[key], now < entry.dueAt else { return nil }
         entries[key]?.usedAt = now
         return entry.client
+    }
+
+    /// Whether only logins that are under way keep `begin` from allowing this one.
+    func mustWait(_ key: Credential.Key, from address: String, at now: MonotonicTime) -> Bool {
+        var (attempts, failures) = (attempts, failures)
+        return entries[key] == nil && !attempts.begin(from: address, at: now)
+            && failures.begin(from: address, at: now)
     }
 
     /// Throws if the login may not be tried now. Otherwise `finish` must follow.
@@ -76,6 +85,7 @@ struct LoginTable<Client: Sendable>: Sendable {
         var entry = entries[key] ?? Entry(client: client, acceptedAt: now, dueAt: now, usedAt: now)
         switch outcome {
         case .refused:
+            if let address { _ = failures.begin(from: address, at: now) }
             entries[key] = nil
             refusals[key] = now.adding(milliseconds: Self.refusedMilliseconds)
             throw .wrongLogin

@@ -8,9 +8,32 @@ internal import Synchronization
 ///
 /// `LoginTable` decides. Requests that bring the same credential at the same time share one login.
 final class UserLogins: Sendable {
+    private enum Step {
+        case use(UserClient)
+        case join(Promise<UserClient>)
+        case wait(Promise<Void>)
+        case begin(Promise<UserClient>, isCounted: Bool)
+    }
+
     private struct State {
         var table: LoginTable<UserClient>
         var underWay: [Credential.Key: Promise<UserClient>] = [:]
+        /// Succeeds when any login ends.
+        var nextEnd = Promise<Void>()
+
+        mutating func step(for key: Credential.Key, from address: String, at now: MonotonicTime)
+            throws -> Step
+        {
+            if let client = table.client(for: key, at: now) { return .use(client) }
+            if let login = underWay[key] { return .join(login) }
+            if !underWay.isEmpty, table.mustWait(key, from: address, at: now) {
+                return .wait(nextEnd)
+            }
+            let isCounted = try table.begin(key, from: address, at: now)
+            let login = Promise<UserClient>()
+            underWay[key] = login
+            return .begin(login, isCounted: isCounted)
+        }
     }
 
     private let own: Kafka
@@ -53,36 +76,48 @@ final class UserLogins: Sendable {
         return state.withLock { $0.table.client(for: key, at: now) }
     }
 
-    /// Logs in, if that is due.
+    /// Logs in, if that is due. The brake counts a login as failed until it has succeeded, so the
+    /// logins of one address take turns.
     func client(for credential: Credential, from address: String) async throws -> UserClient {
-        if let client = knownClient(credential.key) { return client }
-        let now = world.clock.monotonic()
-        let (login, isCounted): (Promise<UserClient>, Bool?) = try state.withLock { state in
-            if let login = state.underWay[credential.key] { return (login, nil) }
-            let isCounted = try state.table.begin(credential.key, from: address, at: now)
-            let login = Promise<UserClient>()
-            state.underWay[credential.key] = login
-            return (login, isCounted)
-        }
-        if let isCounted {
-            // In a task of its own, because the first caller may leave while others wait.
-            let task = tasks.start { [self] in
-                do {
-                    let client = try await logIn(credential, from: address, isCounted: isCounted)
-                    login.finish(.success(client))
-                } catch {
-                    login.finish(.failure(error))
+        let start = world.clock.monotonic()
+        while true {
+            let now = world.clock.monotonic()
+            switch try state.withLock({ try $0.step(for: credential.key, from: address, at: now) })
+            {
+            case .use(let client): return client
+            case .join(let login): return try await login.value
+            case .wait(let ended):
+                let waited = Duration.milliseconds(now.milliseconds(since: start))
+                guard waited < own.settings.requestTimeout / 2 else { throw RegistryError.busy }
+                try await ended.value
+            case .begin(let login, let isCounted):
+                // In a task of its own, because the first caller may leave while others wait.
+                let task = tasks.start { [self] in
+                    do {
+                        let client = try await logIn(
+                            credential, from: address, isCounted: isCounted)
+                        end(credential.key, with: .success(client))
+                    } catch {
+                        end(credential.key, with: .failure(error))
+                    }
                 }
+                if task == nil { end(credential.key, with: .failure(RegistryError.stopping)) }
+                return try await login.value
             }
-            if task == nil { login.finish(.failure(RegistryError.stopping)) }
         }
-        return try await login.value
+    }
+
+    private func end(_ key: Credential.Key, with outcome: Promise<UserClient>.Outcome) {
+        let (login, ended) = state.withLock {
+            ($0.underWay.removeValue(forKey: key), exchange(&$0.nextEnd, with: Promise()))
+        }
+        login?.finish(outcome)
+        ended.succeed()
     }
 
     private func logIn(
         _ credential: Credential, from address: String, isCounted: Bool
     ) async throws -> UserClient {
-        defer { state.withLock { $0.underWay[credential.key] = nil } }
         let client = try UserClient(credential, beside: own, closings: tasks)
         let outcome = await check(credential, from: address)
         let lifetime = credential.expiry.map { $0.rawValue - world.clock.wall().rawValue }
