@@ -126,10 +126,11 @@ import Testing
             let clock = MovableClock()
             // Without `authentication.method`, too, nobody gets the gateway's own login.
             try await site.startGateway(clock: clock) {
-                ($0.registry, $0.saslMechanism) = ([], "SCRAM-SHA-256")
+                ($0.registry, $0.saslMechanism) = ([], "SCRAM-SHA-256,PLAIN")
             }
             #expect(try await site.ask("GET /brokers").status == 401)
             #expect(try await site.ask("GET /brokers", [Site.basic("eve", "e")]).status == 200)
+            #expect(try await site.ask("GET /brokers", [Self.bob]).status == 200)
             try await site.admin.delete(user)
             clock.skipped.store(61_000, ordering: .relaxed)
             #expect(try await site.ask("GET /brokers", [Site.basic("eve", "e")]).status == 401)

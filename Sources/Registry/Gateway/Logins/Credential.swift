@@ -15,12 +15,13 @@ struct Credential: Sendable {
 
     let key: Key
     let user: String
-    let login: ClientCredentials
+    /// One for each mechanism, in the order in which they are tried.
+    let logins: [ClientCredentials]
     /// When a token says that it expires. Nil for a password.
     let expiry: Timestamp?
 
     /// - Parameters:
-    ///   - mechanism: what a password becomes.
+    ///   - mechanism: what a password becomes; several with commas between them.
     ///   - subjectClaim: where a token names its user.
     init(_ field: String, key: Key, mechanism: String, subjectClaim: String) throws(RegistryError) {
         self.key = key
@@ -32,10 +33,12 @@ struct Credential: Sendable {
             // PLAIN separates its parts by NUL.
             guard let parts, parts.count == 2, !parts.contains(where: { $0.contains(0) }),
                 let name = String(validating: parts[0], as: UTF8.self),
-                let login = try? ClientCredentials(
-                    mechanism: mechanism, user: name, password: Secret(Array(parts[1])))
+                let logins = try? ConfigurationText.list(mechanism).map({
+                    try ClientCredentials(
+                        mechanism: $0, user: name, password: Secret(Array(parts[1])))
+                })
             else { throw .notLoggedIn("Basic needs USER:PASSWORD in Base64.") }
-            (user, self.login, expiry) = (name, login, nil)
+            (user, self.logins, expiry) = (name, logins, nil)
         case "bearer":
             let parts = words[1].utf8.split(separator: UInt8(ascii: "."))
             let text = parts.count >= 2 ? Base64.decodeURL(parts[1]) : nil
@@ -45,7 +48,7 @@ struct Credential: Sendable {
                     "The token is not a JWT with the claims exp and \(subjectClaim).")
             }
             let token = Secret(words[1])
-            (user, login) = (name, ClientCredentials(token: { token }))
+            (user, logins) = (name, [ClientCredentials(token: { token })])
             expiry = Timestamp(Int64(min(max(end, 0), 1e11) * 1000))
         default: throw .notLoggedIn("Authorization must be Basic or Bearer.")
         }

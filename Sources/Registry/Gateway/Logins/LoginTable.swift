@@ -47,6 +47,10 @@ struct LoginTable<Client: Sendable>: Sendable {
         return entry.client
     }
 
+    mutating func remove(_ key: Credential.Key, if isOutdated: (Client) -> Bool) {
+        if let entry = entries[key], isOutdated(entry.client) { entries[key] = nil }
+    }
+
     /// Whether only logins that are under way keep `begin` from allowing this one.
     func mustWait(_ key: Credential.Key, from address: String, at now: MonotonicTime) -> Bool {
         var (attempts, failures) = (attempts, failures)

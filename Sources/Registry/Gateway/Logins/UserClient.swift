@@ -10,9 +10,12 @@ final class UserClient: Sendable {
     private let closings: TaskSet
 
     /// - Parameters:
+    ///   - login: the one of the credential that a broker has accepted.
     ///   - own: the gateway's client, which says how to reach the cluster.
     ///   - closings: where the client is closed.
-    init(_ credential: Credential?, beside own: Kafka, closings: TaskSet) throws {
+    init(_ credential: Credential?, login: ClientCredentials?, beside own: Kafka, closings: TaskSet)
+        throws
+    {
         var settings = own.settings
         // Callers give up much sooner than a Kafka client would.
         settings.operationTimeout = settings.requestTimeout / 2
@@ -24,7 +27,7 @@ final class UserClient: Sendable {
         settings.producer.maxBlock = settings.operationTimeout
         settings.producer.deliveryTimeout = settings.requestTimeout
         kafka = try own.client(
-            as: credential?.login, settings: settings, timeout: settings.operationTimeout)
+            as: login, settings: settings, timeout: settings.operationTimeout)
         self.credential = credential
         self.closings = closings
     }

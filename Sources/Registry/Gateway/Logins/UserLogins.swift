@@ -67,7 +67,7 @@ final class UserLogins: Sendable {
     }
 
     func anonymousClient() throws -> UserClient {
-        try UserClient(nil, beside: own, closings: tasks)
+        try UserClient(nil, login: nil, beside: own, closings: tasks)
     }
 
     /// Nil unless the credential was accepted less than a minute ago.
@@ -118,12 +118,17 @@ final class UserLogins: Sendable {
     private func logIn(
         _ credential: Credential, from address: String, isCounted: Bool
     ) async throws -> UserClient {
-        let client = try UserClient(credential, beside: own, closings: tasks)
-        let outcome = await check(credential, from: address)
+        let (outcome, login) = await check(credential, from: address)
+        let client = try UserClient(
+            credential, login: login ?? credential.logins.first, beside: own, closings: tasks)
         let lifetime = credential.expiry.map { $0.rawValue - world.clock.wall().rawValue }
         let now = world.clock.monotonic()
         return try state.withLock {
-            try $0.table.finish(
+            // The user may have moved from the brokers' file to SCRAM, with the same password.
+            if let login {
+                $0.table.remove(credential.key) { $0.kafka.mechanism != login.mechanism }
+            }
+            return try $0.table.finish(
                 credential.key, outcome, countedFor: isCounted ? address : nil, lifetime: lifetime,
                 client: client, at: now)
         }
@@ -131,21 +136,26 @@ final class UserLogins: Sendable {
 
     /// Uses a new connection, because a broker keeps the connections of a user who has been deleted.
     private func check(_ credential: Credential, from address: String) async
-        -> LoginTable<UserClient>.Outcome
+        -> (LoginTable<UserClient>.Outcome, accepted: ClientCredentials?)
     {
-        do {
-            let probe = try own.client(
-                as: credential.login, settings: own.settings,
-                timeout: own.settings.requestTimeout / 6)
-            _ = try await probe.run { try await $0.cluster.describe(topics: []) }
-            return .accepted
-        } catch {
-            peerLog.write(
-                .warn, at: world.clock.monotonic(), "a login from \(address) failed: \(error)")
-            guard case .loginFailed? = error as? ClientError else { return .unknown }
-            failures.add(1, ordering: .relaxed)
-            return .refused
+        var (outcome, reasons) = (LoginTable<UserClient>.Outcome.refused, [String]())
+        for login in credential.logins where outcome == .refused {
+            do {
+                let probe = try own.client(
+                    as: login, settings: own.settings, timeout: own.settings.requestTimeout / 6)
+                _ = try await probe.run { try await $0.cluster.describe(topics: []) }
+                return (.accepted, login)
+            } catch {
+                reasons.append("\(error)")
+                if case ClientError.loginFailed = error { continue }
+                outcome = .unknown
+            }
         }
+        peerLog.write(
+            .warn, at: world.clock.monotonic(),
+            "a login from \(address) failed: \(reasons.joined(separator: "; "))")
+        if outcome == .refused { failures.add(1, ordering: .relaxed) }
+        return (outcome, nil)
     }
 
     /// Closes the clients. Call it after the last request has ended.

@@ -43,8 +43,10 @@ struct GatewayKey: Sendable {
                 $0.uppercased() == "NONE" ? GatewaySettings.Authentication.none : .login
         },
         Self("authentication.sasl.mechanism", "what a Basic login becomes at the brokers") {
-            guard ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"].contains($0.uppercased()) else {
-                throw Expected(text: "PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")
+            let names = Set(ConfigurationText.list($0.uppercased()))
+            guard !names.isEmpty, names.isSubset(of: ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"])
+            else {
+                throw Expected(text: "PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512, or a list of them")
             }
             $1.saslMechanism = $0.uppercased()
         },

@@ -48,7 +48,7 @@ struct GatewaySettings: Sendable, Unprintable {
     var principalMappingRules = "DEFAULT"
     /// nil if nobody has decided, which is enough for loopback.
     var authentication: Authentication?
-    /// What a Basic login becomes.
+    /// What a Basic login becomes: one mechanism, or a list to try in order.
     var saslMechanism: String?
     var superUsers: [String] = []
     var allowsWithoutRules = false
