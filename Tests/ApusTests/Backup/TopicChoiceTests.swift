@@ -132,4 +132,18 @@ internal import Testing
         #expect(await desk("consume copy") == values)
         #expect(await !desk("topic list --names").contains { $0.hasPrefix("apus-restore.") })
     }
+
+    @Test("a registry's topic is restored into, unless it has had records")
+    func registryTopic() async throws {
+        await desk("produce _schemas", input: "s\n")
+        await desk("backup \(path)")
+        let target = try Desk.forBackups()
+        for flags in ["", "--topic _schemas"] {
+            await target("topic create _schemas --config cleanup.policy=compact")
+            await target("restore \(path) \(flags)")
+            #expect(await target.run("restore \(path) \(flags)").code == .failed)
+            #expect(await target("consume _schemas") == ["s"])
+            await target("topic delete _schemas --execute")
+        }
+    }
 }

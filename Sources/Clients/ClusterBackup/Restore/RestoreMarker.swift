@@ -35,11 +35,18 @@ struct RestoreMarker {
     static func find(
         for backup: ClusterBackup, scope: BackupRestorePlan.Scope, in cluster: Cluster
     ) async throws -> RestoreMarker? {
-        let names = try await cluster.describe(topics: nil).topics.filter { !$0.isInternal }.map(
+        var names = try await cluster.describe(topics: nil).topics.filter { !$0.isInternal }.map(
             \.name)
         let id = Self.id(of: backup, scope: scope)
         let markers = names.compactMap { RestoreMarker($0) }
         if let own = markers.first(where: { $0.backup == id }) { return own }
+        let saved = backup.userTopics.first { $0.name == RegistryTopic.name }
+        if saved.map({ $0.partitionCount == 1 }) ?? (scope == .cluster),
+            let place = names.firstIndex(of: RegistryTopic.name),
+            try await RegistryTopic.isUnused(in: cluster)
+        {
+            names.remove(at: place)
+        }
         if scope == .topics {
             try expectAbsent(backup.userTopics.map(\.name), from: names, markers.first)
             return nil

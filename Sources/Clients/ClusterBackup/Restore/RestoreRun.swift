@@ -172,8 +172,37 @@ package final class RestoreRun {
                 try await cluster.describe(topics: [name]).topic(name)
             }
             guard created[name]?.partitions.count == Int(count) else { throw foreign(name) }
+            if name == RegistryTopic.name { try await prepareRegistryTopic() }
         }
         return created
+    }
+
+    /// Gives the loading settings to a topic that a registry has created.
+    private func prepareRegistryTopic() async throws {
+        let name = RegistryTopic.name
+        session.note(
+            "schemas that were registered after the backup are not restored. Keep a gateway that "
+                + "knew them running until it has reserved their ids; without one, import a schema "
+                + "with a higher id before clients register any")
+        guard try await !isLoading(name), try await RegistryTopic.isUnused(in: cluster) else {
+            return
+        }
+        try await admin.alter(
+            .topic(name),
+            Self.loadingSettings.sorted { $0.key < $1.key }.map {
+                .set(name: $0.key, value: $0.value)
+            })
+        let deadline = cluster.deadline
+        while try await !isLoading(name), cluster.clock.monotonic() < deadline {
+            await cluster.pause(milliseconds: 50)
+        }
+    }
+
+    private func isLoading(_ topic: String) async throws -> Bool {
+        let settings = try await cluster.untilSettled {
+            try await admin.settings(of: .topic(topic)).values { $0.source == .own }
+        }
+        return Self.loadingSettings.allSatisfy { settings[$0.key] == $0.value }
     }
 
     private func foreign(_ topic: String) -> BackupFailure {
@@ -187,14 +216,13 @@ package final class RestoreRun {
     ) async throws {
         var jobs: [PartitionRestore] = []
         for (name, topic) in topics.sorted(by: { $0.key < $1.key }) {
-            let (starts, ends, settings) = try await cluster.untilSettled {
+            let (starts, ends) = try await cluster.untilSettled {
                 (
                     try await cluster.offsets(of: topic.partitionIDs, at: .earliest),
-                    try await cluster.offsets(of: topic.partitionIDs, at: .latest),
-                    try await admin.settings(of: .topic(name)).values { $0.source == .own }
+                    try await cluster.offsets(of: topic.partitionIDs, at: .latest)
                 )
             }
-            let isLoading = Self.loadingSettings.allSatisfy { settings[$0.key] == $0.value }
+            let isLoading = try await isLoading(name)
             for partition in topic.partitionIDs {
                 let end = ends[partition] ?? .zero
                 guard isLoading || end.rawValue >= plan.counts[partition] ?? 0 else {
