@@ -2,7 +2,9 @@ import ApusClient
 import ApusJSONText
 import ApusNetworking
 import ApusPrimitives
+import ApusSchemas
 import ApusSecurity
+import ApusTestSupport
 import Synchronization
 import Testing
 
@@ -239,6 +241,7 @@ import Testing
             }
             let (url, own) = (site.registry, [Site.basic("gateway", "g"), Site.json])
             _ = try await site.ask("POST /subjects/u/versions", own, Self.schema, at: url)
+            _ = try await site.ask("PUT /config/t-key", own, #"{"alias":"u"}"#, at: url)
             try await site.startGateway {
                 ($0.authentication, $0.registry, $0.recordsUseSchemas) = (.login, [], true)
                 $0.remoteRegistry = [
@@ -252,6 +255,7 @@ import Testing
                 (long + #","subject":"v""#, "40301"), (#""schema_id":3"#, "40403"),
                 (#""type":"AVRO","schema":"\"int\"""#, ":409,"),
                 (#""type":"AVRO","schema":"{""#, "42205"),
+                (#""subject":"t-key""#, "40301"), (long + #","subject":"t-key""#, "40301"),
             ]
             for (choice, expected) in cases {
                 let answer = try await site.ask(
@@ -259,6 +263,16 @@ import Testing
                 #expect(answer.body.contains(expected), "\(choice): \(answer.body)")
             }
             #expect(site.gateways.last?.registry == nil)
+            var settings = GatewaySettings()
+            (settings.isReadOnly, settings.writeMilliseconds) = (true, HangDeadline.milliseconds)
+            settings.remoteRegistry = [
+                "schema.registry.url": url, "basic.auth.user.info": "gateway:g",
+            ]
+            let error = await #expect(throws: RegistryError.self) {
+                try await RemoteRegistry(settings).register(
+                    #""int""#, type: .avro, subject: "w", rights: nil)
+            }
+            #expect(error?.code == 42205)
         }
     }
 

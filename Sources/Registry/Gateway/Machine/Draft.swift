@@ -77,9 +77,7 @@ struct Draft: Sendable {
     }
 
     func requireWritable() throws(RegistryError) {
-        if rules.isReadOnly {
-            throw .notPermitted("The registry is in read-only mode, because of read.only=true")
-        }
+        if rules.isReadOnly { throw .readOnly }
     }
 
     /// Throws if a broker would refuse the record.
@@ -107,5 +105,11 @@ struct Draft: Sendable {
     private mutating func append(_ record: StoredRecord) {
         records.append(record)
         _ = state.replay(record, at: nil)
+    }
+}
+
+extension RegistryError {
+    static var readOnly: Self {
+        .notPermitted("The registry is in read-only mode, because of read.only=true")
     }
 }

@@ -6,12 +6,14 @@ internal import ApusSchemas
 /// are checked here.
 struct RemoteRegistry: RecordSchemas {
     private let client: SchemaRegistry
+    private let isReadOnly: Bool
 
     /// Connects when it is first used.
     init(_ settings: GatewaySettings) throws {
         var remote = try SchemaRegistrySettings(properties: settings.remoteRegistry)
         remote.timeout = .milliseconds(settings.writeMilliseconds)
         client = try SchemaRegistry(remote)
+        isReadOnly = settings.isReadOnly
     }
 
     func schema(id: Int32, subject: String?, rights: (any SubjectRights)?) async throws
@@ -34,7 +36,7 @@ struct RemoteRegistry: RecordSchemas {
     func schema(subject: String, version: Int32?, rights: (any SubjectRights)?) async throws
         -> RegisteredSchema
     {
-        try require(.read, subject, rights)
+        try await require(.read, subject, rights)
         return try await parsed(client.version(version, of: subject))
     }
 
@@ -42,11 +44,12 @@ struct RemoteRegistry: RecordSchemas {
     func register(_ text: String, type: SchemaType, subject: String, rights: (any SubjectRights)?)
         async throws -> RegisteredSchema
     {
-        try require(.register, subject, rights)
+        try await require(.register, subject, rights)
         let source = SchemaSource(type: type, text: text)
         do {
             return try await parsed(client.lookUp(source, subject: subject))
         } catch let error as SchemaRegistryError where error.kind == .notFound {}
+        if isReadOnly { throw RegistryError.readOnly }
         let id = try await client.register(source, subject: subject)
         // The instance that responds may not have the new version yet. Records need only the id.
         let version = try? await client.lookUp(source, subject: subject).version
@@ -55,14 +58,26 @@ struct RemoteRegistry: RecordSchemas {
     }
 
     private func require(_ action: SubjectAction, _ name: String, _ rights: (any SubjectRights)?)
-        throws
+        async throws
     {
         let subject = Subject(name)
         // In a path, a server would take the dots for a step to another route.
         if subject.isContext || name == "." || name == ".." {
             throw RegistryError.subjectNotFound(subject)
         }
-        try rights?.require(action, subject)
+        guard let rights else { return }
+        try rights.require(action, subject)
+        if let target = try await aliasTarget(of: name) { try rights.require(action, target) }
+    }
+
+    private func aliasTarget(of subject: String) async throws -> Subject? {
+        do {
+            let config = try await client.connection.call("GET", ["config", subject])
+            guard let alias = config["alias"]?.text, !alias.isEmpty else { return nil }
+            return Subject(alias, near: Subject(subject))
+        } catch let error as SchemaRegistryError where error.kind == .notFound {
+            return nil
+        }
     }
 
     private func parsed(_ found: SchemaVersion) async throws -> RegisteredSchema {
