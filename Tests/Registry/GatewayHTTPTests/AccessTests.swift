@@ -48,12 +48,15 @@ import Testing
     }
 
     private func allow(
-        _ user: String, _ operations: [ACL.Operation], _ site: Site, topic: String = "t"
+        _ user: String, _ operations: [ACL.Operation], _ site: Site, topic: String = "t",
+        isPrefix: Bool = false
     ) async throws {
         try await site.admin.add(
             operations.map { operation in
                 var rule = ACL()
-                (rule.resource, rule.name, rule.pattern) = (.topic, topic, .literal)
+                (rule.resource, rule.name, rule.pattern) = (
+                    .topic, topic, isPrefix ? .prefixed : .literal
+                )
                 (rule.principal, rule.operation, rule.permission) = (
                     "User:\(user)", operation, .allow
                 )
@@ -282,6 +285,8 @@ import Testing
             try await allow("ada", [.write], site)
             try await allow("bob", [.write], site)
             try await allow("bob", [.write], site, topic: "a_m.proto")
+            try await allow("ada", [.write], site, topic: "b_", isPrefix: true)
+            try await allow("ada", [.write], site, topic: "c_d")
             try await site.startGateway { $0.authentication = .login }
             let head = #"{"schemaType":"PROTOBUF","schema":"syntax = 'proto3'; "#
             let (old, new) = (head + #"message M {}"}"#, head + #"message M { int32 a = 1; }"}"#)
@@ -300,6 +305,8 @@ import Testing
                 (find, ada, old, 200), (register, ada, old, 200), (latest, ada, "", 200),
                 (register, ada, new, 403), (register, bob, new, 200), (find, ada, new, 403),
                 (register, ada, new, 403), (latest, ada, "", 403), (find, ada, old, 200),
+                ("POST /subjects/b%2Fm.proto/versions", ada, old, 403),
+                ("POST /subjects/c%2Fd/versions", ada, old, 403),
             ]
             for (line, login, body, status) in cases {
                 let answer = try await site.ask(line, [login, Site.json], body, at: site.registry)

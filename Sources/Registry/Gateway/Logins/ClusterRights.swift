@@ -12,7 +12,7 @@ final class ClusterRights: Sendable {
     private enum State {
         case unknown
         case noAuthorizer
-        case rules(AccessRules, verbatim: AccessRules)
+        case rules(AccessRules, verbatim: AccessRules, named: Set<String>)
     }
 
     private static let intervalMilliseconds: Int64 = 3000
@@ -67,7 +67,9 @@ final class ClusterRights: Sendable {
                 verbatim.add(rule, id: id)
             }
         }
-        return .rules(rules, verbatim: verbatim)
+        let named = all.filter { $0.resource == .topic && $0.pattern == .literal }.compactMap(
+            \.name)
+        return .rules(rules, verbatim: verbatim, named: Set(named))
     }
 
     func waitForFirstAttempt() async { try? await firstAttempt.value }
@@ -77,10 +79,11 @@ final class ClusterRights: Sendable {
     {
         switch state.withLock({ $0 }) {
         case .noAuthorizer: return nil
-        case .rules(let rules, let verbatim):
+        case .rules(let rules, let verbatim, let named):
             let host = ClientHost(address, for: rules)
             return UserRights(
-                principal: principal, host: host, policy: policy, rules: rules, verbatim: verbatim)
+                principal: principal, host: host, policy: policy, rules: rules, verbatim: verbatim,
+                named: named)
         case .unknown:
             throw RegistryError(50301, "The gateway cannot read the ACLs. Its log says why.")
         }
@@ -95,6 +98,8 @@ struct UserRights: SubjectRights {
     let rules: AccessRules
     /// The rules for names that no topic can have, which some brokers accept.
     let verbatim: AccessRules
+    /// The topics that have a literal ACL. A prefix such as `shop_` was not written for `shop/`.
+    let named: Set<String>
 
     func allows(_ action: SubjectAction, on subject: String) -> Bool {
         let operation: AccessOperation =
@@ -105,8 +110,10 @@ struct UserRights: SubjectRights {
             case .configure: .alterConfigs
             }
         var topic = SubjectTopic.name(of: subject)
-        if verbatim.verdict(on: operation, of: principal, from: host, for: .topic(topic)) == nil {
-            topic = SubjectTopic.legalName(topic)
+        if let name = SubjectTopic.name(ofImport: subject), named.contains(name),
+            verbatim.verdict(on: operation, of: principal, from: host, for: .topic(topic)) == nil
+        {
+            topic = name
         }
         return policy.allows(operation, of: principal, from: host, .topic(topic), by: rules)
     }

@@ -12,9 +12,12 @@ enum SubjectTopic {
         return String(decoding: name.dropLast(suffix?.count ?? 0), as: UTF8.self)
     }
 
-    /// The name with `_` for each character that a topic cannot have, so that an ACL can name it.
-    static func legalName(_ name: String) -> String {
-        String(name.unicodeScalars.lazy.map { Character($0) }.map { $0.isLegalInTopic ? $0 : "_" })
+    /// The topic by which an ACL can name a Protobuf import: `_` stands for each character that a
+    /// topic cannot have. Other subjects have none, since it could be somebody's real topic.
+    static func name(ofImport subject: String) -> String? {
+        guard subject.hasSuffix(".proto") else { return nil }
+        return String(
+            subject.unicodeScalars.lazy.map { Character($0) }.map { $0.isLegalInTopic ? $0 : "_" })
     }
 }
 
@@ -48,7 +51,8 @@ extension SubjectRights {
             case .delete: "Delete"
             case .configure: "AlterConfigs"
             }
-        let topic = SubjectTopic.legalName(SubjectTopic.name(of: subject.local))
+        let topic =
+            SubjectTopic.name(ofImport: subject.local) ?? SubjectTopic.name(of: subject.local)
         throw RegistryError(
             40301,
             "User is denied operation \(operation) on the topic of subject '\(subject)', "
