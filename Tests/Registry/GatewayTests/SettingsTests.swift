@@ -71,6 +71,24 @@ struct SettingsTests {
         )
     }
 
+    @Test("a proxy starts with its serializers' settings, and does not call its own registry")
+    func namedRegistry() throws {
+        let table: [(String, String, remote: String?, warning: String)] = [
+            ("http://localhost:8081/", "", nil, ""),
+            ("https://r:1", "listeners=https://0.0.0.0:1\nhost.name=r", nil, ""),
+            ("r:8081", "host.name=r", "http://r:8081", ""),
+            ("localhost:1", "authentication.method=BASIC", "http://localhost:1", "has no login"),
+            ("r", "client.basic.auth.credentials.source=SASL_INHERIT", "http://r", "is ignored"),
+            ("r", "client.schema.registry.ssl.protocol=TLS", "http://r", "is ignored"),
+            ("", "", "", ""),
+        ]
+        for (url, more, remote, warning) in table {
+            let (settings, lines) = try parse([], file: "schema.registry.url=\(url)\n\(more)")
+            #expect(try #require(settings).remoteRegistry["schema.registry.url"] == remote)
+            #expect(warning.isEmpty ? lines.isEmpty : lines.contains(warning), "\(lines)")
+        }
+    }
+
     @Test("a mistake is named with its place, and without a secret")
     func mistakes() throws {
         let table: [([String], String, String)] = [

@@ -96,10 +96,7 @@ extension RegistryError {
         case .invalidSchema: self.init(42201, text)
         case .incompatible: self.init(409, text)
         case .notFound: self.init(error.code.flatMap { $0 / 100 == 404 ? $0 : nil } ?? 40403, text)
-        case .denied:
-            self.init(
-                40301,
-                "\(text). The gateway logs in there with schema.registry.basic.auth.user.info.")
+        case .denied: self.init(40301, "\(text). \(GatewaySettings.remoteLoginAdvice).")
         default: self.init(error.code.flatMap { $0 / 100 == 422 ? $0 : nil } ?? 50001, text)
         }
     }

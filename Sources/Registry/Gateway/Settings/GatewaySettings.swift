@@ -39,6 +39,10 @@ struct GatewaySettings: Sendable, Unprintable {
     var recordsUseSchemas = false
     /// `schema.registry.url` with its login and TLS, by the names of Confluent's serializers.
     var remoteRegistry: [String: String] = [:]
+    static let remoteLoginAdvice =
+        "Give the gateway a login for that registry in schema.registry.basic.auth.user.info. If the "
+        + "registry is a gatewayd with the same cluster and topic, you can instead replace "
+        + "schema.registry.url with records.schemas=true"
     var usesRemoteRegistry: Bool {
         remoteRegistry["schema.registry.url"]?.isEmpty == false && !records.isEmpty
             && (recordsUseSchemas || !registry.isEmpty)

@@ -1,4 +1,5 @@
 internal import ApusClient
+internal import ApusHTTP
 internal import ApusNetworking
 internal import ApusPrimitives
 
@@ -41,6 +42,35 @@ struct LoadedSettings {
                 "access.control.allow.origin: * allows nothing; list the origins by name")
         }
         if isContainer, settings.authentication == nil { waiveLogin() }
+        checkRemoteRegistry()
+    }
+
+    /// A gateway that is itself the named registry needs no login or trust store to reach it.
+    private mutating func checkRemoteRegistry() {
+        guard settings.usesRemoteRegistry else { return }
+        let remote = settings.remoteRegistry
+        let urls = ConfigurationText.list(remote["schema.registry.url"] ?? "")
+        let hasLogin =
+            urls.contains { $0.contains("@") }
+            || remote.keys.contains { $0.contains(".auth.") || $0.contains(".keystore.") }
+        if urls.contains(where: isOwnRegistry) {
+            settings.remoteRegistry = [:]
+        } else if settings.authentication == .login, !hasLogin {
+            warnings.append(
+                "schema.registry.url has no login. \(GatewaySettings.remoteLoginAdvice)")
+        }
+    }
+
+    private func isOwnRegistry(_ url: String) -> Bool {
+        guard let address = try? HTTPAddress(url), address.target == "/" else { return false }
+        let host = address.endpoint.host.lowercased()
+        let loopback = ["localhost", "127.0.0.1"]
+        return settings.registry.map(\.endpoint).contains { own in
+            var names = [own.host]
+            if loopback.contains(own.host) { names += loopback }
+            if ["0.0.0.0", "::"].contains(own.host) { names += loopback + settings.allowedHosts }
+            return own.port == address.endpoint.port && names.contains { $0.lowercased() == host }
+        }
     }
 
     /// Each of Confluent's images serves one part, on all addresses.
@@ -86,13 +116,15 @@ struct LoadedSettings {
             case "host.name", "records.host.name": settings.allowedHosts.append(value)
             case "schema.registry.url":
                 if given["records.schemas"] == nil { settings.recordsUseSchemas = true }
-                settings.remoteRegistry[key] = value
+                settings.remoteRegistry[key] = ConfigurationText.list(value)
+                    .map { $0.contains("://") ? $0 : "http://\($0)" }.joined(separator: ",")
             case _ where Self.remoteKeys.contains(key): settings.remoteRegistry[key] = value
             case "schema.registry.basic.auth.credentials.source",
                 "schema.registry.bearer.auth.credentials.source":
-                guard ["URL", "USER_INFO", "STATIC_TOKEN"].contains(value.uppercased()) else {
-                    throw GatewayKey.Expected(text: "URL, USER_INFO or STATIC_TOKEN")
-                }
+                if ["", "URL", "USER_INFO", "STATIC_TOKEN"].contains(value.uppercased()) { return }
+                warnings.append(
+                    "\(property.origin): \(property.key) is ignored, because it is not URL, "
+                        + "USER_INFO or STATIC_TOKEN")
             case "ssl.client.auth", "ssl.client.authentication":
                 let old = ["true": "required", "false": "none"]
                 settings.tls["ssl.client.auth"] = old[value.lowercased()] ?? value.lowercased()
@@ -125,8 +157,12 @@ struct LoadedSettings {
         let isOurs =
             property.origin.hasPrefix("--") || property.origin.hasPrefix(ForeignSettings.ownPrefix)
         let guards = ["read.only", "mode.mutability", "kafkastore.topic", "super.users"]
-        if isOurs || isOfClient || ForeignSettings.isProtective(key) || guards.contains(meant ?? "")
-        {
+        let mustBeKnown =
+            isOurs || isOfClient || ForeignSettings.isProtective(key)
+            || guards.contains(meant ?? "")
+        // The proxy's files pass these to Java's serializers, which have many more settings.
+        let isOfSerializer = key.hasPrefix("client.") || key.hasPrefix("producer.")
+        if mustBeKnown, !isOfSerializer {
             problems.append(line + advice)
         } else {
             warnings.append("\(line), and is ignored\(advice)")
