@@ -43,10 +43,10 @@ final class Site {
     var records: String { gateways.last?.recordsURLs.first ?? "" }
     var registry: String { gateways.last?.registryURLs.first ?? "" }
 
-    private init(broker settings: [String], client: [String: String]) throws {
+    private init(broker settings: [String], client: [String: String], port: UInt16) throws {
         broker = try TestBroker(
-            ["auto.create.topics.enable=false", "transaction.state.log.num.partitions=1"] + settings
-        )
+            ["auto.create.topics.enable=false", "transaction.state.log.num.partitions=1"]
+                + settings, port: port)
         let long = "\(HangDeadline.milliseconds * 6)"
         let timeouts = [
             "request.timeout.ms", "default.api.timeout.ms", "socket.connection.setup.timeout.ms",
@@ -59,9 +59,10 @@ final class Site {
     }
 
     static func with(
-        broker: [String] = [], client: [String: String] = [:], _ body: (Site) async throws -> Void
+        broker: [String] = [], client: [String: String] = [:], port: UInt16 = 0,
+        _ body: (Site) async throws -> Void
     ) async throws {
-        let site = try Site(broker: broker, client: client)
+        let site = try Site(broker: broker, client: client, port: port)
         var failure: (any Error)?
         do { try await body(site) } catch { failure = error }
         while !site.gateways.isEmpty { await site.stopGateway() }

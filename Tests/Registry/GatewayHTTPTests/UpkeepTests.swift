@@ -49,11 +49,10 @@ import Testing
 
     @Test("it fails when another cluster has taken the address of its own")
     func replacedCluster() async throws {
-        try await Site.with { site in
+        let port = try TestBroker.freePort()
+        try await Site.with(port: port) { site in
             try await site.startGateway { $0.watchMilliseconds = 20 }
             _ = try await site.gateways[0].kafka.cluster.identifier()
-            let port = try #require(
-                site.broker.address.split(separator: ":").last.flatMap { UInt16($0) })
             site.broker.stop()
             let other = try TestBroker(port: port)
             defer { other.stop() }
