@@ -111,6 +111,17 @@ import Testing
                     "POST /apus/decode", token, framed, at: site.registry)
                 #expect(decoded.body.contains(expected), "\(decoded.body)")
                 #expect(try await site.post([4], to: "t", token).status == 403)
+                #expect(try await site.ask("GET /subjects", token, at: site.registry).status == 403)
+                for (path, body, onlyAda) in [
+                    ("subjects", "{}", "t-value"),
+                    ("schema", #"{"subject":"t-value"}"#, #""versions":[{"version":1,"id":1}]"#),
+                    ("encode", #"{"subject":"t-value","json":"7"}"#, "AAAAAAEO"),
+                    ("encode", #"{"subject":"t-value","json":"[]"}"#, "does not fit t-value"),
+                ] {
+                    let found = try await site.ask(
+                        "POST /apus/\(path)", token, body, at: site.registry)
+                    #expect(found.body.contains(onlyAda) == (login == ada), "\(found.body)")
+                }
             }
 
             // The body of a stranger is not even asked for.

@@ -126,8 +126,8 @@ final class Admission: Sendable {
         guard let credential = tokens.withLock({ $0.credential(for: key, at: now) }) else {
             throw RegistryError.notLoggedIn("The token has expired. Log in again.")
         }
-        guard request.path == DecodeRoute.path else {
-            throw RegistryError(40301, "This token is good for \(DecodeRoute.path) only.")
+        guard ConsoleRoutes.Path(rawValue: request.path) != nil else {
+            throw RegistryError(40301, "This token is good for the console's routes only.")
         }
         return credential
     }

@@ -31,12 +31,6 @@ extension Registry: RecordSchemas {
         }
     }
 
-    func schema(guid: SchemaGUID, rights: (any SubjectRights)?) async throws(RegistryError)
-        -> RegisteredSchema
-    {
-        try await read(isFixed: true) { try parsed(try $0.entry(guid, rights: rights), in: $0) }
-    }
-
     /// - Parameter version: nil for the latest.
     func schema(subject: String, version: Int32?, rights: (any SubjectRights)?)
         async throws(RegistryError) -> RegisteredSchema
@@ -68,7 +62,7 @@ extension Registry: RecordSchemas {
         }
     }
 
-    private func parsed(_ entry: (id: SchemaID, schema: StoredSchema), in view: View)
+    func parsed(_ entry: (id: SchemaID, schema: StoredSchema), in view: View)
         throws(RegistryError) -> RegisteredSchema
     {
         RegisteredSchema(

@@ -2,12 +2,11 @@ internal import ApusJSONText
 internal import ApusPrimitives
 internal import ApusSchemas
 
-/// `POST /apus/decode`: the console sends the records that it shows, and gets their keys and values as JSON.
+/// `POST /apus/decode`: the console sends the records that it shows or searches, and gets their keys and values as JSON.
 ///
 /// The body is `{"records": [{"topic", "key", "value", "headers": [[name, value]]}]}`, all bytes in Base64. For each
 /// key and value the answer has null if it names no schema, or `{"json", "id", "type"}`, or `{"reason"}`.
 struct DecodeRoute {
-    static let path = "/apus/decode"
     private static let recordLimit = 1000
 
     private let registry: Registry
@@ -15,8 +14,9 @@ struct DecodeRoute {
     /// For all records together.
     private var budget = SchemaBudget()
     private var bytesLeft = 16 << 20
-    /// An unknown id makes the registry catch up, so each is asked for once.
-    private var missing: [SchemaIdentifier: RegistryError] = [:]
+    /// An unknown id makes the registry catch up. Once is enough, since the records are older than the request.
+    private var caughtUp: Registry.View?
+    private var failures: [SchemaIdentifier: RegistryError] = [:]
 
     init(registry: Registry, rights: (any SubjectRights)?) {
         self.registry = registry
@@ -67,20 +67,27 @@ struct DecodeRoute {
                 "type": .string(found.schema.type.rawValue),
             ]
         } catch let error as SchemaError {
-            return ["reason": .string("The data does not fit schema \(frame.identifier): \(error)")]
+            return ["reason": .string("The data does not fit \(frame.identifier): \(error)")]
         } catch let error as RegistryError where error.status < 500 {
-            missing[frame.identifier] = error
+            failures[frame.identifier] = error
             return ["reason": .string(error.message)]
         }
     }
 
-    private func schema(_ identifier: SchemaIdentifier, subject: String?) async throws
+    private mutating func schema(_ identifier: SchemaIdentifier, subject: String?) async throws
         -> RegisteredSchema
     {
-        if let error = missing[identifier] { throw error }
-        switch identifier {
-        case .id(let id): return try await registry.schema(id: id, subject: subject, rights: rights)
-        case .guid(let guid): return try await registry.schema(guid: guid, rights: rights)
+        if let error = failures[identifier] { throw error }
+        func find(in view: Registry.View) throws -> (id: SchemaID, schema: StoredSchema) {
+            switch identifier {
+            case .id(let id): try view.entry(id, near: Subject(subject ?? ""), rights: rights)
+            case .guid(let guid): try view.entry(guid, rights: rights)
+            }
+        }
+        if let caughtUp { return try registry.parsed(find(in: caughtUp), in: caughtUp) }
+        return try await registry.read(isFixed: true) { view in
+            if view.isCurrent { caughtUp = view }
+            return try registry.parsed(find(in: view), in: view)
         }
     }
 }

@@ -170,10 +170,9 @@ struct GatewayService: HTTPService {
         guard request.method == "POST" else { throw RegistryError.wrongMethod }
         switch request.path {
         case "/apus/token": complete(HTTPResponse(try serving.admission.token(for: caller)))
-        case DecodeRoute.path:
-            var route = DecodeRoute(registry: registry, rights: caller.rights)
-            complete(HTTPResponse(try await route.answer(to: request.body)))
-        default: throw RegistryError.notFound
+        default:
+            let console = ConsoleRoutes(registry: registry, rights: caller.rights)
+            complete(HTTPResponse(try await console.answer(request.path, body: request.body)))
         }
     }
 
