@@ -16,6 +16,7 @@ from urllib.parse import quote, urlsplit
 from urllib.request import Request, urlopen
 
 import console_scenarios as more
+import console_schemas as schemas
 import secure
 from browser import Browser
 from cases.security import allow
@@ -397,8 +398,10 @@ SCENARIOS = {
     more.a_list_starts_at_an_offset_a_time_or_a_partition: ([3], {}),
     more.a_search_says_what_it_understands: ([1], {}),
     more.binary_values_are_explained: ([1], {}),
-    more.records_are_decoded_by_their_schemas: ([1], {}),
-    more.records_are_decoded_with_the_rights_of_the_user: ([3], CLOSED),
+    schemas.records_are_decoded_by_their_schemas: ([1], {}),
+    schemas.records_are_decoded_with_the_rights_of_the_user: ([3], CLOSED),
+    schemas.schemas_are_compared_written_and_searched: ([1], WRITABLE),
+    schemas.schemas_stay_text_and_failures_are_explained: ([1], WRITABLE),
     more.transactions_are_listed_and_their_messages_marked: ([3], {}),
     more.messages_are_exported_whole_and_stay_text: ([1], {}),
     more.omitted_headers_are_marked: ([1], {}),
@@ -418,6 +421,7 @@ SHORT = {
     (groups_show_lag_and_move_after_a_preview, 1),
     (a_topic_is_created_written_changed_and_deleted, 1),
     (a_lost_broker_comes_first, 3),
+    (schemas.schemas_are_compared_written_and_searched, 1),
 }
 
 

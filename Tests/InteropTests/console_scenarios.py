@@ -6,21 +6,17 @@ import re
 import signal
 import struct
 import tempfile
-from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
-from urllib.request import Request, urlopen
 
-import secure
 import wire
 from cases.security import allow
 from clients import share
 from confluent_kafka import Producer, ShareConsumer
 from confluent_kafka.admin import AclOperation, ResourceType
 from definitions import API
-from gateway import JSON, Gateway, beside
 from harness import require
 from kafka import KafkaAdminClient
 from kafka import TopicPartition as Partition
@@ -72,61 +68,6 @@ def binary_values_are_explained(stage, page):
     page.open(stage.url + "#message?topic=payments&partition=0&offset=0")
     page.sees("schema id\n17", "000000  00 00 00 00 11 0a 41")
     stage.look("binary-message")
-
-
-@contextmanager
-def decoding_gateway(stage: Any, page: Any, settings: dict[str, str]) -> Iterator[Gateway]:
-    """A gateway that the console knows, and in `payments` a record with a schema and one without."""
-    broker = stage.brokers[0]
-    with Gateway(
-        beside(broker.brokerd), broker.directory / "gateway", broker.address, settings
-    ) as gateway:
-        schema = 'syntax = "proto3"; message Payment { string payer = 1; int64 cents = 2; }'
-        body = json.dumps({"schemaType": "PROTOBUF", "schema": schema}).encode()
-        # node:ours
-        headers = {
-            "Content-Type": JSON,
-            **({"Authorization": "Basic bm9kZTpvdXJz"} if settings else {}),
-        }
-        urlopen(Request(f"{gateway.url}/subjects/payments-value/versions", body, headers)).close()
-        payment = b"\0\0\0\0\1\0\x0a\x90\3<b>" + b"A" * 397 + b"\x10\x07"
-        stage.produce("payments", [payment, struct.pack(">q", 2**24)])
-        broker.stop()
-        broker.overrides["console.schema.registry.url"] = gateway.url
-        broker.start()
-        stage.url = re.findall(r"console at (https?://\S+)", broker.log_text())[-1]
-        page.open(stage.url + "#messages?topic=payments")
-        yield gateway
-
-
-def records_are_decoded_by_their_schemas(stage: Any, page: Any) -> None:
-    with decoding_gateway(stage, page, {}) as gateway:
-        page.sees('{"payer":"<b>AAA', "int64 16777216")
-        page.type("/", "AAA", "Enter")
-        page.sees("Searches see the stored bytes", "\n1 message")
-        page.open(stage.url + "#message?topic=payments&partition=0&offset=0")
-        page.sees("Protobuf, schema 1", '"cents": "7"')
-        stage.look("decoded")
-        page.open(stage.url + "#message?topic=payments&partition=0&offset=1")
-        page.sees("Not decoded: ", "16777216")
-        gateway.kill()
-        page.open(stage.url + "#messages?topic=payments")
-        page.sees("The schema registry cannot be asked", "schema id 1")
-
-
-def records_are_decoded_with_the_rights_of_the_user(stage: Any, page: Any) -> None:
-    client = secure.librdkafka(stage.brokers[0].address, "PLAIN", user="node")
-    settings = {f"kafkastore.{key}": value for key, value in client.items() if key != "log_level"}
-    settings |= {"authentication.method": "BASIC", "super.users": "User:node"}
-    allow(stage.admin, "alice", AclOperation.READ, ResourceType.TOPIC, "payments")
-    with decoding_gateway(stage, page, settings) as gateway:
-        page.sees("User")
-        page.type("alice", "Tab", "hers", "Enter")
-        page.sees('{"payer":"<b>AAA')
-        gateway.kill()
-        gateway.start()
-        page.open(stage.url + "#message?topic=payments&partition=0&offset=0")
-        page.sees("Log out, and log in again", "schema id")
 
 
 def transactions_are_listed_and_their_messages_marked(stage, page):

@@ -32,6 +32,9 @@ TEXT(apus_console_script,
      PART("groups.js")
      PART("nodes.js")
      PART("actions.js")
+     PART("differences.js")
+     PART("schemas.js")
+     PART("produce.js")
      PART("offsets.js")
      PART("navigation.js"))
 
@@ -53,6 +56,9 @@ TEXT(apus_console_script,
     __has_include("../Console/Page/groups.js") && \
     __has_include("../Console/Page/nodes.js") && \
     __has_include("../Console/Page/actions.js") && \
+    __has_include("../Console/Page/differences.js") && \
+    __has_include("../Console/Page/schemas.js") && \
+    __has_include("../Console/Page/produce.js") && \
     __has_include("../Console/Page/offsets.js") && \
     __has_include("../Console/Page/navigation.js"))
 #error "a file of the console is missing"

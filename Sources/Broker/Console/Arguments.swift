@@ -26,6 +26,15 @@ struct Arguments {
         return number
     }
 
+    /// A key or a value: text, or `{"base64"}`.
+    func contents(_ name: String) throws -> Bytes? {
+        guard let encoded = object[name]?["base64"] else { return self[name].map { Bytes($0) } }
+        guard let bytes = encoded.text.flatMap({ Base64.decode(bytes: Bytes($0)) }) else {
+            throw HTTPRefusal(.badRequest, "The \(name) is not valid Base64.")
+        }
+        return bytes
+    }
+
     func topic() throws -> String { try text("topic", limit: 249) }
 
     func filter() throws -> RecordFilter { try RecordFilter(text("search", limit: 1024)) }

@@ -47,15 +47,17 @@ package final class Console: Sendable {
     func answer(
         _ request: HTTPRequest, from address: String, reply: @escaping @Sendable (Reply) -> Void
     ) {
-        let user: String?
+        let session: Logins.Session?
         do throws(HTTPRefusal) {
             try settings.checkSource(of: request, from: address)
-            user = try admit(request, from: address)
+            session = try admit(request, from: address)
         } catch {
             return reply(Reply(error))
         }
-        let call = ConsoleCall(backend: backend, world: world, user: user, address: address) {
-            [self] in
+        let call = ConsoleCall(
+            backend: backend, world: world, user: session?.user,
+            registryToken: session?.registryToken, address: address
+        ) { [self] in
             underWay.subtract(1, ordering: .relaxed)
             reply($0)
         }
@@ -65,8 +67,9 @@ package final class Console: Sendable {
         call.inLane { [self] in try route(request, call) }
     }
 
-    /// Returns the user whose rights apply.
-    private func admit(_ request: HTTPRequest, from address: String) throws(HTTPRefusal) -> String?
+    /// Returns the session whose rights apply.
+    private func admit(_ request: HTTPRequest, from address: String) throws(HTTPRefusal) -> Logins
+        .Session?
     {
         let isPage = request.path == "/"
         guard isPage ? ["GET", "HEAD"].contains(request.method) : request.method == "POST" else {
@@ -83,7 +86,7 @@ package final class Console: Sendable {
         else {
             throw HTTPRefusal(.unauthorized, "Log in first.")
         }
-        return session.user
+        return session
     }
 
     private func route(_ request: HTTPRequest, _ call: ConsoleCall) throws {
@@ -94,17 +97,20 @@ package final class Console: Sendable {
             logins.withLock { $0.close(request.token) }
             call.reply(Reply(json: [:]))
         case "/scan":
-            try Scan(Arguments(request.body), findsSchemas: settings.registry != nil).run(call)
+            try Scan(Arguments(request.body), registry: settings.registry).run(call)
         case "/filter": call.reply(Reply(json: try Arguments(request.body).filter().explanation()))
-        case "/decode":
-            guard let registry = settings.registry else { throw HTTPRefusal.nothingHere }
-            let session = logins.withLock { $0.session(request.token, at: world.clock.monotonic()) }
-            registry.decode(request.body, token: session?.registryToken, for: call)
         case "/health": HealthCheck(call).run()
         case "/produce":
             try settings.requireWritable()
             try call.produce(Arguments(request.body))
-        default: try call.relay(request, settings)
+        default:
+            guard let registry = settings.registry,
+                let route = RegistryRelay.Route(rawValue: request.path)
+            else { return try call.relay(request, settings) }
+            if route == .encode { try settings.requireWritable() }
+            try registry.ask(route, request.body, for: call) {
+                call.reply(Reply(type: "application/json", body: try $0.get()))
+            }
         }
     }
 

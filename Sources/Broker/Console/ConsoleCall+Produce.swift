@@ -9,11 +9,11 @@ extension ConsoleCall {
     /// Writes one record: to the partition that is named, else to its key's, else to any.
     func produce(_ arguments: Arguments) throws {
         let topic = try arguments.topic()
-        let key = arguments["key"].map { Bytes($0) }
+        let key = try arguments.contents("key")
         let named: Int? = arguments["partition"] == nil ? nil : try arguments.number("partition")
         var builder = RecordBatchBuilder()
         builder.append(
-            timestamp: world.clock.wall(), key: key, value: arguments["value"].map { Bytes($0) },
+            timestamp: world.clock.wall(), key: key, value: try arguments.contents("value"),
             headers: try arguments.headers())
         let batch = try builder.build()
 

@@ -1,6 +1,7 @@
 internal import ApusHTTP
 internal import ApusNetworking
 internal import ApusPrimitives
+internal import ApusSecurity
 internal import ApusWireProtocol
 
 /// An admitted request: who asks, and where the answer goes.
@@ -8,6 +9,8 @@ struct ConsoleCall: Sendable {
     let backend: any ConsoleBackend
     let world: World
     let user: String?
+    /// What the schema registry knows the user by.
+    let registryToken: Secret?
     let address: String
     let reply: @Sendable (Reply) -> Void
 

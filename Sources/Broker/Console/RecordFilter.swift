@@ -46,6 +46,9 @@ struct RecordFilter: Sendable {
         return ["terms": .array(terms.map { .string($0.meaning) })]
     }
 
+    /// Whether any term looks at the key or the value.
+    var readsContents: Bool { terms.contains { if case .header = $0 { false } else { true } } }
+
     func matches(_ record: Record) -> Bool {
         lazy var document = record.value.flatMap {
             $0.count > Self.jsonBytes ? nil : try? JSONValue($0, limits: .forgiving)

@@ -20,6 +20,10 @@ struct Scan: Sendable {
     static let headerLimit = 1000
     /// No further match is added to an export's step after so many bytes of matches.
     static let exportBytes = 1 << 20
+    /// A step ends when so many records wait to be decoded, which is what the gateway takes at once.
+    static let decodeLimit = 1000
+    /// The same in bytes. Their JSON is many times as long, and has to fit in one reply.
+    static let decodeBytes = 128 << 10
 
     /// How long a step waits for records that are not at hand. It is less than a request to another broker may take.
     static let waitMilliseconds: Int32 = 5000
@@ -48,6 +52,7 @@ struct Scan: Sendable {
         let outcome: Outcome?
         /// How many headers the record has lost to `headerLimit`.
         let omittedHeaders: Int
+        let size: Int
     }
 
     private struct Findings {
@@ -57,8 +62,18 @@ struct Scan: Sendable {
         var bytes = 0
         var matchedBytes = 0
         var skippedBatches = 0
-        /// The step has all the matches that it returns, and `next` follows the last one.
+        /// The step takes no more records, and `next` follows the last one.
         var isFull = false
+        /// The records from the first one that has to be decoded. The filter has not seen them yet.
+        var waiting: [(match: Match, framed: JSONValue)] = []
+        var waitingBytes = 0
+        /// Why a record that names a schema was searched as bytes.
+        var undecoded: String?
+
+        mutating func stop(after match: Match) {
+            // This cannot overflow, because the offset is below the step's end.
+            (next, isFull) = (Offset(match.record.offset.rawValue + 1), true)
+        }
     }
 
     private let leader: BrokerID
@@ -68,19 +83,21 @@ struct Scan: Sendable {
     private let end: Offset
     private let filter: RecordFilter
     private let mode: Mode
-    private let findsSchemas: Bool
+    private let registry: RegistryRelay?
+    /// Whether the filter sees records as the gateway decodes them.
+    private let decodes: Bool
 
     private var isWhole: Bool { mode == .whole || mode == .export }
 
-    /// - Parameter findsSchemas: whether the page can have records decoded.
-    init(_ arguments: Arguments, findsSchemas: Bool) throws {
-        self.findsSchemas = findsSchemas
+    init(_ arguments: Arguments, registry: RegistryRelay?) throws {
+        self.registry = registry
         leader = BrokerID(try arguments.number("leader") as Int32)
         topic = try arguments.topic()
         partition = try arguments.number("partition")
         start = Offset(try arguments.number("from") as Int64)
         end = Offset(try arguments.number("to") as Int64)
         filter = try arguments.filter()
+        decodes = registry != nil && arguments["decoded"] == "true" && filter.readsContents
         let name = arguments["mode"] ?? (arguments["whole"] == nil ? "newest" : "whole")
         guard let mode = Mode(rawValue: name) else {
             throw HTTPRefusal(.badRequest, "The mode must be newest, oldest, whole or export.")
@@ -112,7 +129,33 @@ struct Scan: Sendable {
             })
         var found = try search(bytes, aborted: isCommitted ? aborted : nil)
         if bytes.isEmpty, start.rawValue >= data.highWatermark { found.next = end }
-        call.reply(Reply(json: json(found)))
+        guard let registry, !found.waiting.isEmpty else {
+            return call.reply(Reply(json: json(found)))
+        }
+        let request: JSONValue = ["records": .array(found.waiting.map(\.framed))]
+        try registry.ask(.decode, request.bytes(), for: call) { [found] in
+            call.reply(Reply(json: json(searchWaiting(in: found, decoded: $0))))
+        }
+    }
+
+    /// If the gateway fails, the stored bytes are searched.
+    private func searchWaiting(in given: Findings, decoded: Result<Bytes, HTTPRefusal>) -> Findings
+    {
+        var found = given
+        var responses = (try? JSONValue(decoded.get()))?["records"]?.elements?[...] ?? []
+        if case .failure(let refusal) = decoded {
+            found.undecoded = refusal.sentence
+        } else if responses.count != found.waiting.count {
+            (responses, found.undecoded) = ([], "The schema registry's response cannot be read.")
+        }
+        found.isFull = false
+        for (match, _) in given.waiting where !found.isFull {
+            let shown = match.record.decoded(as: responses.popFirst(), failure: &found.undecoded)
+            if filter.matches(shown) { add(match, to: &found) }
+        }
+        // A skipped batch comes last, so a later step reports it.
+        if found.isFull { found.skippedBatches = 0 }
+        return found
     }
 
     private func fetch(
@@ -175,7 +218,7 @@ struct Scan: Sendable {
         var records = try batch.records(decompressionLimit: Self.batchBytes)
         found.bytes += records.bytesLeft
         var bytesLeft = records.bytesLeft
-        while let place = try records.nextPlace(), place.offset < end {
+        while !found.isFull, let place = try records.nextPlace(), place.offset < end {
             let size = bytesLeft - records.bytesLeft
             bytesLeft -= size
             if place.offset < start { continue }
@@ -185,18 +228,36 @@ struct Scan: Sendable {
                 offset: place.offset, timestamp: place.timestamp,
                 key: records.bytes(at: place.key), value: records.bytes(at: place.value),
                 headers: omitted > 0 ? [] : try records.headers(of: place))
-            guard filter.matches(record) else { continue }
-            found.matches.append(Match(record: record, outcome: outcome, omittedHeaders: omitted))
-            found.matchedBytes += size
-            if mode == .newest {
-                if found.matches.count > Self.matchLimit { found.matches.removeFirst() }
-            } else if mode == .whole || found.matches.count == Self.matchLimit
-                || (mode == .export && found.matchedBytes >= Self.exportBytes)
-            {
-                // This cannot overflow, because the offset is below `end`.
-                (found.next, found.isFull) = (Offset(place.offset.rawValue + 1), true)
-                return
-            }
+            let match = Match(record: record, outcome: outcome, omittedHeaders: omitted, size: size)
+            if decodes, holdForDecoding(match, in: &found) { continue }
+            if filter.matches(record) { add(match, to: &found) }
+        }
+    }
+
+    /// Returns false if the record can be searched at once.
+    private func holdForDecoding(_ match: Match, in found: inout Findings) -> Bool {
+        let framed = FramedRecord(match.record, topic: topic)
+        if framed.isTooLong {
+            found.undecoded = "A key or a value is over \(FramedRecord.partLimit >> 10) KiB."
+        }
+        if framed.json.isNull, found.waiting.isEmpty { return false }
+        found.waiting.append((match, framed.json))
+        found.waitingBytes += match.size
+        if found.waiting.count == Self.decodeLimit || found.waitingBytes >= Self.decodeBytes {
+            found.stop(after: match)
+        }
+        return true
+    }
+
+    private func add(_ match: Match, to found: inout Findings) {
+        found.matches.append(match)
+        found.matchedBytes += match.size
+        if mode == .newest {
+            if found.matches.count > Self.matchLimit { found.matches.removeFirst() }
+        } else if mode == .whole || found.matches.count == Self.matchLimit
+            || (mode == .export && found.matchedBytes >= Self.exportBytes)
+        {
+            found.stop(after: match)
         }
     }
 
@@ -206,6 +267,7 @@ struct Scan: Sendable {
             "next": .string("\(min(found.next, end))"), "bytes": .string("\(found.bytes)"),
             "firstTime": .string(found.firstTime?.description ?? ""),
             "skipped": .string("\(found.skippedBatches)"), "messages": .array(messages),
+            "undecoded": .optional(found.undecoded),
         ]
     }
 
@@ -215,39 +277,18 @@ struct Scan: Sendable {
         let headers = (isWhole ? record.headers : []).map {
             JSONValue.array([json($0.key, limit: 256), json($0.value, limit: 4096)])
         }
+        let partLimit = isWhole ? FramedRecord.partLimit : 16 << 10
+        let framed =
+            registry == nil || mode == .export
+            ? nil : FramedRecord(record, topic: topic, limit: partLimit)
+        let plain = (framed?.plainParts ?? []).map(JSONValue.string)
         return [
             "offset": .string("\(record.offset)"), "time": .string("\(record.timestamp)"),
             "transaction": .optional(outcome?.rawValue), "key": json(record.key, limit: limit),
             "value": json(record.value, limit: limit), "headers": .array(headers),
             "omittedHeaders": .string("\(match.omittedHeaders)"),
-            "framed": findsSchemas && mode != .export ? framed(record) : .null,
+            "framed": framed?.json ?? .null, "plain": .array(plain),
         ]
-    }
-
-    /// The record as the gateway decodes it: with only the parts that may name a schema, and those in
-    /// full. Null if there are none.
-    private func framed(_ record: Record) -> JSONValue {
-        // Two parts in Base64 must fit in one request of the page.
-        let limit = isWhole ? 350 << 10 : 16 << 10
-        func base64(_ bytes: Bytes) -> JSONValue { .string(Base64.encode(bytes.array)) }
-        var found: JSONMembers = [:]
-        var headers: [JSONValue] = []
-        for (name, data) in [("key", record.key), ("value", record.value)] {
-            guard let data, data.count <= limit else { continue }
-            let headerName = Bytes("__\(name)_schema_id")
-            if let id = record.headers.last(where: { $0.key == headerName })?.value,
-                id.count <= 1024
-            {
-                headers.append([base64(headerName), base64(id)])
-            } else if data.count < 5 || data[0] > 1 {
-                continue
-            }
-            found[name] = base64(data)
-        }
-        if found.isEmpty { return .null }
-        found["topic"] = .string(topic)
-        found["headers"] = .array(headers)
-        return .object(found)
     }
 
     /// Contents travel as Base64, since they need not be text.

@@ -156,47 +156,6 @@ const deleteGroup = ({ name, coordinator }) =>
     'groups',
   );
 
-/** Reads one header a line, as NAME=VALUE. @param {string} typed */
-const parseHeaders = typed =>
-  typed.split(/\r?\n/).filter(Boolean).map(line => /^([^=]+)=(.*)$/s.exec(line)?.slice(1));
-
-/** @param {string} topic */
-function produce(topic) {
-  /** @param {Fields} values */
-  function command({ key, value, headers, partition }) {
-    let separator = ':';
-    for (let n = 0; (key + separator).indexOf(separator) < key.length; n++) separator = `<${n}>`;
-    return (
-      `printf '%s\\n' ${quoted(key ? key + separator + value : value)} | ` +
-      apus(
-        'produce',
-        named('topic', topic),
-        option('--key-separator', key && separator),
-        parseHeaders(headers).flatMap(pair => (pair ? [`--header=${pair.join('=')}`] : [])),
-        option('--partition', partition),
-      )
-    );
-  }
-  offer(
-    `Produce to ${topic}`,
-    'Produce',
-    [
-      field('Key', 'key', { placeholder: 'none' }),
-      field('Value', 'value'),
-      field('Headers', 'headers', { placeholder: 'name=value, one a line', rows: 2 }, 'textarea'),
-      field('Partition', 'partition', { ...positive, pattern: '[0-9]+', placeholder: 'by key' }),
-    ],
-    command,
-    async v => {
-      const headers = parseHeaders(v.headers);
-      if (headers.includes(undefined)) throw Error('Write each header as name=value.');
-      const [key, partition] = [v.key || null, v.partition || null];
-      const place = await call('produce', { topic, partition, key, value: v.value, headers });
-      return address('message', { topic, ...place });
-    },
-  );
-}
-
 /**
  * @param {{ type: number, name: string }} owner
  * @param {Decoded} setting

@@ -98,7 +98,7 @@ function detailed(part) {
   const { json, id, type, reason } = part.decoded ?? {};
   if (json != null) {
     const raw = el('details', el('summary', 'Bytes'), el('pre.dump', hexDump(bytes)));
-    return [note(`${schemaTypes[type] ?? type}, schema ${id}`), el('pre', indented(json)), raw];
+    return [note(`${schemaType(type)}, schema ${id}`), el('pre', indented(json)), raw];
   }
   const failure = reason && note(`Not decoded: ${reason}`);
   if (decoded != null) return [failure, el('pre', indented(decoded)), rest];
@@ -106,8 +106,8 @@ function detailed(part) {
   return [failure, facts(Object.fromEntries(readings(bytes))), dump, rest];
 }
 
-/** @type {Record<string, string>} */
-const schemaTypes = { AVRO: 'Avro', PROTOBUF: 'Protobuf', JSON: 'JSON Schema' };
+/** @type {Side[]} */
+const sides = ['key', 'value'];
 
 /**
  * Has the schema registry decode the keys and values that name a schema. If it fails, they stay
@@ -126,8 +126,10 @@ async function decodeMessages(messages) {
     }
     const { records } = await call('decode', { records: batch.map(m => m.framed) });
     for (const [index, m] of batch.entries()) {
-      if (m.key) m.key.decoded = records[index].key;
-      if (m.value) m.value.decoded = records[index].value;
+      for (const side of sides.filter(name => name in m.framed)) {
+        m[side].decoded = records[index][side];
+        if (!m[side].decoded) m.plain.push(side);
+      }
       m.framed = null;
     }
   }

@@ -203,6 +203,8 @@ function form(submit, ...content) {
     fill(problem);
     const values = valuesOf(/** @type {HTMLFormElement} */ (event.target));
     await submit(values).catch(error => fill(problem, error.message));
+    // A long dialog scrolls, and the problem is at its end.
+    problem.scrollIntoView({ block: 'nearest' });
     isBusy = false;
   }
   return el('form.fields', { onsubmit }, content, problem);

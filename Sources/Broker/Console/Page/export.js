@@ -12,10 +12,9 @@ const isTruncated = message =>
 /**
  * Reads the messages again, because the list has only their beginnings and no headers.
  * @param {Message[]} listed
- * @param {string} search
  * @param {() => boolean} isWanted
  */
-async function readInFull(listed, search, isWanted) {
+async function readInFull(listed, isWanted) {
   const partitions = await partitionsOf(listed[0].topic);
   /** @type {Map<Message, Message>} */
   const read = new Map();
@@ -25,7 +24,7 @@ async function readInFull(listed, search, isWanted) {
     const to = left[0].offset + 1n;
     while (left.length && isWanted()) {
       const from = left.at(-1).offset;
-      const found = await scan(partitions[index], { from, to, search, mode: 'export' });
+      const found = await scan(partitions[index], { from, to, mode: 'export' });
       while (left.at(-1)?.offset < BigInt(found.next)) {
         const wanted = left.pop();
         const message = found.messages.find(m => m.offset === wanted.offset);
@@ -84,12 +83,12 @@ const csvLines = messages =>
   [Object.keys(csvColumns), ...messages.map(m => Object.values(csvColumns).map(cell => cell(m)))]
     .map(row => row.map(csvCell).join(',') + '\r\n');
 
-/** @param {string} topic @param {Message[]} listed @param {string} search */
-function offerExport(topic, listed, search) {
+/** @param {string} topic @param {Message[]} listed */
+function offerExport(topic, listed) {
   const formats = [new Option('JSON lines', 'jsonl'), new Option('CSV', 'csv')];
   const content = form(
     async ({ format }) => {
-      const messages = await readInFull(listed, search, () => content.isConnected);
+      const messages = await readInFull(listed, () => content.isConnected);
       if (!content.isConnected) return;
       // In the order in which they would have to be produced again.
       messages.sort((a, b) => a.index - b.index || compare(a.offset, b.offset));

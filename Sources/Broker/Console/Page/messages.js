@@ -8,14 +8,18 @@ const outcomes = {
 const outcomeBadge = ({ transaction }) =>
   transaction && badge(transaction, transaction === 'aborted' ? 'bad' : 'warn');
 
-/** @type {Record<string, (m: Message) => Content>} */
-const messageColumns = {
+/** @type {(schemas: TopicSchemas) => Record<string, (m: Message) => Content>} */
+const messageColumns = schemas => ({
   'Time (UTC).wide.tight.note': m => time(m.time),
   'Part.number.tight': m => m.index,
   'Offset.number.tight': m => messageLink(m, m.offset),
-  'Key.code.key': m => readable(m.key),
-  'Value.code.rest': m => [m.transaction && [outcomeBadge(m), ' '], readable(m.value)],
-};
+  'Key.code.key': m => [schemaBadge(m, 'key', schemas), readable(m.key)],
+  'Value.code.rest': m => [
+    m.transaction && [outcomeBadge(m), ' '],
+    schemaBadge(m, 'value', schemas),
+    readable(m.value),
+  ],
+});
 
 /**
  * The partitions of a topic, or the one that was typed. Reports those that cannot be read.
@@ -81,8 +85,11 @@ async function messagesView(view, fields) {
   const isWanted = () => view.isConnected;
   const live = el('input', { type: 'checkbox', id: 'live' });
   const [meaning, content, status] = [note(), el('div'), el('p.note', { role: 'status' })];
+  const [subjects, caveat] = [note(), el('p.warn')];
+  /** @type {TopicSchemas} */
+  let schemas = {};
   const more = el('button', { hidden: true, onclick: () => run(proceed).catch(report) });
-  const save = button('Export', () => offerExport(topic, [...search.found], terms));
+  const save = button('Export', () => offerExport(topic, [...search.found]));
   save.hidden = true;
   /** @type {Search} */
   let search;
@@ -99,7 +106,9 @@ async function messagesView(view, fields) {
 
   function draw() {
     if (!from) search.found.sort((a, b) => compare(b.time, a.time));
-    redraw(content, table(search.found, messageColumns, 'No messages found.'));
+    redraw(content, table(search.found, messageColumns(schemas), 'No messages found.'));
+    const { undecoded } = search;
+    fill(caveat, undecoded && `Some messages were searched as stored bytes. ${undecoded}`);
     const order = from ? 'oldest first' : 'newest first';
     const state = search.wasCut ? 'paused' : search.hasMore ? order : 'that is all';
     const listed = counted(search.found.length, 'message');
@@ -119,8 +128,7 @@ async function messagesView(view, fields) {
   }
   async function begin() {
     const understood = terms ? (await call('filter', { search: terms })).terms : [];
-    const caveat = page.decodes === 'true' && ' Searches see the stored bytes, not decoded records.';
-    if (understood.length) fill(meaning, `Finds ${understood.join(', and ')}.`, caveat);
+    if (understood.length) fill(meaning, `Finds ${understood.join(', and ')}.`);
     const partitions = await chosenPartitions(topic, partition);
     if (from) await startAt(partitions, from);
     noteEnds(partitions);
@@ -139,6 +147,7 @@ async function messagesView(view, fields) {
     // Start over at the end rather than show a list with a gap, or one that only grows.
     if (fresh.hasMore || search.found.length > 500) return begin();
     noteEnds(partitions);
+    search.undecoded ??= fresh.undecoded;
     search.found.unshift(...fresh.found);
     draw();
     await decodeListed();
@@ -147,13 +156,19 @@ async function messagesView(view, fields) {
     view,
     topicHeading(topic, 'messages', save, action('Produce', () => produce(topic))),
     searchForm(fields, !from && el('label', live, ' Live')),
+    subjects,
     meaning,
+    caveat,
     content,
     status,
     more,
   );
   // A topic that was just created may not have reached this broker yet.
   repeat(view, () => run(follow), 1000, () => live.checked || !search);
+  // The list does not wait for the registry. If that fails, decoding reports it.
+  schemas = await topicSchemas(topic).catch(() => ({}));
+  fill(subjects, schemaLinks(schemas));
+  await run(async () => search && draw());
 }
 
 /** @param {HTMLElement} view @param {Fields} fields */
@@ -176,9 +191,10 @@ async function messageView(view, { topic, partition, offset }) {
   }
   if (!message) return fill(view, title, el('p.empty', 'No message has been written here yet.'));
   await decodeMessages([message]).catch(error => view.isConnected && report(error));
-  /** @param {string} name @param {Part} data */
-  const part = (name, data) => [
-    el('h2', name, ' ', data && el('span.note', size(Number(data.size)))),
+  const [subjects, badges] = [note(), { key: el('span'), value: el('span') }];
+  /** @param {string} name @param {Side} side */
+  const part = (name, side, data = message[side]) => [
+    el('h2', name, ' ', badges[side], data && el('span.note', size(Number(data.size)))),
     detailed(data),
   ];
   fill(
@@ -192,8 +208,9 @@ async function messageView(view, { topic, partition, offset }) {
       'Time (UTC)': time(message.time),
       Next: messageLink(p, message.offset + 1n),
     }),
-    part('Key', message.key),
-    part('Value', message.value),
+    subjects,
+    part('Key', 'key'),
+    part('Value', 'value'),
     el('h2', 'Headers'),
     table(
       message.headers,
@@ -203,4 +220,7 @@ async function messageView(view, { topic, partition, offset }) {
         : 'None.',
     ),
   );
+  const schemas = await topicSchemas(topic).catch(() => ({}));
+  fill(subjects, schemaLinks(schemas));
+  for (const side of sides) fill(badges[side], schemaBadge(message, side, schemas));
 }

@@ -1,6 +1,13 @@
 // Addresses, the login and the keyboard. The script starts at the end of this file.
 
-const sections = ['topics', 'groups', 'brokers', 'settings'];
+// By the key that goes there.
+const sections = {
+  t: 'topics',
+  g: 'groups',
+  ...(hasRegistry && { c: 'schemas' }),
+  b: 'brokers',
+  s: 'settings',
+};
 const views = new Map(
   Object.entries({
     topics: topicsView,
@@ -9,6 +16,8 @@ const views = new Map(
     partitions: partitionsView,
     groups: groupsView,
     group: groupView,
+    schemas: schemasView,
+    schema: schemaView,
     brokers: brokersView,
     controllers: controllersView,
     reassignments: reassignmentsView,
@@ -87,7 +96,8 @@ async function show() {
   const [path, query] = location.hash.slice(1).split('?');
   const name = views.has(path) ? path : 'topics';
   const fields = Object.fromEntries(new URLSearchParams(query));
-  const section = name === 'group' ? 'groups' : clusterViews.includes(name) ? 'brokers' : name;
+  const list = { group: 'groups', schema: 'schemas' }[name];
+  const section = list ?? (clusterViews.includes(name) ? 'brokers' : name);
   const view = el('main');
   closeDialog();
   report(null);
@@ -97,7 +107,7 @@ async function show() {
     find('header'),
     el('b', 'Apus'),
     !mustLogIn() && [
-      tabs(sections, fields.topic ? 'topics' : section),
+      tabs(Object.values(sections), fields.topic ? 'topics' : section),
       !isWritable && badge('read-only', 'note.wide'),
       page.login && button('Log out', () => call('logout').then(forgetSession, report)),
       el('button.wide', { onclick: help, ariaLabel: 'Keys' }, '?'),
@@ -132,7 +142,7 @@ const keys = {
   u: ['Back', () => history.back()],
   f: ['Follow new messages', () => find('#live')?.click()],
   ...Object.fromEntries(
-    sections.map(name => [name[0], [`Go to ${name}`, () => go(address(name))]]),
+    Object.entries(sections).map(([key, name]) => [key, [`Go to ${name}`, () => go(address(name))]]),
   ),
   Escape: ['Leave a field or a dialog', () => find(':focus')?.blur()],
   '?': ['This list', help],

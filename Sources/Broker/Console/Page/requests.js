@@ -1,6 +1,7 @@
 // Requests to the console.
 
 const page = document.body.dataset;
+const hasRegistry = page.decodes === 'true';
 
 // Browsers keep six connections to a host, and fail when thousands of requests wait for them.
 /** @type {((value?: unknown) => void)[]} */

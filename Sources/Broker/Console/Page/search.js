@@ -7,7 +7,7 @@ const pageLength = 50;
  * One step. It may end where it began, if the records are still on their way from the bucket.
  * @param {Partition} p
  * @param {object} fields
- * @returns {Promise<{ next: string, bytes: string, firstTime: string, messages: Message[] }>}
+ * @returns {Promise<Step>}
  */
 async function scan(p, fields) {
   const { topic, index, leader } = p;
@@ -16,6 +16,7 @@ async function scan(p, fields) {
     partition: index,
     leader,
     search: '',
+    decoded: true,
     ...fields,
   });
   found.messages = found.messages.map((/** @type {Decoded} */ m) => ({
@@ -62,7 +63,7 @@ class BackwardCursor {
     return this.matches.at(-1)?.time ?? this.reached;
   }
 
-  /** One request. Returns the number of bytes that it searched. @param {string} search */
+  /** One request. @param {string} search */
   async step(search) {
     const to = this.searchedFrom,
       from = larger(this.partition.start, to - this.span);
@@ -82,7 +83,7 @@ class BackwardCursor {
       this.matches = open.matches;
       this.window = null;
     }
-    return Number(found.bytes);
+    return found;
   }
 }
 
@@ -113,7 +114,7 @@ class ForwardCursor {
     this.next = BigInt(found.next);
     this.matches = found.messages.reverse();
     if (found.firstTime) this.reached = this.matches[0]?.time ?? BigInt(found.firstTime);
-    return Number(found.bytes);
+    return found;
   }
 }
 
@@ -122,6 +123,8 @@ class Search {
   /** @type {Message[]} */
   found = [];
   bytes = 0;
+  /** Why messages with a schema were searched as bytes, if any were. @type {string} */
+  undecoded = null;
 
   /** @param {(BackwardCursor | ForwardCursor)[]} cursors @param {string} terms */
   constructor(cursors, terms) {
@@ -148,7 +151,11 @@ class Search {
       const next = open.reduce((a, b) => (b.rank > a.rank ? b : a));
       if (next.matches.length) this.found.push(next.matches.pop());
       else if (performance.now() > deadline || this.bytes >= byteLimit) this.wasCut = true;
-      else this.bytes += await next.step(this.terms);
+      else {
+        const step = await next.step(this.terms);
+        this.bytes += Number(step.bytes);
+        this.undecoded ??= step.undecoded;
+      }
     }
   }
 }

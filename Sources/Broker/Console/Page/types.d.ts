@@ -99,6 +99,41 @@ interface Message extends Partition {
   omittedHeaders: number;
   /** What to send to the schema registry. Null if no part names a schema, and once it is decoded. */
   framed: object | null;
+  /** The parts that name no schema. Empty without a schema registry. */
+  plain: Side[];
+}
+
+/** What one step of a search found. */
+interface Step {
+  next: string;
+  bytes: string;
+  firstTime: string;
+  messages: Message[];
+  undecoded: string | null;
+}
+
+type Side = 'key' | 'value';
+type TopicSchemas = { [side in Side]?: Schema | null };
+
+/** A subject with its latest version. */
+interface Subject {
+  name: string;
+  version: number;
+  id: number;
+  type: string;
+  /** Null if the user may read the schema only because another one refers to it. */
+  level: string | null;
+}
+
+/** One version of a subject. */
+interface Schema extends Omit<Subject, 'name'> {
+  subject: string;
+  schema: string;
+  references?: { name: string; subject: string; version: number }[];
+  metadata?: object;
+  ruleSet?: object;
+  /** All that the user may read, oldest first. */
+  versions: { version: number; id: number }[];
 }
 
 interface Finding {
