@@ -52,6 +52,7 @@ package final class ParsedSchema: Sendable {
     // These are computed on each access. `SchemaFormat` says what they are.
     package var printed: String { format.printed }
     package var normalized: String { format.normalized }
+    package var identityForm: String { format.identityForm }
     package var lookupForm: String { format.lookupForm }
     package var serialized: String? { format.serialized }
     package var name: String? { format.name }

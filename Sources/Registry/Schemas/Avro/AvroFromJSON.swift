@@ -15,6 +15,9 @@ struct AvroFromJSON {
     }
 
     var budget: SchemaBudget
+    /// Whether to accept the scalars that Java's reader accepts in a default. The values are then
+    /// not for use.
+    fileprivate var judgesLikeJava = false
     private let schema: AvroSchema
     private var style: Style
 
@@ -37,13 +40,22 @@ struct AvroFromJSON {
 
     /// nil if the field has no default, or one that does not fit.
     mutating func defaultValue(of field: AvroField, depth: Int) throws -> AvroValue? {
-        guard let json = field.defaultValue else { return nil }
+        guard let json = defaultJSON(of: field) else { return nil }
         let outer = exchange(&style, with: .fieldDefault)
         defer { style = outer }
         do { return try value(json, as: field.type, depth: depth) } catch {
             try dismiss(error)
             return nil
         }
+    }
+
+    private func defaultJSON(of field: AvroField) -> JSONValue? {
+        let json = schema.defaultJSON(of: field)
+        // Java reads "NaN" and the infinities only if they are a field's whole default.
+        guard judgesLikeJava, schema[field.type].isFloatingPoint, let text = json?.text,
+            Self.special[text] != nil
+        else { return json }
+        return .number("0")
     }
 
     /// Goes on after a value that does not fit, but not after a limit.
@@ -117,7 +129,7 @@ struct AvroFromJSON {
         guard position < record.parts.fields.count else { return nil }
         let field = record.parts.fields[position]
         if let member = json[field.name] { return (member, field.type) }
-        if let value = field.defaultValue {
+        if let value = defaultJSON(of: field) {
             style = .fieldDefault
             return (value, field.type)
         }
@@ -218,6 +230,11 @@ struct AvroFromJSON {
     }
 
     private func scalar(_ json: JSONValue, _ type: AvroType) -> AvroValue? {
+        if judgesLikeJava {
+            // Java pads or truncates bytes, and takes no number for a decimal.
+            if type.kind == .bytes || type.kind == .fixed { return json.text.map { _ in .null } }
+            if type.isFloatingPoint { return json.numberText.map { _ in .null } }
+        }
         switch (type.kind, json) {
         case (.null, .null): return .null
         case (.boolean, .bool(let flag)): return .boolean(flag)
@@ -236,7 +253,11 @@ struct AvroFromJSON {
         case (.bytes, .number(let text)), (.fixed, .number(let text)):
             return AvroDecimal(text)?.bytes(as: type).map(AvroValue.bytes)
         case (.bytes, .string(let text)), (.fixed, .string(let text)):
-            if style == .bare, type.couldTakeForNumber(text) { return nil }
+            if style != .fieldDefault,
+                type.couldTakeForNumber(text, style == .bare ? .bare : .wrapped)
+            {
+                return nil
+            }
             if type.logical == .uuid, let id = SchemaGUID(text: text) {
                 return .bytes(Bytes(id.bytes))
             }
@@ -263,7 +284,10 @@ struct AvroFromJSON {
         case (.union, _): wanted = "one of \(labels(of: type))"
         case (_, .decimal(let precision, let scale)?):
             wanted = "a decimal of precision \(precision) and scale \(scale)"
-            if style == .bare, json.text != nil { wanted += ", without quotes" }
+            if json.text != nil { wanted += ", without quotes" }
+            if style == .wrapped, let text = json.text, type.couldTakeForNumber(text, .wrapped) {
+                wanted += #" (if these are its bytes, put \u0000 before them)"#
+            }
         case (.enumeration, _):
             let symbols = type.parts.symbols.prefix(20).joined(separator: ", ").abridged
             wanted = "a symbol of \(wanted) (\(symbols))"
@@ -283,7 +307,20 @@ extension AvroSchema {
     package func defaultValue(of field: AvroField, budget: inout SchemaBudget) throws(SchemaError)
         -> AvroValue?
     {
+        try defaultValue(of: field, likeJava: false, &budget)
+    }
+
+    /// Whether a field has a default that Java's reader can use. It decides compatibility.
+    func hasValidDefault(_ field: AvroField, budget: inout SchemaBudget) throws(SchemaError) -> Bool
+    {
+        try defaultValue(of: field, likeJava: true, &budget) != nil
+    }
+
+    private func defaultValue(of field: AvroField, likeJava: Bool, _ budget: inout SchemaBudget)
+        throws(SchemaError) -> AvroValue?
+    {
         var input = AvroFromJSON(self, .fieldDefault, budget)
+        input.judgesLikeJava = likeJava
         defer { budget = input.budget }
         do { return try input.defaultValue(of: field, depth: 0) } catch {
             throw SchemaError(wrapping: error, as: .invalidData)

@@ -107,7 +107,9 @@ struct AvroParser {
         for json in list {
             let (name, members, written) = try head(ofField: json)
             do {
-                fields.append(try field(name, of: type(written, in: namespace), members))
+                // As an argument of `field`, this call would copy the whole table for each field.
+                let type = try type(written, in: namespace)
+                fields.append(try field(name, of: type, members))
             } catch {
                 throw error.within(name)
             }
@@ -231,17 +233,11 @@ struct AvroParser {
 
     /// Like Java, this allows the letters of any script, and any namespace.
     private mutating func check(_ name: String, _ what: String) throws(SchemaError) {
-        guard let first = name.unicodeScalars.first else { throw invalid("a \(what) is empty") }
+        if name.isEmpty { throw invalid("a \(what) is empty") }
         guard name.utf8.count <= Self.longestName else {
             throw SchemaError(.tooLarge, "a \(what) has more than \(Self.longestName) bytes")
         }
-        let isPlain = name.unicodeScalars.allSatisfy { scalar in
-            switch scalar {
-            case "a"..."z", "A"..."Z", "0"..."9", "_": true
-            default: !scalar.isASCII && scalar.properties.isAlphabetic
-            }
-        }
-        guard flaw == nil, !isPlain || ("0"..."9").contains(first) else { return }
+        guard flaw == nil, !AvroName.isAllowed(name) else { return }
         flaw = invalid(
             "the \(what) '\(name.abridged)' may have only letters, digits and _, and no digit first"
         )

@@ -147,26 +147,36 @@ struct AvroPlanner {
                     position, step(fields[source].type, field.type, field: field.name)
                 )
                 template.append(.null)
-            } else if let value = try reader.defaultValue(of: field, budget: &budget) {
-                template.append(value)
-            } else {
-                let step = failWithoutDefault(field)
-                failure = failure ?? step
+                continue
             }
+            let value = try reader.defaultValue(of: field, budget: &budget)
+            let step = try checkDefault(of: field, value)
+            // Our reader also uses some defaults that others cannot.
+            if let value { template.append(value) } else { failure = failure ?? step }
         }
         return failure
             ?? .record(AvroPlan.RecordStep(written: written, targets: targets, template: template))
     }
 
-    private mutating func failWithoutDefault(_ field: AvroField) -> Step {
+    /// Notes the problem of a field that the writer lacks. There always is one if `value` is nil.
+    private mutating func checkDefault(of field: AvroField, _ value: AvroValue?)
+        throws(SchemaError) -> Step?
+    {
         let subject = "the field '\(field.name.abridged)' is missing in \(options.writer)"
-        guard field.defaultValue == nil else {
-            // Other registries do not check defaults, so this has always passed.
+        if field.hasDefault {
+            let isValid = try reader.hasValidDefault(field, budget: &budget)
+            var flaw = "does not fit its type"
+            if isValid, let value {
+                guard case .union(1..., _) = value else { return nil }
+                flaw = "does not fit the union's first branch, as older Java readers require"
+            }
             return fail(
                 "INVALID_DEFAULT_VALUE", at: field.name,
-                "\(subject), and its default in \(options.reader) does not fit its type",
-                remedy: "correct the default, since readers fail when they need it", isWarning: true
-            )
+                "\(subject), and its default in \(options.reader) \(flaw)",
+                remedy: options.readerIsNew
+                    ? "correct the default, since readers fail when they need it"
+                    : "keep the field, or first register a version with a correct default",
+                isWarning: isValid)
         }
         return fail(
             "READER_FIELD_MISSING_DEFAULT_VALUE", at: field.name,

@@ -3,13 +3,16 @@ internal import ApusPrimitives
 
 /// Prints a schema with its members in the order of Java's Avro, which Confluent's registry stores.
 ///
-/// Nothing is dropped but layout: docs, defaults, aliases and properties stay. Types of references
-/// are printed as names. The text is nested no deeper than the one that was parsed.
+/// The forms that are stored drop nothing but layout, and print the types of references as names.
+/// No form is nested deeper than a text that was parsed.
 struct AvroPrinter: ~Copyable {
-    enum Form {
+    enum Form: Comparable {
         case printed
         /// Also sorts aliases, properties, and the members of their values and of defaults.
         case normalized
+        /// Also applies `AvroJavaSpelling`, and ignores which text defines a type. Named types are
+        /// numbered by their first use and listed after the root, because they can chain without limit.
+        case identity
         /// Also drops `avro.java.string`, which Java's code generator adds.
         case lookup
     }
@@ -18,20 +21,39 @@ struct AvroPrinter: ~Copyable {
     private let form: Form
     private var output = JSONWriter()
     private var printed: Set<AvroSchema.Index> = []
+    /// The named types of the forms that list them.
+    private var listed: [(type: AvroType, name: AvroName)] = []
+    private var numbers: [AvroSchema.Index: Int] = [:]
 
     private init(_ schema: AvroSchema, _ form: Form) { (self.schema, self.form) = (schema, form) }
 
     static func text(of schema: AvroSchema, _ form: Form) -> String {
         var printer = AvroPrinter(schema, form)
         printer.write(schema.root, in: "")
-        return printer.finish()
+        var (text, next, namespace) = (printer.flush(), 0, "")
+        while next < printer.listed.count {
+            let (type, name) = printer.listed[next]
+            printer.define(type, name, in: namespace)
+            text += printer.flush()
+            (next, namespace) = (next + 1, name.namespace)
+        }
+        return text
     }
 
-    private consuming func finish() -> String { output.finishText() }
+    private mutating func flush() -> String { exchange(&output, with: JSONWriter()).finishText() }
+
+    private mutating func writeNumber(of index: AvroSchema.Index, _ name: AvroName) {
+        let number = numbers[index] ?? listed.count
+        if numbers.updateValue(number, forKey: index) == nil {
+            listed.append((schema[index], name))
+        }
+        output.write("#\(number)")
+    }
 
     private mutating func write(_ index: AvroSchema.Index, in namespace: String) {
         let type = schema[index]
         if let name = type.parts.name {
+            if form >= .identity { return writeNumber(of: index, name) }
             guard type.parts.origin == nil, printed.insert(index).inserted else {
                 return output.write(reference(to: name, in: namespace))
             }
@@ -42,7 +64,7 @@ struct AvroPrinter: ~Copyable {
             for branch in type.parts.children { write(branch, in: namespace) }
             return output.endArray()
         }
-        let properties = properties(type.parts.notes)
+        let properties = properties(of: type)
         if properties.isEmpty, type.parts.children.isEmpty {
             return output.write(type.kind.rawValue)
         }
@@ -79,8 +101,8 @@ struct AvroPrinter: ~Copyable {
 
     private mutating func end(_ field: AvroField) {
         member("doc", field.notes.doc)
-        if let value = field.defaultValue {
-            output.member("default", form == .printed ? value : value.sortedByName)
+        if let value = form < .identity ? field.defaultValue : schema.defaultJSON(of: field) {
+            output.member("default", spelled(value))
         }
         member("order", field.order)
         write(aliases: field.notes.aliases)
@@ -95,7 +117,7 @@ struct AvroPrinter: ~Copyable {
         } else if type.kind == .fixed {
             output.member("size", JSONValue.integer(type.parts.size))
         }
-        write(properties(type.parts.notes))
+        write(properties(of: type))
         let aliases = type.parts.notes.aliases.map { full in
             let alias = AvroName(full, in: "")
             if alias.namespace.exact == name.namespace.exact { return alias.short }
@@ -115,9 +137,20 @@ struct AvroPrinter: ~Copyable {
         return isHidden ? ".\(name.short)" : name.full
     }
 
+    private func spelled(_ value: JSONValue) -> JSONValue {
+        if form == .printed { return value }
+        return (form < .identity ? value : AvroJavaSpelling.numbers(in: value)).sortedByName
+    }
+
+    private func properties(of type: AvroType) -> [JSONMember] {
+        properties(type.parts.notes).filter {
+            form < .identity || !AvroJavaSpelling.droppedMembers.contains($0.name.exact)
+        }
+    }
+
     private func properties(_ notes: AvroNotes) -> [JSONMember] {
         guard form != .printed else { return Array(notes.properties) }
-        let sorted = JSONValue.object(notes.properties).sortedByName.members ?? JSONMembers()
+        let sorted = spelled(.object(notes.properties)).members ?? JSONMembers()
         return sorted.filter { form != .lookup || $0.name != "avro.java.string" }
     }
 

@@ -15,7 +15,7 @@ package struct AvroSchema: SchemaFormat {
     package init(
         parsing text: String, imports: [SchemaImport<AvroSchema>], budget: inout SchemaBudget
     ) throws {
-        let json = try JSONValue(schemaText: text, budget.limits)
+        let json = try JSONValue(schemaText: AvroJavaSpelling.withoutComments(text), budget.limits)
         var parser = AvroParser(imports: imports, budget: budget)
         defer { budget = parser.budget }
         root = try parser.type(json, in: "")
@@ -27,6 +27,7 @@ package struct AvroSchema: SchemaFormat {
 
     package var printed: String { AvroPrinter.text(of: self, .printed) }
     package var normalized: String { AvroPrinter.text(of: self, .normalized) }
+    package var identityForm: String { AvroPrinter.text(of: self, .identity) }
     package var lookupForm: String { AvroPrinter.text(of: self, .lookup) }
     package var name: String? { self[root].parts.name?.full }
 

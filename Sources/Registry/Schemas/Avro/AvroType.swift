@@ -19,6 +19,19 @@ package struct AvroName: Sendable {
     }
 
     package var full: String { namespace.isEmpty ? short : "\(namespace).\(short)" }
+
+    /// Whether a name without dots has only letters of any script, digits and `_`, and no digit first.
+    static func isAllowed(_ name: String) -> Bool {
+        guard let first = name.unicodeScalars.first, !("0"..."9").contains(first) else {
+            return false
+        }
+        return name.unicodeScalars.allSatisfy { scalar in
+            switch scalar {
+            case "a"..."z", "A"..."Z", "0"..."9", "_": true
+            default: !scalar.isASCII && scalar.properties.isAlphabetic
+            }
+        }
+    }
 }
 
 /// What the schema says about a type or a field besides its data.
@@ -38,6 +51,8 @@ package struct AvroField: Sendable {
     /// nil for ascending.
     let order: String?
     let notes: AvroNotes
+
+    var hasDefault: Bool { defaultValue != nil }
 }
 
 /// One type of a schema. It refers to others by their index in the schema, so recursive types make
@@ -83,6 +98,8 @@ package final class AvroType: Sendable {
 
     /// The type of an array's items or a map's values.
     package var element: AvroSchema.Index { parts.children[0] }
+
+    var isFloatingPoint: Bool { kind == .float || kind == .double }
 
     /// The full name, or else the kind. It names the type as a union's branch.
     package var label: String { parts.name?.full ?? kind.rawValue }

@@ -47,7 +47,10 @@ package protocol SchemaFormat: Sendable {
     var printed: String { get }
     /// Like `printed`, with everything sorted whose order has no meaning.
     var normalized: String { get }
-    /// The form for a lookup's last try. The default is `normalized`.
+    /// The same for all texts that clients print for one schema. It is only compared, and need not
+    /// parse. The default is `normalized`.
+    var identityForm: String { get }
+    /// The form for a lookup's last try. The default is `identityForm`.
     var lookupForm: String { get }
     /// What `format=serialized` returns, if the language has such a form. The default is nil.
     var serialized: String? { get }
@@ -56,6 +59,9 @@ package protocol SchemaFormat: Sendable {
     /// Why a new schema like this must be refused, although a stored one can be used. The default is
     /// nil.
     var flaw: SchemaError? { get }
+
+    /// Throws if the registry's `validateNewSchemas` refuses it. The default accepts everything.
+    func validate(budget: inout SchemaBudget) throws(SchemaError)
 
     /// Why this schema cannot read everything that `writer` can write.
     func problems(
@@ -74,9 +80,11 @@ package protocol SchemaFormat: Sendable {
 }
 
 extension SchemaFormat {
-    package var lookupForm: String { normalized }
+    package var identityForm: String { normalized }
+    package var lookupForm: String { identityForm }
     package var serialized: String? { nil }
     package var name: String? { nil }
     package var flaw: SchemaError? { nil }
+    package func validate(budget: inout SchemaBudget) throws(SchemaError) {}
     package func messagePath(named name: String) -> [Int32]? { nil }
 }

@@ -24,6 +24,25 @@ import Testing
         String(repeating: open, count: count) + core + String(repeating: close, count: count)
     }
 
+    @Test("one wide record takes about as long to parse as many narrow ones")
+    func width() throws {
+        func processorSeconds() -> Double {
+            var time = timespec()
+            // Safe: the call only writes to `time`.
+            unsafe clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
+            return Double(time.tv_sec) + Double(time.tv_nsec) / 1e9
+        }
+        let costs = try [100, 10_000].map { width in
+            let fields = (0..<width).map { "{'name':'f\($0)','type':'int'}" }.joined(separator: ",")
+            let source = Avro.source("{'type':'record','name':'R','fields':[\(fields)]}")
+            var budget = SchemaBudget()
+            let start = processorSeconds()
+            for _ in 0..<10_000 / width { _ = try ParsedSchema(source, budget: &budget) }
+            return processorSeconds() - start
+        }
+        #expect(costs[1] < 3 * costs[0])
+    }
+
     @Test("schemas and data at the depth limit fit a small stack, and deeper ones are refused")
     func depth() async {
         let outcome = await onSmallStack {

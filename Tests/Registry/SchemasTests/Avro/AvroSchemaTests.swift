@@ -45,7 +45,8 @@ import Testing
     @Test("an invalid schema is refused with its place and the cause")
     func invalid() {
         let cases: [(String, String)] = [
-            ("{", "not JSON"), ("7", "not a number"), ("{}", "\"type\" is missing"),
+            ("{", "not JSON"), ("'int' /* open *", "not JSON"), ("7", "not a number"),
+            ("{}", "\"type\" is missing"),
             (
                 Avro.record("a " + Avro.record("b 'strng'", name: "Q")),
                 "at /a/b: the type 'strng' is unknown; did you mean 'string'?"
@@ -122,10 +123,6 @@ import Testing
                 Avro.record("a 'int'", "b 'int'"), Avro.record(),
                 "READER_FIELD_MISSING_DEFAULT_VALUE /a,READER_FIELD_MISSING_DEFAULT_VALUE /b"
             ),
-            (
-                Avro.record("a 'int','default':null"), Avro.record(),
-                "warning INVALID_DEFAULT_VALUE /a"
-            ),
             (Avro.record(name: "x.R"), Avro.record(name: "y.R"), ""),
             (Avro.record(name: "Q"), Avro.record(), "NAME_MISMATCH /"),
             (Avro.record(name: "Q", more: ",'aliases':['R']"), Avro.record(), ""),
@@ -153,6 +150,26 @@ import Testing
                 reading: Avro.parse(writer), budget: &budget)
             let found = problems.map { "\($0.isWarning ? "warning " : "")\($0.rule) \($0.path)" }
             #expect(found.joined(separator: ",") == expected, "\(reader) reading \(writer)")
+        }
+    }
+
+    @Test("an invalid default does not count, and one that only some readers take is a warning")
+    func defaults() throws {
+        let decimal = "{'type':'bytes','logicalType':'decimal','precision':4}"
+        let cases: [(String, String, String)] = [
+            ("'int'", "null", "error"), ("['null','int']", "'null'", "error"),
+            (Avro.symbols("A"), "'B'", "error"), (decimal, "0", "error"), (decimal, "'0'", ""),
+            ("'double'", "'1.5'", ""), ("'double'", "'NaN'", ""), ("['double']", "'NaN'", "error"),
+            ("['int','null']", "null", "warning"),
+            ("{'type':'fixed','name':'F','size':2}", "''", "warning"),
+        ]
+        for (type, value, expected) in cases {
+            var budget = SchemaBudget()
+            let problems = try Avro.parse(Avro.record("a \(type),'default':\(value)"))
+                .problems(reading: Avro.parse(Avro.record()), budget: &budget)
+            let found = problems.map { $0.isWarning ? "warning" : "error" }.joined()
+            #expect(found == expected, "\(type) \(value)")
+            #expect(problems.allSatisfy { $0.rule == "INVALID_DEFAULT_VALUE" && $0.path == "/a" })
         }
     }
 
