@@ -8,6 +8,8 @@ struct RegistryRules: Sendable {
     var defaultLevel = CompatibilityLevel.backward
     var allowsModeChanges = true
     var isReadOnly = false
+    /// For subjects that do not set `validateNewSchemas`.
+    var validatesNewSchemas = false
 }
 
 /// Compares one submission with one state. It parses the text only when bytes do not decide, and all
@@ -19,8 +21,25 @@ struct Candidate {
         case printed
         /// Also in the order of what has no order.
         case normalized
+        /// Also in how Java prints it.
+        case respelled
+        /// Also in that the submission has its references written out.
+        case inlined
         /// Also in what Java's generated classes add.
         case lookup
+    }
+
+    /// How a version's metadata and rules match the submission's, the worst first.
+    private enum AnnotationMatch: Comparable {
+        case different
+        /// As given, but the subject's settings would add to them.
+        case givenWithoutSettings
+        /// They differ only in a part that the submission leaves out. An old producer finds its
+        /// version so.
+        case inheritedEarlier
+        /// What a new version would get.
+        case inherited
+        case given
     }
 
     let subject: Subject
@@ -30,6 +49,9 @@ struct Candidate {
     let annotations: Annotations
     let config: JSONMembers
     private let given: Annotations
+    /// nil for an import, which inherits nothing.
+    private let inheritance: Inheritance?
+    private let hasText: Bool
     private let normalizes: Bool
     private let state: RegistryState
     private let rules: RegistryRules
@@ -53,18 +75,12 @@ struct Candidate {
         }
         normalizes = submission.normalizes || config["normalize"]?.flag == true
         if normalizes { source.references.sort() }
-        var own = submission.annotations
-        if submission.id == nil {
-            own.metadata = own.metadata ?? latest?.annotations.metadata
-            own.ruleSet = own.ruleSet ?? latest?.annotations.ruleSet
-            let under = try Annotations(
-                metadata: config["defaultMetadata"], ruleSet: config["defaultRuleSet"])
-            let over = try Annotations(
-                metadata: config["overrideMetadata"], ruleSet: config["overrideRuleSet"])
-            own = under.overridden(by: own).overridden(by: over)
-        }
+        (given, hasText) = (submission.annotations, !submission.source.text.isEmpty)
+        inheritance = submission.id == nil ? try Inheritance(config) : nil
+        annotations =
+            inheritance?.applied(to: submission.annotations, after: latest?.annotations)
+            ?? submission.annotations
         (self.subject, self.source, self.config) = (subject, source, config)
-        (annotations, given) = (own, submission.annotations)
         (self.state, self.rules) = (state, rules)
     }
 
@@ -94,25 +110,28 @@ struct Candidate {
     mutating func registered(id: Int32?, version: Int32?, isDeleted: Bool = false)
         throws(RegistryError) -> StoredVersion?
     {
-        let wanted = annotations.with(version: nil)
         var versions = (state.subjects[subject] ?? []).filter {
             $0.isDeleted == isDeleted && $0.id == id ?? $0.id
-                && $0.schema.annotations.with(version: nil) == wanted
         }
         if let version {
             let number = version == -1 ? state.latest(of: subject)?.number : version
             versions.removeAll { $0.number != number }
         }
-        return try best(among: versions, tolerance: .normalized)
+        if isDeleted || !hasText {
+            let wanted = annotations.with(version: nil)
+            versions.removeAll { $0.schema.annotations.with(version: nil) != wanted }
+        }
+        // What a deleted version refers to may be deleted too.
+        return try best(
+            among: ranked(versions, from: .inheritedEarlier),
+            tolerance: isDeleted ? .respelled : .inlined)
     }
 
     /// The answer to a lookup. Metadata and rules count only if the caller gives some.
     mutating func lookUp(includingDeleted: Bool) throws(RegistryError) -> StoredVersion {
         let all = try state.versions(of: subject, includingDeleted: includingDeleted)
-        let wanted = [given.with(version: nil), annotations.with(version: nil)]
-        let versions = all.filter {
-            given == Annotations() || wanted.contains($0.schema.annotations.with(version: nil))
-        }
+        let versions = ranked(
+            all, from: given == Annotations() ? .different : .givenWithoutSettings)
         if let found = try best(among: versions, tolerance: .lookup) { return found }
         let own = try forms().schema
         guard let latest = all.last, let other = try? forms(of: latest.schema) else {
@@ -124,7 +143,23 @@ struct Candidate {
             40403, "Schema not found. It differs from version \(latest.number): \(difference)")
     }
 
-    /// The closest match, and of equally close ones the newest.
+    /// The versions that match at least that well. The best come last, and of those the newest.
+    private func ranked(_ versions: [StoredVersion], from least: AnnotationMatch) -> [StoredVersion]
+    {
+        let (asGiven, asNew) = (given.with(version: nil), annotations.with(version: nil))
+        let groups = Dictionary(grouping: versions) { version -> AnnotationMatch in
+            let stored = version.schema.annotations.with(version: nil)
+            if stored == asGiven, inheritance?.hasSettings != true { return .given }
+            if stored == asNew { return .inherited }
+            if stored == inheritance?.applied(to: given, after: stored).with(version: nil) {
+                return .inheritedEarlier
+            }
+            return stored == asGiven ? .givenWithoutSettings : .different
+        }
+        return groups.filter { $0.key >= least }.sorted { $0.key < $1.key }.flatMap(\.value)
+    }
+
+    /// The closest match, and of equally close ones the last.
     private mutating func best(among versions: [StoredVersion], tolerance: Tolerance)
         throws(RegistryError) -> StoredVersion?
     {
@@ -156,16 +191,16 @@ struct Candidate {
         guard schema.typeName == source.type.rawValue, let other = try? forms(of: schema) else {
             return nil
         }
-        guard targets(of: schema.references) == targets(of: source.references) else {
-            // Java's generated classes have their references written out.
-            let isInlined =
-                source.references.isEmpty && own.lookupForm.exact == other.lookupForm.exact
-            return isInlined ? .lookup : nil
+        if targets(of: schema.references) == targets(of: source.references) {
+            if schema.references == source.references, own.printed.exact == other.printed.exact {
+                return .printed
+            }
+            if own.normalized.exact == other.normalized.exact { return .normalized }
+            if own.identityForm.exact == other.identityForm.exact { return .respelled }
+        } else {
+            guard source.references.isEmpty else { return nil }
+            if own.identityForm.exact == other.identityForm.exact { return .inlined }
         }
-        if schema.references == source.references, own.printed.exact == other.printed.exact {
-            return .printed
-        }
-        if own.normalized.exact == other.normalized.exact { return .normalized }
         return own.lookupForm.exact == other.lookupForm.exact ? .lookup : nil
     }
 
@@ -197,7 +232,7 @@ struct Candidate {
         guard schema.annotations.with(version: nil) == annotations.with(version: nil) else {
             return false
         }
-        return schema.source == source || (try? distance(to: schema)).map { $0 < .lookup } == true
+        return schema.source == source || (try? distance(to: schema)).map { $0 < .inlined } == true
     }
 
     // MARK: Compatibility
@@ -220,6 +255,9 @@ struct Candidate {
             // Other registries accept such names, and a subject that has them must go on evolving.
             let latest = state.latest(of: subject).flatMap { try? forms(of: $0.schema) }
             if latest?.schema.flaw == nil { throw .invalid(flaw) }
+        }
+        if config["validateNewSchemas"]?.flag ?? rules.validatesNewSchemas {
+            do { try own.format.validate(budget: &budget) } catch { throw .invalid(error) }
         }
         var verdict = Verdict()
         if level == .none { return verdict }

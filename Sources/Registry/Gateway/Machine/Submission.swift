@@ -59,6 +59,7 @@ protocol SchemaForms: Sendable {
     var schema: ParsedSchema { get }
     var printed: String { get }
     var normalized: String { get }
+    var identityForm: String { get }
     var lookupForm: String { get }
 }
 

@@ -8,7 +8,7 @@ final class ParsedSchemaCache: SchemaParser {
         /// All that it refers to, directly or not. A version may be deleted and registered again,
         /// so the entry counts only for a state that has these.
         let dependencies: [VersionKey: StoredSchema]
-        private let forms = Guarded<[String?]>([nil, nil, nil])
+        private let forms = Guarded<[String?]>([nil, nil, nil, nil])
 
         init(_ schema: ParsedSchema, dependencies: [VersionKey: StoredSchema]) {
             (self.schema, self.dependencies) = (schema, dependencies)
@@ -16,7 +16,8 @@ final class ParsedSchemaCache: SchemaParser {
 
         var printed: String { form(0) { schema.printed } }
         var normalized: String { form(1) { schema.normalized } }
-        var lookupForm: String { form(2) { schema.lookupForm } }
+        var identityForm: String { form(2) { schema.identityForm } }
+        var lookupForm: String { form(3) { schema.lookupForm } }
 
         private func form(_ index: Int, _ make: () -> String) -> String {
             if let known = forms.withLock({ $0[index] }) { return known }
