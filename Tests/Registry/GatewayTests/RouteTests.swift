@@ -21,6 +21,10 @@ struct RouteTests {
 
     private static let registering: [Exchange] = [
         ("GET /", "", "200 {}"), ("GET /subjects", "", "200 []"),
+        ("GET /v1/metadata/version", "", #"200 {"version":"\#(Release.version)","commitId":"#),
+        ("GET /v1/metadata/id", "", #"200 {"scope":{"path":[],"clusters":{"kafka-cluster":""#),
+        ("GET /v1/metadata/deployment", "", #"200 {"attributes":[]}"#),
+        ("GET /v1/metadata", "", error(404)), ("PUT /v1/metadata/id", "", error(405)),
         ("GET /associations/resources/-/t", "", error(404)),
         ("POST /compatibility/subjects/s/versions/latest", int, #"200 {"is_compatible":true}"#),
         ("POST /subjects/s/versions", int, #"200 {"id":1}"#),
@@ -106,9 +110,12 @@ struct RouteTests {
         ("DELETE /subjects/s/versions/1", "", error(40406)),
         ("GET /subjects/s/versions/1", "", error(40402)),
         ("GET /subjects/s/versions/1?deleted=true", "", "200 {"),
+        ("GET /subjects/s/versions?deletedAsNegative=true", "", "200 [-1,2]"),
         ("DELETE /subjects/s?permanent=True", "", error(40405)),
         ("DELETE /subjects/s", "", "200 [2]"),
         ("DELETE /subjects/s", "", error(40404)), ("GET /schemas/ids/2", "", "200 {"),
+        ("GET /subjects/s/versions?deletedAsNegative=true", "", error(40401)),
+        ("GET /subjects/s/versions?deletedAsNegative=true&deleted=true", "", "200 [-1,-2]"),
         ("GET /subjects?deletedOnly=true", "", #"200 ["s"]"#),
         ("DELETE /subjects/s?permanent=true", "", "200 [1,2]"),
         ("GET /schemas/ids/2", "", error(40403)),

@@ -75,8 +75,12 @@ extension RegistryCall {
     private func versionList(_ name: String) -> Plan {
         .read(isFixed: false) { view in
             let (showsLive, showsDeleted) = (lists(isDeleted: false), lists(isDeleted: true))
-            let all = try view.state.versions(
-                of: try readable(name, in: view), includingDeleted: showsDeleted)
+            let subject = try readable(name, in: view)
+            let all = try view.state.versions(of: subject, includingDeleted: showsDeleted)
+            if flag("deletedAsNegative") {
+                let versions = try view.state.versions(of: subject, includingDeleted: true)
+                return list(versions.map { .integer($0.isDeleted ? -$0.number : $0.number) })
+            }
             return list(all.filter { $0.isDeleted || showsLive }.map { .integer($0.number) })
         }
     }

@@ -12,7 +12,7 @@ struct RegistryCall: Sendable {
         case prepared(@Sendable (Registry.View) throws -> Bytes)
         /// Away from the loop, as `Registry.read` says.
         case read(isFixed: Bool, @Sendable (Registry.View) throws -> Bytes)
-        /// Away from the loop.
+        /// Away from the loop, for a change or anything else that may wait for the cluster.
         case write(@Sendable () async throws -> Bytes)
     }
 

@@ -62,6 +62,8 @@ struct RegistryRoutes: Sendable {
         case "compatibility": return try call.compatibility(method, rest)
         case "config": return try call.config(method, rest)
         case "mode": return try call.mode(method, rest)
+        case "v1" where rest.count == 2 && rest[0] == "metadata":
+            return try call.metadata(method, rest[1])
         case nil: return .prepared { _ in Bytes("{}") }
         case "contexts" where rest.isEmpty:
             guard method == "GET" else { throw .wrongMethod }
