@@ -145,7 +145,7 @@ struct ProtobufTextTests {
             """
         for row in rows(table) { check(refusal { try proto3(row[0]) }, has: row[1], for: row[0]) }
         let whole = """
-            edition = "2023"; | editions are not supported
+            edition = "2022"; | the edition must be
             message M { int32 a = 1; } | unless the file begins with syntax
             message M { optional int32 a = 1 [default = "x"]; } | the default does not fit
             // nothing here. | the schema is empty

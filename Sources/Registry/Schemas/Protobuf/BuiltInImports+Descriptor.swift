@@ -1,6 +1,6 @@
 extension BuiltInImports {
-    /// The part of `descriptor.proto` that proto2 and proto3 files use: without editions, and without
-    /// places in the source.
+    /// The part of `descriptor.proto` that schemas use: without the means to define new features, and
+    /// without places in the source.
     static let descriptorText = """
         syntax = "proto2";
         package google.protobuf;
@@ -55,6 +55,7 @@ extension BuiltInImports {
           optional bool server_streaming = 6;
         }
         message FileOptions {
+          optional FeatureSet features = 50;
           optional string java_package = 1; optional string java_outer_classname = 8;
           optional OptimizeMode optimize_for = 9; optional bool java_multiple_files = 10;
           optional string go_package = 11; optional bool cc_generic_services = 16;
@@ -69,12 +70,14 @@ extension BuiltInImports {
           enum OptimizeMode { SPEED = 1; CODE_SIZE = 2; LITE_RUNTIME = 3; }
         }
         message MessageOptions {
+          optional FeatureSet features = 12;
           optional bool message_set_wire_format = 1;
           optional bool no_standard_descriptor_accessor = 2; optional bool deprecated = 3;
           optional bool map_entry = 7; optional bool deprecated_legacy_json_field_conflicts = 11;
           extensions 1000 to max;
         }
         message FieldOptions {
+          optional FeatureSet features = 21;
           optional CType ctype = 1; optional bool packed = 2; optional bool deprecated = 3;
           optional bool lazy = 5; optional JSType jstype = 6; optional bool weak = 10;
           optional bool unverified_lazy = 15; optional bool debug_redact = 16;
@@ -90,9 +93,11 @@ extension BuiltInImports {
           }
         }
         message OneofOptions {
+          optional FeatureSet features = 1;
           extensions 1000 to max;
         }
         message ExtensionRangeOptions {
+          optional FeatureSet features = 50;
           repeated Declaration declaration = 2; optional VerificationState verification = 3;
           extensions 1000 to max;
           message Declaration {
@@ -102,20 +107,25 @@ extension BuiltInImports {
           enum VerificationState { DECLARATION = 0; UNVERIFIED = 1; }
         }
         message EnumOptions {
+          optional FeatureSet features = 7;
           optional bool allow_alias = 2; optional bool deprecated = 3;
           optional bool deprecated_legacy_json_field_conflicts = 6; extensions 1000 to max;
         }
         message EnumValueOptions {
+          optional FeatureSet features = 2;
           optional bool deprecated = 1; optional bool debug_redact = 3; extensions 1000 to max;
         }
         message ServiceOptions {
+          optional FeatureSet features = 34;
           optional bool deprecated = 33; extensions 1000 to max;
         }
         message MethodOptions {
+          optional FeatureSet features = 35;
           optional bool deprecated = 33; optional IdempotencyLevel idempotency_level = 34;
           extensions 1000 to max;
           enum IdempotencyLevel { IDEMPOTENCY_UNKNOWN = 0; NO_SIDE_EFFECTS = 1; IDEMPOTENT = 2; }
         }
+        \(featureSetText)
         """
 
     static let fieldTypes = """

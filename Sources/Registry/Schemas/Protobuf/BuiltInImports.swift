@@ -17,6 +17,10 @@ enum BuiltInImports {
                     "syntax = 'proto3'; package \(package); \(text)", all)
             }
         }
+        for (name, text) in languageFeatures {
+            all["google/protobuf/\(name).proto"] = parse(
+                "package pb; import '\(descriptorPath)'; \(text)", all)
+        }
         return all
     }()
 

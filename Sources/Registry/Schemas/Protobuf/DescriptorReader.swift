@@ -3,7 +3,7 @@ internal import ApusPrimitives
 /// Reads a `FileDescriptorProto`. The numbers are those of `google/protobuf/descriptor.proto`.
 struct DescriptorReader {
     private(set) var budget: SchemaBudget
-    private var isProto3 = false
+    private var edition = ProtoEdition.proto2
 
     static func read(_ data: Bytes, _ budget: inout SchemaBudget) throws(SchemaError) -> ProtoFile {
         var reader = DescriptorReader(budget: budget)
@@ -26,12 +26,9 @@ struct DescriptorReader {
         guard [1, 2, 4, 5, 12].contains(where: { !parts.all($0).isEmpty }) else {
             throw WireField.malformed("it declares nothing")
         }
-        let syntax = try parts.text(12) ?? ""
-        guard ["", "proto2", "proto3"].contains(exactly: syntax) else {
-            throw SchemaError(.invalidSchema, ProtoParser.editionsRefusal)
-        }
-        isProto3 = syntax == "proto3"
-        var file = ProtoFile(isProto3: isProto3, options: parts.options(8))
+        edition = try Self.edition(of: parts)
+        var file = ProtoFile(edition: edition, options: parts.options(8))
+        file.features = try features(50, of: file.options)
         if try parts.text(2)?.isEmpty == false {
             file.package = try parts.dottedName(2, mayBeAbsolute: false)
         }
@@ -40,11 +37,55 @@ struct DescriptorReader {
             if field.number == 10 { file.imports[Int(field.bits)].kind = .public }
             if field.number == 11 { file.imports[Int(field.bits)].kind = .weak }
         }
+        if edition == .edition2024 {
+            file.imports += try parts.texts(15).map { ProtoFile.Import(path: $0, kind: .option) }
+        }
         for data in parts.all(4) { file.messages.append(try message(data, depth: 1)) }
         for data in parts.all(5) { file.enums.append(try enumeration(data)) }
         for data in parts.all(6) { file.services.append(try service(data)) }
         for data in parts.all(7) { file.extensions.append(try field(data, isExtension: true)) }
         return file
+    }
+
+    private static func edition(of file: DescriptorParts) throws(SchemaError) -> ProtoEdition {
+        switch try file.text(12) ?? "" {
+        case "", "proto2": return .proto2
+        case "proto3": return .proto3
+        case let syntax:
+            guard syntax == "editions", let edition = file.integer(14).flatMap(ProtoEdition.init),
+                edition.hasFeatures
+            else { throw SchemaError(.invalidSchema, ProtoEdition.refusal) }
+            return edition
+        }
+    }
+
+    /// - Parameter number: that of the field `features` in these options.
+    private mutating func features(_ number: Int32, of options: ProtoOptions) throws(SchemaError)
+        -> ProtoFeatures
+    {
+        var features = ProtoFeatures()
+        guard edition.hasFeatures else { return features }
+        let encoded = try parts(Bytes(options.encoded)).options(number).encoded
+        let set = try parts(Bytes(encoded))
+        for feature in ProtoFeatures.Feature.allCases {
+            features.values[feature] = set.integer(feature.rawValue)
+        }
+        return features
+    }
+
+    private func visibility(_ number: Int32, of parts: DescriptorParts) -> ProtoVisibility? {
+        edition == .edition2024 ? parts.integer(number).flatMap(ProtoVisibility.init) : nil
+    }
+
+    /// An edition prints them without quotes, so there they must be identifiers.
+    private func reservedNames(_ number: Int32, of parts: DescriptorParts) throws(SchemaError)
+        -> [String]
+    {
+        let names = try parts.texts(number)
+        if edition.hasFeatures, let bad = names.first(where: { !ProtoScanner.isIdentifier($0) }) {
+            throw DescriptorParts.invalid(bad)
+        }
+        return names
     }
 
     private mutating func message(_ data: Bytes, depth: Int) throws(SchemaError) -> ProtoMessage {
@@ -77,7 +118,8 @@ struct DescriptorReader {
         for data in parts.all(9) {
             message.reserved.numbers.append(try self.parts(data).range(excess: 1))
         }
-        message.reserved.names = try parts.texts(10)
+        message.reserved.names = try reservedNames(10, of: parts)
+        message.visibility = visibility(11, of: parts)
 
         // The oneofs of proto3's `optional` come last, and no field names them any more.
         let used = Set(message.fields.compactMap(\.oneof))
@@ -98,6 +140,7 @@ struct DescriptorReader {
         var field = ProtoField(name: try parts.name(), number: parts.integer(3) ?? 0)
         field.options = parts.options(8)
         field.isPacked = try self.parts(Bytes(field.options.encoded)).flag(2)
+        field.features = try features(21, of: field.options)
         field.jsonName = try parts.text(10)
         if isExtension { field.extendee = ProtoName(try parts.dottedName(2)) }
         let isWrittenOptional = parts.flag(17) == true
@@ -106,7 +149,8 @@ struct DescriptorReader {
         case 2: field.label = .required
         case 3: field.label = .repeated
         default:
-            field.label = field.oneof == nil && (isWrittenOptional || !isProto3) ? .optional : nil
+            field.label =
+                field.oneof == nil && (isWrittenOptional || edition == .proto2) ? .optional : nil
         }
         let type = Int(parts.integer(5) ?? 0)
         if ProtobufScalar.numbered.indices.contains(type),
@@ -142,7 +186,9 @@ struct DescriptorReader {
         for data in parts.all(4) {
             result.reserved.numbers.append(try self.parts(data).range(excess: 0))
         }
-        result.reserved.names = try parts.texts(5)
+        result.reserved.names = try reservedNames(5, of: parts)
+        result.features = try features(7, of: result.options)
+        result.visibility = visibility(6, of: parts)
         return result
     }
 
@@ -215,7 +261,7 @@ private struct DescriptorParts {
         return first...(end - excess)
     }
 
-    private static func invalid(_ name: String) -> SchemaError {
+    static func invalid(_ name: String) -> SchemaError {
         SchemaError(
             .invalidSchema, "the descriptor has the invalid name '\(name.abridged.printable)'")
     }

@@ -7,16 +7,24 @@ struct DescriptorWriter {
         // A schema has no file name. Clients expect this one.
         var data = named("default")
         if !file.package.isEmpty { data.append(field: 2, text: file.package) }
-        for item in file.imports { data.append(field: 3, text: item.path) }
+        let imports = file.imports.filter { $0.kind != .option }
+        for item in imports { data.append(field: 3, text: item.path) }
         for message in file.messages { data.append(field: 4, writer.bytes(of: message)) }
         for item in file.enums { data.append(field: 5, bytes(of: item)) }
         for service in file.services { data.append(field: 6, bytes(of: service)) }
         for field in file.extensions { data.append(field: 7, writer.bytes(of: field)) }
         data.append(field: 8, options: file.options)
-        for (index, item) in file.imports.enumerated() where item.kind != .plain {
+        for (index, item) in imports.enumerated() where item.kind != .plain {
             data.append(field: item.kind == .public ? 10 : 11, integer: index)
         }
         if file.isProto3 { data.append(field: 12, text: "proto3") }
+        if file.edition.hasFeatures {
+            data.append(field: 12, text: "editions")
+            data.append(field: 14, integer: file.edition.rawValue)
+        }
+        for item in file.imports where item.kind == .option {
+            data.append(field: 15, text: item.path)
+        }
         return data
     }
 
@@ -65,6 +73,7 @@ struct DescriptorWriter {
             data.append(field: 9, Self.bytes(of: range, excess: 1))
         }
         for name in message.reserved.names { data.append(field: 10, text: name) }
+        if let value = message.visibility { data.append(field: 11, integer: value.rawValue) }
         return data
     }
 
@@ -108,6 +117,7 @@ struct DescriptorWriter {
             data.append(field: 4, bytes(of: range, excess: 0))
         }
         for name in enumeration.reserved.names { data.append(field: 5, text: name) }
+        if let value = enumeration.visibility { data.append(field: 6, integer: value.rawValue) }
         return data
     }
 

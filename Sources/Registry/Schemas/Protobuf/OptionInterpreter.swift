@@ -11,6 +11,8 @@ struct OptionInterpreter {
     private let visible: ProtobufSymbols
     /// Where names are looked for.
     private var scope = ""
+    /// In proto2 and proto3, `features` counts as an option that nothing declares.
+    private var hasFeatures = false
 
     init(_ types: ProtobufTypes, visible: ProtobufSymbols, budget: SchemaBudget) {
         (self.types, self.visible, self.budget) = (types, visible, budget)
@@ -18,6 +20,7 @@ struct OptionInterpreter {
 
     mutating func interpret(_ file: inout ProtoFile) throws(SchemaError) {
         let package = file.package
+        hasFeatures = file.edition.hasFeatures
         try interpret(&file.options, of: "File", in: package)
         for index in file.messages.indices { try interpret(&file.messages[index], in: package) }
         for index in file.enums.indices { try interpret(&file.enums[index], in: package) }
@@ -63,7 +66,7 @@ struct OptionInterpreter {
     {
         try interpret(&field.options, of: "Field", in: scope)
         guard let given = field.defaultValue else { return }
-        let layout = FieldLayout(field, in: scope, isProto3: false)
+        let layout = FieldLayout(field, in: scope)
         guard !layout.isRepeated, let wire = wire(given, for: layout) else {
             let name = scope.qualifying(field.name).abridged
             throw SchemaError(.invalidSchema, "\(name): the default does not fit the field")
@@ -88,8 +91,14 @@ struct OptionInterpreter {
                 value = .message([ProtoOption(path: [name], value: value)])
             }
             let member = ProtoOption(path: [option.path[0]], value: value)
-            if let bytes = try encode([member], as: message) {
+            if hasFeatures || !option.isFeatures, let bytes = try encode([member], as: message) {
                 options.encoded += bytes
+            } else if hasFeatures, option.isFeatures,
+                option.path.dropFirst().first?.hasPrefix("(") != true
+            {
+                // A feature that is left out of the descriptor could change what data means.
+                let text = ProtoPrinter.text(of: value).abridged
+                throw SchemaError(.invalidSchema, "there is an unknown feature in \(text)")
             } else {
                 undeclared.append(option)
             }
@@ -97,6 +106,7 @@ struct OptionInterpreter {
         var normal: [ProtoOption] = []
         for (field, values) in try decode([Bytes(options.encoded)], as: message, depth: 1) {
             let name = field.extendee == nil ? field.name : "(\(try reference(to: field)))"
+            if name == "features", !hasFeatures { continue }
             normal += values.map { ProtoOption(path: [name], value: $0) }
         }
         options.normal = (normal + undeclared).sorted { $0.path.lexicographicallyPrecedes($1.path) }
@@ -148,7 +158,7 @@ struct OptionInterpreter {
     {
         guard name.hasPrefix("(") || name.hasPrefix("[") else {
             if let field = message.fieldsByName[name], field.name == name { return field }
-            return message.fieldsByName[name.lowercased()].flatMap { $0.kind == .group ? $0 : nil }
+            return message.fieldsByName[name.lowercased()].flatMap { $0.isLikeGroup ? $0 : nil }
         }
         let inner = String(name.dropFirst().dropLast())
         let full = try visible.resolve(inner, in: scope, to: [.extensionField], &budget)
@@ -221,7 +231,7 @@ struct OptionInterpreter {
 
     private mutating func memberName(_ field: FieldLayout) throws(SchemaError) -> String {
         if field.extendee != nil { return "[\(try reference(to: field))]" }
-        guard field.kind == .group else { return field.name }
+        guard field.isLikeGroup else { return field.name }
         return String(field.typeName.suffix(field.name.utf8.count))
     }
 

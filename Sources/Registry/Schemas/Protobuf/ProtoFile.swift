@@ -8,6 +8,8 @@ struct ProtoFile: Sendable {
             case plain = ""
             case `public` = "public "
             case weak = "weak "
+            /// Only for options. Generated code does not depend on such a file.
+            case option = "option "
         }
 
         var path: String
@@ -17,7 +19,8 @@ struct ProtoFile: Sendable {
     /// How deep messages, and the values of options, may be nested. `protoc` allows no more.
     static let depthLimit = 32
 
-    var isProto3 = false
+    var edition = ProtoEdition.proto2
+    var features = ProtoFeatures()
     var package = ""
     var imports: [Import] = []
     var options = ProtoOptions()
@@ -25,6 +28,8 @@ struct ProtoFile: Sendable {
     var enums: [ProtoEnum] = []
     var extensions: [ProtoField] = []
     var services: [ProtoService] = []
+
+    var isProto3: Bool { edition == .proto3 }
 }
 
 struct ProtoMessage: Sendable {
@@ -50,6 +55,7 @@ struct ProtoMessage: Sendable {
     var extensions: [ProtoField] = []
     var extensionRanges: [ExtensionRange] = []
     var reserved = ProtoReserved()
+    var visibility: ProtoVisibility?
 
     /// The key and the value, if this is the entry of a map.
     var keyAndValue: (key: ProtoField, value: ProtoField)? {
@@ -87,6 +93,7 @@ struct ProtoField: Sendable {
     var options = ProtoOptions()
     /// The option `packed`, which is needed before options can be interpreted.
     var isPacked: Bool?
+    var features = ProtoFeatures()
     var jsonName: String?
     /// Linking gives it one spelling.
     var defaultValue: ProtoValue?
@@ -108,6 +115,8 @@ struct ProtoEnum: Sendable {
     var options = ProtoOptions()
     var values: [Value] = []
     var reserved = ProtoReserved()
+    var features = ProtoFeatures()
+    var visibility: ProtoVisibility?
 }
 
 struct ProtoService: Sendable {

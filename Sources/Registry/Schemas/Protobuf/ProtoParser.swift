@@ -1,11 +1,9 @@
 internal import ApusPrimitives
 
-/// Reads the text of a proto2 or proto3 file. It checks the grammar, and `ProtobufLinker` the rest.
+/// Reads the text of a `.proto` file. It checks the grammar, and `ProtobufLinker` the rest.
 struct ProtoParser {
-    static let editionsRefusal = "editions are not supported; use syntax = \"proto3\" or \"proto2\""
-
     private var scanner: ProtoScanner
-    private var isProto3 = false
+    private var edition = ProtoEdition.proto2
     private var depth = 0
 
     static func parse(_ text: String, _ budget: inout SchemaBudget) throws(SchemaError) -> ProtoFile
@@ -18,34 +16,54 @@ struct ProtoParser {
 
     private mutating func file() throws(SchemaError) -> ProtoFile {
         if scanner.isAtEnd { throw SchemaError(.invalidSchema, "the schema is empty") }
-        if scanner.word == "edition" { throw scanner.error(Self.editionsRefusal) }
-        if try scanner.skip(word: "syntax") {
-            try scanner.expect("=")
-            let syntax = try scanner.string()
-            guard ["proto2", "proto3"].contains(exactly: syntax) else {
-                throw scanner.error("the syntax must be \"proto2\" or \"proto3\"")
-            }
-            isProto3 = syntax == "proto3"
-            try scanner.expect(";")
-        }
-        var file = ProtoFile(isProto3: isProto3)
+        try readEdition()
+        var file = ProtoFile(edition: edition)
         while !scanner.isAtEnd {
+            let visibility = try visibility()
             switch scanner.word {
             case "package": try package(of: &file)
             case "import": file.imports.append(try importStatement())
             case "option": file.options.written.append(try optionStatement())
-            case "message": try message(into: &file.messages)
-            case "enum": try enumeration(into: &file.enums)
+            case "message": try message(visibility, into: &file.messages)
+            case "enum": try enumeration(visibility, into: &file.enums)
             case "extend": try extend(into: &file.extensions, messages: &file.messages)
             case "service": file.services.append(try service())
-            case "syntax": throw scanner.error("the syntax must be the first statement")
+            case "syntax", "edition":
+                throw scanner.error("the \(scanner.word ?? "") must be the first statement")
             default:
                 guard try scanner.skip(";") else {
                     throw scanner.expected("a declaration such as 'message'")
                 }
             }
         }
+        file.features = ProtoFeatures(file.options)
         return file
+    }
+
+    private mutating func readEdition() throws(SchemaError) {
+        guard scanner.word == "syntax" || scanner.word == "edition" else { return }
+        let isSyntax = try scanner.identifier() == "syntax"
+        try scanner.expect("=")
+        let name = try scanner.string()
+        let choices = isSyntax ? [.proto2, .proto3] : ProtoEdition.supported
+        guard let found = choices.first(where: { $0.name.exact == name.exact }) else {
+            throw scanner.error(
+                isSyntax ? "the syntax must be \"proto2\" or \"proto3\"" : ProtoEdition.refusal)
+        }
+        edition = found
+        try scanner.expect(";")
+    }
+
+    /// Reads `export` or `local` before a message or an enum. Elsewhere they are names of types.
+    private mutating func visibility() throws(SchemaError) -> ProtoVisibility? {
+        guard edition == .edition2024,
+            let found = ProtoVisibility.allCases.first(where: { $0.keyword == scanner.word })
+        else { return nil }
+        var ahead = scanner
+        _ = try ahead.identifier()
+        guard ahead.word == "message" || ahead.word == "enum" else { return nil }
+        scanner = ahead
+        return found
     }
 
     private mutating func package(of file: inout ProtoFile) throws(SchemaError) {
@@ -63,6 +81,8 @@ struct ProtoParser {
             kind = .public
         } else if try scanner.skip(word: "weak") {
             kind = .weak
+        } else if edition == .edition2024, try scanner.skip(word: "option") {
+            kind = .option
         }
         let path = try scanner.string()
         try scanner.expect(";")
@@ -92,8 +112,10 @@ struct ProtoParser {
 
     // MARK: Messages
 
-    private mutating func message(into messages: inout [ProtoMessage]) throws(SchemaError) {
-        messages.append(ProtoMessage(name: try declaredName()))
+    private mutating func message(
+        _ visibility: ProtoVisibility?, into messages: inout [ProtoMessage]
+    ) throws(SchemaError) {
+        messages.append(ProtoMessage(name: try declaredName(), visibility: visibility))
         try body(of: &messages[messages.count - 1])
     }
 
@@ -105,9 +127,10 @@ struct ProtoParser {
         }
         try scanner.expect("{")
         while try scanner.continuesBlock() {
+            let visibility = try visibility()
             switch scanner.word {
-            case "message": try self.message(into: &message.messages)
-            case "enum": try enumeration(into: &message.enums)
+            case "message": try self.message(visibility, into: &message.messages)
+            case "enum": try enumeration(visibility, into: &message.enums)
             case "extend": try extend(into: &message.extensions, messages: &message.messages)
             case "oneof": try oneof(of: &message)
             case "extensions": try extensionRanges(of: &message)
@@ -168,10 +191,11 @@ struct ProtoParser {
             _ = try scanner.identifier()
         }
         field.setType(try scanner.dottedName("a field"))
-        if field.type.written == "map", scanner.isAt("<") {
+        let isMap = field.type.written == "map" && scanner.isAt("<")
+        if isMap {
             messages.append(try entry(of: &field))
         } else {
-            if field.label == nil, field.oneof == nil, !isProto3 {
+            if field.label == nil, field.oneof == nil, edition == .proto2 {
                 throw scanner.error(
                     "a field needs 'optional', 'required' or 'repeated', unless the file begins with syntax = \"proto3\";"
                 )
@@ -201,6 +225,13 @@ struct ProtoParser {
             }
         }
         field.isPacked = field.options.flag("packed")
+        guard edition.hasFeatures else { return }
+        field.features = ProtoFeatures(field.options)
+        // As in protoc's descriptors, a map's key and value repeat its features.
+        for part in 0..<2 where isMap {
+            let features = field.options.written.filter(\.isFeatures)
+            messages[messages.count - 1].fields[part].options.written = features
+        }
     }
 
     /// Reads `<key, value> name`.
@@ -208,7 +239,7 @@ struct ProtoParser {
         guard field.label == nil, field.oneof == nil, field.extendee == nil else {
             throw scanner.error("a map has no label, and cannot be in a oneof or an extension")
         }
-        var key = ProtoField(name: "key", number: 1, label: isProto3 ? nil : .optional)
+        var key = ProtoField(name: "key", number: 1, label: edition == .proto2 ? .optional : nil)
         var value = ProtoField(name: "value", number: 2, label: key.label)
         try scanner.expect("<")
         key.setType(try scanner.dottedName())
@@ -245,7 +276,11 @@ struct ProtoParser {
     private mutating func reserve(in reserved: inout ProtoReserved, max: Int32) throws(SchemaError)
     {
         _ = try scanner.identifier()
-        if scanner.isAtText {
+        if edition.hasFeatures, scanner.isAtText || scanner.word != nil {
+            repeat {
+                reserved.names.append(try scanner.identifier("a name without quotes"))
+            } while try scanner.skip(",")
+        } else if scanner.isAtText {
             repeat { reserved.names.append(try scanner.string()) } while try scanner.skip(",")
         } else {
             reserved.numbers += try ranges(max: max)
@@ -267,8 +302,10 @@ struct ProtoParser {
 
     // MARK: Enums and services
 
-    private mutating func enumeration(into enums: inout [ProtoEnum]) throws(SchemaError) {
-        var result = ProtoEnum(name: try declaredName())
+    private mutating func enumeration(_ visibility: ProtoVisibility?, into enums: inout [ProtoEnum])
+        throws(SchemaError)
+    {
+        var result = ProtoEnum(name: try declaredName(), visibility: visibility)
         try scanner.expect("{")
         while try scanner.continuesBlock() {
             switch scanner.word {
@@ -283,6 +320,7 @@ struct ProtoParser {
                 try scanner.expect(";")
             }
         }
+        result.features = ProtoFeatures(result.options)
         enums.append(result)
     }
 

@@ -39,18 +39,20 @@ struct ProtoPrinter {
     }
 
     private let form: Form
-    private let isProto3: Bool
+    private let edition: ProtoEdition
     private var isQualified: Bool { form != .written }
 
     static func text(of file: ProtoFile, _ form: Form) -> String {
-        ProtoPrinter(form: form, isProto3: file.isProto3).lines(of: file).joined(separator: "\n")
+        ProtoPrinter(form: form, edition: file.edition).lines(of: file).joined(separator: "\n")
             + "\n"
     }
 
     private func lines(of file: ProtoFile) -> [String] {
-        var head = ["syntax = \"\(isProto3 ? "proto3" : "proto2")\";"]
+        var head = ["\(edition.hasFeatures ? "edition" : "syntax") = \"\(edition.name)\";"]
         if !file.package.isEmpty { head.append("package \(file.package);") }
-        let imports = sorted(file.imports) { $0.path.exact }.map {
+        // protoc wants the imports for options last.
+        let byPath = sorted(file.imports) { $0.path.exact }
+        let imports = sorted(byPath) { $0.kind == .option ? 1 : 0 }.map {
             "import \($0.kind.rawValue)\(Self.quoted(Array($0.path.utf8)));"
         }
         let scope = Scope(file.package, file.messages)
@@ -105,7 +107,8 @@ struct ProtoPrinter {
             lines += placed[index, default: []].flatMap(\.lines)
             if skipped.contains(index) { continue }
             let body = body(of: scope.messages[index], in: scope.name)
-            lines += Self.braced("message \(scope.messages[index].name)", body)
+            let keyword = Self.prefix(scope.messages[index].visibility)
+            lines += Self.braced("\(keyword)message \(scope.messages[index].name)", body)
         }
         return lines
     }
@@ -170,7 +173,8 @@ struct ProtoPrinter {
             return false
         }
         let isPlain = [key, value].allSatisfy {
-            $0.options.normal.isEmpty && $0.defaultValue == nil
+            $0.options.normal.allSatisfy { edition.hasFeatures && $0.isFeatures }
+                && $0.defaultValue == nil
                 && ($0.jsonName ?? $0.name) == $0.name
         }
         let more = [
@@ -180,6 +184,10 @@ struct ProtoPrinter {
             entry.options.normal.count - 1,
         ]
         return isPlain && more.allSatisfy { $0 == 0 }
+    }
+
+    private static func prefix(_ visibility: ProtoVisibility?) -> String {
+        visibility.map { "\($0.keyword) " } ?? ""
     }
 
     private func label(of field: ProtoField) -> String {
@@ -214,7 +222,9 @@ struct ProtoPrinter {
 
     private func lines(of reserved: ProtoReserved, max: Int32) -> [String] {
         let numbers = sorted(reserved.numbers, by: \.lowerBound).map { Self.text(of: $0, max: max) }
-        let names = sorted(reserved.names, by: \.exact).map { Self.quoted(Array($0.utf8)) }
+        let names = sorted(reserved.names, by: \.exact).map {
+            edition.hasFeatures ? $0 : Self.quoted(Array($0.utf8))
+        }
         return [numbers, names].filter { !$0.isEmpty }.map {
             "reserved \($0.joined(separator: ", "));"
         }
@@ -235,7 +245,7 @@ struct ProtoPrinter {
             lines(of: enumeration.reserved, max: .max), statements(enumeration.options),
             values.map { "\($0.name) = \($0.number)\(bracketed($0.options));" },
         ])
-        return Self.braced("enum \(enumeration.name)", body)
+        return Self.braced("\(Self.prefix(enumeration.visibility))enum \(enumeration.name)", body)
     }
 
     private func lines(of service: ProtoService) -> [String] {

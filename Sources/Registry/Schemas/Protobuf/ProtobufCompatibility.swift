@@ -27,7 +27,7 @@ struct ProtobufCompatibility {
         }
         let readable = Set(reader.declaredMessages.map(\.name))
         let groups = Set(
-            writer.types.messages.values.flatMap(\.fields).filter { $0.kind == .group }.map(
+            writer.types.messages.values.flatMap(\.fields).filter(\.isLikeGroup).map(
                 \.typeName))
         try budget.spend(readable.count + writer.types.count)
         // A message that is missing, or belongs to a removed field, takes those inside it along.
@@ -125,7 +125,8 @@ struct ProtobufCompatibility {
     }
 
     private static func type(of field: FieldLayout) -> String {
-        field.kind == .group ? "the group \(field.typeName)" : field.typeName
+        guard field.kind == .group else { return field.typeName }
+        return "the \(field.isLikeGroup ? "group" : "delimited") \(field.typeName)"
     }
 
     /// nil for a message.

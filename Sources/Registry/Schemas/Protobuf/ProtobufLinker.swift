@@ -51,16 +51,19 @@ struct ProtobufLinker {
     /// Those, and what its imports export.
     private(set) var visible: ProtobufSymbols
     private(set) var types = ProtobufTypes()
-    /// Of this file only the syntax and the package count.
+    /// Of this file only the edition, the features and the package count.
     private let head: ProtoFile
 
     init(for file: ProtoFile, imported: ProtobufSymbols, budget: SchemaBudget) {
-        head = ProtoFile(isProto3: file.isProto3, package: file.package)
+        head = ProtoFile(edition: file.edition, features: file.features, package: file.package)
         visible = imported
         self.budget = budget
     }
 
     mutating func link(_ file: inout ProtoFile) throws(SchemaError) {
+        if head.edition.hasFeatures, head.features.isRequired {
+            throw SchemaError(.invalidSchema, "LEGACY_REQUIRED is for a field, not for a file")
+        }
         var package = ""
         for part in file.package.split(separator: ".") {
             package = try declare(String(part), in: package, as: .package)
@@ -171,6 +174,16 @@ struct ProtobufLinker {
         if head.isProto3, !ranges.isEmpty {
             throw invalid(name, "proto3 has no ranges of extensions")
         }
+        if head.edition.hasFeatures {
+            for options in [message.options] + message.oneofs.map(\.options) {
+                let values = ProtoFeatures(options).values
+                if let feature = ProtoFeatures.Feature.allCases.first(where: { values[$0] != nil })
+                {
+                    let place = "on the file or on \(feature == .enumType ? "an enum" : "a field")"
+                    throw invalid(name, "features.\(feature.spelling.name) belongs \(place)")
+                }
+            }
+        }
         let taken = message.reserved.numbers + ranges
         guard taken.allSatisfy({ $0.lowerBound >= 1 }) else {
             throw invalid(name, "field numbers begin at 1")
@@ -228,6 +241,7 @@ struct ProtobufLinker {
             return "Protobuf reserves the numbers 19000 to 19999"
         }
         if field.oneof != nil, field.label != nil { return "a field in a oneof has no label" }
+        if head.edition.hasFeatures { return field.editionFlaw(in: head) }
         if head.isProto3 {
             if field.label == .required { return "proto3 has no required fields" }
             if field.kind == .group { return "proto3 has no groups" }
@@ -250,7 +264,7 @@ struct ProtobufLinker {
         try resolve(&extendee, in: scope, to: [.message])
         try budget.spend(extendee.full.utf8.count / 8)
         field.extendee = extendee
-        let layout = FieldLayout(field, in: scope, isProto3: head.isProto3)
+        let layout = FieldLayout(field.resolved(in: head), in: scope)
         types.extensions[layout.name] = layout
         if let other = types.extensionsByNumber[extendee.full, default: [:]].updateValue(
             layout, forKey: field.number)
@@ -266,6 +280,12 @@ struct ProtobufLinker {
         }
         if head.isProto3, first.number != 0 {
             throw invalid(name, "in proto3 an enum's first value must be 0")
+        }
+        if head.edition.hasFeatures, first.number != 0,
+            !head.features.overridden(by: enumeration.features).isClosed
+        {
+            throw invalid(
+                name, "an enum's first value must be 0, unless features.enum_type is CLOSED")
         }
         try check(
             enumeration.values.map { ($0.name, $0.number) }, of: name, against: enumeration.reserved

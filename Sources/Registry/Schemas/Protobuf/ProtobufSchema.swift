@@ -45,6 +45,8 @@ package final class ProtobufSchema: SchemaFormat {
                 let other = references[item.path]
                     ?? (isBuiltIn ? nil : BuiltInImports.all[item.path])
             else {
+                // Serializers do not know such a file, and send no reference for it.
+                if item.kind == .option { continue }
                 let path = item.path.abridged.printable
                 throw SchemaError(
                     .invalidReference, "the import \"\(path)\" needs a reference of that name")

@@ -109,8 +109,11 @@ final class MessageLayout: Sendable {
     init(_ message: ProtoMessage, named name: String, in file: ProtoFile) {
         self.name = name
         localName = String(name.dropFirst(file.package.isEmpty ? 0 : file.package.utf8.count + 1))
-        let fields = message.fields.map { FieldLayout($0, in: name, isProto3: file.isProto3) }
-            .sorted { $0.number < $1.number }
+        let entries = Set(message.messages.filter(\.isMapEntry).map { name.qualifying($0.name) })
+        let fields = message.fields.map { field in
+            let isOfMap = message.isMapEntry || entries.contains(field.type.full)
+            return FieldLayout(field.resolved(in: file, isOfMap: isOfMap), in: name)
+        }.sorted { $0.number < $1.number }
         self.fields = fields
         fieldsByNumber = Dictionary(fields.map { ($0.number, $0) }) { first, _ in first }
         let names = fields.map { ($0.jsonName.exact, $0) } + fields.map { ($0.name.exact, $0) }
@@ -140,14 +143,19 @@ final class FieldLayout: Sendable {
     let oneof: Int?
     let extendee: String?
     let wireKind: WireField.Kind
+    /// Whether it is delimited and named after a message beside it, as a group of proto2 is.
+    let isLikeGroup: Bool
     private let prefersPacking: Bool
 
-    init(_ field: ProtoField, in scope: String, isProto3: Bool) {
+    /// - Parameter field: resolved in its file.
+    init(_ field: ProtoField, in scope: String) {
         extendee = field.extendee?.full
         name = field.extendee == nil ? field.name : scope.qualifying(field.name)
         jsonName = field.extendee == nil ? field.jsonName ?? field.camelCaseName : "[\(name)]"
         (number, label, kind, oneof) = (field.number, field.label, field.kind, field.oneof)
-        prefersPacking = field.isPacked ?? isProto3
+        prefersPacking = field.isPacked == true
+        let short = field.kind == .group ? String(field.type.full.suffix(field.name.count)) : ""
+        isLikeGroup = short.lowercased() == field.name && field.type.full == scope.qualifying(short)
         switch field.kind {
         case .scalar(let scalar): (typeName, wireKind) = (scalar.rawValue, scalar.wireKind)
         case .message: (typeName, wireKind) = (field.type.full, .delimited)
