@@ -49,11 +49,13 @@ struct SettingsTests {
             "SCHEMA_REGISTRY_PORT": "tcp://10.0.0.1:8081",
             "SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS": "PLAINTEXT://a:1, b:2",
             "SCHEMA_REGISTRY_AVRO_COMPATIBILITY_LEVEL": "full",
+            "SCHEMA_REGISTRY_SCHEMA_VALIDATE_NEW_SCHEMAS": "true",
             "SCHEMA_REGISTRY_LOG4J_ROOT_LOGLEVEL": "WARN",
         ]
         var (settings, lines) = try parse(["--container"], registry)
         #expect(addresses(settings) == "[0.0.0.0:8081] []" && lines.hasPrefix("there is no login"))
         #expect(settings?.kafka.servers == "a:1,b:2" && settings?.defaultLevel == .full)
+        #expect(settings?.validatesNewSchemas == true)
         #expect(settings?.allowedHosts == ["registry.example"])
         let proxy = [
             "KAFKA_REST_LISTENERS": "http://0.0.0.0:80",

@@ -38,7 +38,8 @@ final class Registry: Sendable {
         kafka.neverCreate(settings.topic)
         rules = RegistryRules(
             parser: ParsedSchemaCache(), defaultLevel: settings.defaultLevel,
-            allowsModeChanges: settings.allowsModeChanges, isReadOnly: settings.isReadOnly)
+            allowsModeChanges: settings.allowsModeChanges, isReadOnly: settings.isReadOnly,
+            validatesNewSchemas: settings.validatesNewSchemas)
         let topic = SchemasTopic(kafka: kafka, settings: settings, log: world.log)
         log = SchemaLog(topic, meters: meters, clock: world.clock)
         writer = RegistryWriter(log, rules: rules, meters: meters, world: world)

@@ -108,6 +108,9 @@ struct GatewayKey: Sendable {
             }
             $1.defaultLevel = level
         },
+        Self("schema.validate.new.schemas", "refuse invalid Avro defaults and namespaces (false)") {
+            $1.validatesNewSchemas = try flag($0)
+        },
         Self("mode.mutability", "whether modes may be changed (true)") {
             $1.allowsModeChanges = try flag($0)
         },

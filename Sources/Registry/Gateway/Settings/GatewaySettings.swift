@@ -62,6 +62,7 @@ struct GatewaySettings: Sendable, Unprintable {
     /// The group in which other registries elect their leader. Empty if it is not to be checked.
     var otherRegistryGroup = "schema-registry"
     var defaultLevel = CompatibilityLevel.backward
+    var validatesNewSchemas = false
     var allowsModeChanges = true
     var isReadOnly = false
     var ignoresMisplaced = false
