@@ -68,6 +68,15 @@ internal import Testing
         check(refusal { try parse(.protobuf, "option features = 1;") }, has: "", for: "proto2")
     }
 
+    @Test("without an edition, a schema's own option may have the number of the features")
+    func ownOptions() throws {
+        let text = """
+            import "google/protobuf/descriptor.proto"; option (x) = "1";
+            extend google.protobuf.FileOptions { optional string x = 50; }
+            """
+        check(try parse(.protobuf, text).normalized, has: #"(x) = "1""#, for: text)
+    }
+
     @Test("a subject can move to an edition that writes the same bytes")
     func compatibility() throws {
         let old = try parse(

@@ -25,7 +25,20 @@ enum BuiltInImports {
     }()
 
     /// What the standard options are read with.
-    static var descriptorTypes: ProtobufTypes { descriptor.types }
+    static func descriptorTypes(for edition: ProtoEdition) -> ProtobufTypes {
+        edition.hasFeatures ? descriptor.types : typesWithoutFeatures
+    }
+
+    /// In proto2 and proto3 nothing declares `features`, and a schema's own option may have its number.
+    private static let typesWithoutFeatures: ProtobufTypes = {
+        var types = descriptor.types
+        for var message in descriptor.file.messages where message.name.hasSuffix("Options") {
+            message.fields.removeAll { $0.name == "features" }
+            let name = descriptor.file.package.qualifying(message.name)
+            types.messages[name] = MessageLayout(message, named: name, in: descriptor.file)
+        }
+        return types
+    }()
 
     private static let descriptor = parse(descriptorText, [:])
 

@@ -91,7 +91,7 @@ struct OptionInterpreter {
                 value = .message([ProtoOption(path: [name], value: value)])
             }
             let member = ProtoOption(path: [option.path[0]], value: value)
-            if hasFeatures || !option.isFeatures, let bytes = try encode([member], as: message) {
+            if let bytes = try encode([member], as: message) {
                 options.encoded += bytes
             } else if hasFeatures, option.isFeatures,
                 option.path.dropFirst().first?.hasPrefix("(") != true
@@ -106,7 +106,6 @@ struct OptionInterpreter {
         var normal: [ProtoOption] = []
         for (field, values) in try decode([Bytes(options.encoded)], as: message, depth: 1) {
             let name = field.extendee == nil ? field.name : "(\(try reference(to: field)))"
-            if name == "features", !hasFeatures { continue }
             normal += values.map { ProtoOption(path: [name], value: $0) }
         }
         options.normal = (normal + undeclared).sorted { $0.path.lexicographicallyPrecedes($1.path) }

@@ -67,7 +67,7 @@ package final class ProtobufSchema: SchemaFormat {
         var types = linker.types
         types.add(importedTypes)
         if !isBuiltIn {
-            var all = BuiltInImports.descriptorTypes
+            var all = BuiltInImports.descriptorTypes(for: file.edition)
             all.add(types)
             var interpreter = OptionInterpreter(all, visible: linker.visible, budget: budget)
             defer { budget = interpreter.budget }
