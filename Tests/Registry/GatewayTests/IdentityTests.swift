@@ -47,6 +47,8 @@ struct IdentityTests {
             (#"{"type":"string","doc":"d"}"#, #""string""#, 1),
             ("/*/ \" */ \"int\" // c\n", #""int""#, 1),
             (#""int","doc":"\"/* a */""#, #""int","doc":"\"/* b */""#, 2),
+            (#""double","default":0.10000000000000000001"#, #""double","default":0.1"#, 1),
+            (#""long","default":9007199254740993.0"#, #""long","default":9007199254740992.0"#, 2),
             (#""int","size":1"#, #""int""#, 2),
             (#""long","default":9007199254740993"#, #""long","default":9007199254740992"#, 2),
         ]
@@ -79,6 +81,18 @@ struct IdentityTests {
         // A deleted version does not come back, since what it refers to may be deleted too.
         rig.apply(.deleteSubject(Subject("s"), isPermanent: false))
         #expect(try rig.register("s", whole("A")) == "id 4 version 2")
+    }
+
+    @Test("an import of a built-in file differs from a reference of the same name")
+    func builtInImports() throws {
+        var rig = Rig()
+        var more: JSONMembers = ["schemaType": "PROTOBUF"]
+        let text =
+            "import 'google/type/money.proto'; message M { optional google.type.Money m = 1; }"
+        try rig.register("m", "package google.type; message Money {}", more)
+        more["references"] = [["name": "google/type/money.proto", "subject": "m", "version": 1]]
+        #expect(try rig.register("s", text, more) == "id 2 version 1")
+        #expect(try rig.register("s", text, ["schemaType": "PROTOBUF"]) == "id 3 version 2")
     }
 
     @Test("validateNewSchemas refuses a bad default or namespace, unless it is registered")

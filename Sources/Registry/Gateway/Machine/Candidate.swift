@@ -199,7 +199,11 @@ struct Candidate {
             if own.identityForm.exact == other.identityForm.exact { return .respelled }
         } else {
             guard source.references.isEmpty else { return nil }
-            if own.identityForm.exact == other.identityForm.exact { return .inlined }
+            // Only Avro's form includes what the references define. In the other languages, the
+            // same text without its references can mean a built-in schema.
+            if source.type == .avro, own.identityForm.exact == other.identityForm.exact {
+                return .inlined
+            }
         }
         return own.lookupForm.exact == other.lookupForm.exact ? .lookup : nil
     }

@@ -36,14 +36,18 @@ enum AvroJavaSpelling {
     }
 
     /// Gives each number one spelling. Java keeps integers exactly, and reads the rest as doubles.
-    static func numbers(in value: JSONValue) -> JSONValue {
+    ///
+    /// - Parameter rounds: whether a number may lose digits that a double cannot hold.
+    static func numbers(in value: JSONValue, rounds: Bool) -> JSONValue {
         switch value {
-        case .array(let elements): return .array(elements.map(numbers))
+        case .array(let elements): return .array(elements.map { numbers(in: $0, rounds: rounds) })
         case .object(let members):
-            return .object(JSONMembers(members.map { ($0.name, numbers(in: $0.value)) }))
+            return .object(
+                JSONMembers(members.map { ($0.name, numbers(in: $0.value, rounds: rounds)) }))
         case .number("-0"): return .number("0")
         case .number(let text) where text.utf8.contains(where: ".eE".utf8.contains):
-            return double(text) ?? value
+            guard let near = double(text)?.numberText else { return value }
+            return rounds || DecimalNumber(near) == DecimalNumber(text) ? .number(near) : value
         default: return value
         }
     }

@@ -102,7 +102,10 @@ struct AvroPrinter: ~Copyable {
     private mutating func end(_ field: AvroField) {
         member("doc", field.notes.doc)
         if let value = form < .identity ? field.defaultValue : schema.defaultJSON(of: field) {
-            output.member("default", spelled(value))
+            // Every digit counts in the default of a decimal or a long.
+            let types = [field.type] + schema[field.type].parts.children.prefix(1)
+            let rounds = types.contains { schema[$0].isFloatingPoint }
+            output.member("default", spelled(value, rounds: rounds))
         }
         member("order", field.order)
         write(aliases: field.notes.aliases)
@@ -137,9 +140,10 @@ struct AvroPrinter: ~Copyable {
         return isHidden ? ".\(name.short)" : name.full
     }
 
-    private func spelled(_ value: JSONValue) -> JSONValue {
+    private func spelled(_ value: JSONValue, rounds: Bool = true) -> JSONValue {
         if form == .printed { return value }
-        return (form < .identity ? value : AvroJavaSpelling.numbers(in: value)).sortedByName
+        if form == .normalized { return value.sortedByName }
+        return AvroJavaSpelling.numbers(in: value, rounds: rounds).sortedByName
     }
 
     private func properties(of type: AvroType) -> [JSONMember] {
