@@ -60,9 +60,17 @@ final class ParsedSchemaCache: SchemaParser {
         let context: Subject
     }
 
+    private struct KnownHash {
+        let hash: Int
+        /// What a reference points to may change, and the schema's own GUID does not show that.
+        let dependencies: [VersionKey: SchemaGUID]
+
+        var weight: Int { 1 + dependencies.count }
+    }
+
     private let entries: Guarded<Generations<SchemaSource, Entry>>
     /// These outlast the entries, so that a subject with many versions is not parsed again and again.
-    private let hashes = Guarded(Generations<HashKey, Int>(limit: 20_000))
+    private let hashes = Guarded(Generations<HashKey, KnownHash>(limit: 20_000))
 
     /// - Parameter textBytes: up to twice as much text is kept, and takes many times that when parsed.
     init(textBytes: Int = 256 << 10) { entries = Guarded(Generations(limit: textBytes)) }
@@ -71,6 +79,13 @@ final class ParsedSchemaCache: SchemaParser {
         _ given: SchemaSource, near subject: Subject, in state: RegistryState,
         budget: inout SchemaBudget
     ) throws(SchemaError) -> any SchemaForms {
+        try entry(for: given, near: subject, in: state, budget: &budget)
+    }
+
+    private func entry(
+        for given: SchemaSource, near subject: Subject, in state: RegistryState,
+        budget: inout SchemaBudget
+    ) throws(SchemaError) -> Entry {
         let source = Self.qualified(given, near: subject)
         if let entry = cached(source, in: state) { return entry }
         var dependencies: [VersionKey: StoredSchema] = [:]
@@ -99,14 +114,22 @@ final class ParsedSchemaCache: SchemaParser {
         budget: inout SchemaBudget
     ) -> Int? {
         let key = HashKey(guid: schema.guid, typeName: schema.typeName, context: subject.context)
-        if let known = hashes.withLock({ $0.value(for: key) { _ in 1 } }) { return known }
-        guard let forms = try? parse(schema, near: subject, in: state, budget: &budget) else {
-            return nil
+        if let known = hashes.withLock({ $0.value(for: key) { $0.weight } }),
+            known.dependencies.allSatisfy({ state.target($0.key)?.schema.guid == $0.value })
+        {
+            return known.hash
         }
-        let hash = forms.lookupForm.exact.hashValue
-        // What a reference points to may change, and the GUID does not show that.
-        if schema.references.isEmpty { hashes.withLock { $0.set(hash, for: key, weight: 1) } }
-        return hash
+        guard let source = schema.source,
+            let entry = try? entry(for: source, near: subject, in: state, budget: &budget)
+        else { return nil }
+        let form = entry.lookupForm
+        // The form may include references that were cached, and so have cost nothing yet. Once the
+        // budget is spent, no further version is parsed.
+        if !entry.dependencies.isEmpty { try? budget.spend(form.utf8.count / 16) }
+        let known = KnownHash(
+            hash: form.exact.hashValue, dependencies: entry.dependencies.mapValues(\.guid))
+        hashes.withLock { $0.set(known, for: key, weight: known.weight) }
+        return known.hash
     }
 
     private func cached(_ source: SchemaSource, in state: RegistryState) -> Entry? {
