@@ -53,6 +53,24 @@ import Testing
         }
     }
 
+    @Test("an amount in quotes is written as a decimal's bytes, with one warning")
+    func quotedAmounts() async throws {
+        try await Site.with { site in
+            try await site.startGateway()
+            try await site.create("t")
+            let schema = JSONValue.string(
+                #"{"type":"bytes","logicalType":"decimal","precision":7}"#
+            ).compact
+            for (text, count) in [("7", 0), ("9.5", 1), ("1000", 1)] {
+                let body = #"{"value_schema":\#(schema),"records":[{"value":"\#(text)"}]}"#
+                let answer = try await site.ask("POST /topics/t", [Site.v2("avro")], body)
+                #expect(answer.each("error", of: "offsets") == ["null"])
+                let lines = site.warnings.lines.withLock { $0 }
+                #expect(lines.filter { $0.contains("without quotes") }.count == count)
+            }
+        }
+    }
+
     @Test(
         "v2 writes nothing of a request that it refuses, and has the status of records that all fail"
     )

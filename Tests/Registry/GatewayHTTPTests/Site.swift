@@ -15,6 +15,12 @@ final class Site {
         func write(_: LogLevel, _: String) {}
     }
 
+    final class Warnings: LogSink {
+        let minimum = LogLevel.warn
+        let lines = Guarded<[String]>([])
+        func write(_: LogLevel, _ line: String) { lines.withLock { $0.append(line) } }
+    }
+
     static let json = "Content-Type: application/json"
     static func v2(_ format: String) -> String {
         "Content-Type: application/vnd.kafka.\(format).v2+json"
@@ -28,6 +34,7 @@ final class Site {
         certificateFile(name)
     }
 
+    let warnings = Warnings()
     let broker: TestBroker
     /// With the gateway's own login.
     let kafka: Kafka
@@ -80,7 +87,7 @@ final class Site {
         let real = World.posix(log: Quiet())
         let world = World(
             clock: clock ?? real.clock, random: real.random, files: real.files,
-            background: real.background, log: real.log)
+            background: real.background, log: warnings)
         let loaded = Promise<Void>()
         gateways.append(
             try Gateway(

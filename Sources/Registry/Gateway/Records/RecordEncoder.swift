@@ -117,7 +117,10 @@ struct RecordEncoder {
             bytes = decoded
         case .schema(let found):
             do throws(SchemaError) {
-                let options = DataOptions(unions: .wrapped)
+                var options = DataOptions(unions: .wrapped)
+                options.warn = { [writer] in
+                    writer.warnings.report($0, topic: writer.topic, schemaID: found.id)
+                }
                 bytes = Bytes(
                     try found.schema.encode(
                         data, framedWith: .id(found.id), options: options, budget: &budget))

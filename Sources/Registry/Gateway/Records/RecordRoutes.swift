@@ -29,6 +29,7 @@ struct RecordRoutes: Sendable {
     let admission: Admission
     let meters: ServingMeters
     let random: any RandomSource
+    let warnings: DataWarnings
 
     /// Confluent's server has the routes of v3 under `/kafka`.
     private static func segments(of request: HTTPRequest) -> [String]? {
@@ -135,7 +136,7 @@ struct RecordRoutes: Sendable {
         try TopicRoutes.check(name: topic)
         return TopicWriter(
             kafka: try kafka(of: caller), topic: topic, registry: registry, rights: caller.rights,
-            bodyLimit: bodyLimit, meters: meters)
+            bodyLimit: bodyLimit, meters: meters, warnings: warnings)
     }
 
     private func kafka(of caller: Caller) throws -> Kafka {

@@ -18,6 +18,7 @@ struct TopicWriter: Sendable {
     var rights: (any SubjectRights)?
     let bodyLimit: Int
     let meters: ServingMeters
+    let warnings: DataWarnings
 
     /// The number of partitions. The cluster creates a missing topic if its settings allow that.
     ///

@@ -73,7 +73,8 @@ final class GatewayServer: Sendable {
         let bodies = Allowance(settings.maximumBodyBytes * bodyCount, exhausted: busy)
         let recordRoutes = RecordRoutes(
             registry: registry, schemasTopic: settings.topic, bodyLimit: settings.maximumBodyBytes,
-            bodies: bodies, admission: admission, meters: meters, random: world.random)
+            bodies: bodies, admission: admission, meters: meters, random: world.random,
+            warnings: DataWarnings(world.log))
         let full = RegistryError(
             50302, "All \(settings.maximumStreams) streams of this gateway are in use. Try again.")
         return Serving(

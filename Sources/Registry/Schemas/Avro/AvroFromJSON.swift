@@ -15,6 +15,8 @@ struct AvroFromJSON {
     }
 
     var budget: SchemaBudget
+    /// Whether a string that looks like an amount was taken as the bytes of a decimal.
+    private(set) var sawQuotedAmount = false
     /// Whether to accept the scalars that Java's reader accepts in a default. The values are then
     /// not for use.
     fileprivate var judgesLikeJava = false
@@ -226,6 +228,7 @@ struct AvroFromJSON {
     private mutating func leaf(_ json: JSONValue, _ type: AvroType) throws -> AvroValue {
         try budget.spend(1 + (json.text ?? json.numberText ?? "").utf8.count / 16)
         guard let value = scalar(json, type) else { throw mismatch(json, type) }
+        if style == .wrapped, json.text.map(type.looksLikeAmount) == true { sawQuotedAmount = true }
         return value
     }
 
@@ -253,11 +256,7 @@ struct AvroFromJSON {
         case (.bytes, .number(let text)), (.fixed, .number(let text)):
             return AvroDecimal(text)?.bytes(as: type).map(AvroValue.bytes)
         case (.bytes, .string(let text)), (.fixed, .string(let text)):
-            if style != .fieldDefault,
-                type.couldTakeForNumber(text, style == .bare ? .bare : .wrapped)
-            {
-                return nil
-            }
+            if style == .bare, type.couldTakeForNumber(text) { return nil }
             if type.logical == .uuid, let id = SchemaGUID(text: text) {
                 return .bytes(Bytes(id.bytes))
             }
@@ -284,10 +283,7 @@ struct AvroFromJSON {
         case (.union, _): wanted = "one of \(labels(of: type))"
         case (_, .decimal(let precision, let scale)?):
             wanted = "a decimal of precision \(precision) and scale \(scale)"
-            if json.text != nil { wanted += ", without quotes" }
-            if style == .wrapped, let text = json.text, type.couldTakeForNumber(text, .wrapped) {
-                wanted += #" (if these are its bytes, put \u0000 before them)"#
-            }
+            if style == .bare, json.text != nil { wanted += ", without quotes" }
         case (.enumeration, _):
             let symbols = type.parts.symbols.prefix(20).joined(separator: ", ").abridged
             wanted = "a symbol of \(wanted) (\(symbols))"

@@ -134,14 +134,15 @@ package struct AvroDecimal: Sendable {
 extension AvroType {
     /// Whether this is a decimal, and a string of its bytes reads like a number. The bytes of "19.99"
     /// are quite another amount.
-    ///
-    /// In Avro's own JSON a decimal is such a string, and libraries write "7" for 0.55. So there it
-    /// counts only with a decimal point, or if the type could not hold its bytes. A fixed type never
-    /// counts there, because its bytes have no other spelling.
-    func couldTakeForNumber(_ text: String, _ style: UnionStyle) -> Bool {
-        guard case .decimal? = logical, DecimalNumber(text) != nil else { return false }
-        if style == .bare { return true }
-        return kind == .bytes && (text.contains(".") || AvroDecimal(Bytes(text), of: self) == nil)
+    func couldTakeForNumber(_ text: String) -> Bool {
+        if case .decimal? = logical { DecimalNumber(text) != nil } else { false }
+    }
+
+    /// Whether a decimal's string in Avro's own JSON is more likely an amount than bytes. Libraries
+    /// write "7" for 0.55, so it needs a decimal point, or bytes that exceed the precision.
+    func looksLikeAmount(_ text: String) -> Bool {
+        couldTakeForNumber(text)
+            && (text.contains(".") || AvroDecimal(Bytes(text), of: self) == nil)
     }
 }
 

@@ -42,7 +42,13 @@ package struct AvroSchema: SchemaFormat {
     {
         var input = AvroFromJSON(self, options.unions == .bare ? .bare : .wrapped, budget)
         defer { budget = input.budget }
-        return try bytes(of: input.value(value, as: root, depth: 0), budget.limits)
+        let data = try bytes(of: input.value(value, as: root, depth: 0), budget.limits)
+        if input.sawQuotedAmount {
+            options.warn?(
+                "a string for a decimal looks like an amount, but is stored as bytes, which give "
+                    + "another amount; write amounts without quotes")
+        }
+        return data
     }
 
     package func decode(_ data: Bytes, options: DataOptions, budget: inout SchemaBudget) throws

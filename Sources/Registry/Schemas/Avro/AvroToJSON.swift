@@ -133,7 +133,7 @@ struct AvroToJSON: ~Copyable {
             }
             let text = String(String.UnicodeScalarView(bytes.array.map(Unicode.Scalar.init)))
             // A zero byte in front keeps the value, and lets it be read back.
-            let isPadded = type.kind == .bytes && type.couldTakeForNumber(text, style)
+            let isPadded = style == .bare && type.kind == .bytes && type.couldTakeForNumber(text)
             return .string(isPadded ? "\0" + text : text)
         case .null, .array, .map, .record, .union: return .null
         }

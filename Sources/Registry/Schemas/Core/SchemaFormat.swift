@@ -14,6 +14,8 @@ package struct DataOptions: Sendable {
     /// The path of a Protobuf message in its file. Other formats ignore it.
     package var message: [Int32]
     package var unions: UnionStyle
+    /// Called for a value that is valid, but probably not what its author meant.
+    package var warn: (@Sendable (String) -> Void)?
 
     package init(message: [Int32] = [0], unions: UnionStyle = .bare) {
         (self.message, self.unions) = (message, unions)

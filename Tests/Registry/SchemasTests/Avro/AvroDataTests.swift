@@ -92,18 +92,15 @@ import Testing
         #expect(bare.contains("BRANCH"))
     }
 
-    @Test("in Avro's own JSON, an amount in quotes is not taken for the bytes of a decimal")
+    @Test("in Avro's own JSON, a decimal's string is its bytes even if it reads like a number")
     func quotedDecimals() throws {
         let schema = try Avro.parse(Self.money)
-        for text in ["'9.5'", "'-0.25'", "'1000'"] {
-            let message = Avro.failure { try Avro.encode(text, schema, .wrapped) }
-            #expect(message.contains("without quotes"), "\(text)")
+        for text in ["9.5", "1000", "7"] {
+            #expect(try Avro.encode("'\(text)'", schema, .wrapped) == Array(text.utf8))
+            #expect(
+                try Avro.decode(Array(text.utf8), schema, .wrapped).dropFirst().dropLast() == text)
         }
         #expect(try Avro.encode("9.5", schema, .wrapped) == [3, 182])
-        // This is how every Avro library writes 0.55.
-        #expect(try Avro.encode("'7'", schema, .wrapped) == [55])
-        let printed = try Avro.decode([57, 46, 53], schema, .wrapped)
-        #expect(try Avro.encode(printed, schema, .wrapped) == [0, 57, 46, 53])
     }
 
     @Test("bytes that do not fit are refused, and a few cannot announce billions of values")
