@@ -12,7 +12,7 @@ import Testing
 final class Site {
     final class Log: LogSink {
         let minimum = LogLevel.info
-        private let lines = Guarded<[String]>([])
+        let lines = Guarded<[String]>([])
         func write(_: LogLevel, _ line: String) { lines.withLock { $0.append(line) } }
         func has(_ text: String) -> Bool { lines.withLock { $0 }.contains { $0.contains(text) } }
     }

@@ -85,7 +85,7 @@ final class GatewayServer: Sendable {
         let recordRoutes = RecordRoutes(
             registry: schemas, schemasTopic: settings.topic, bodyLimit: settings.maximumBodyBytes,
             bodies: bodies, parsing: parsing, admission: admission, meters: meters,
-            random: world.random)
+            random: world.random, warnings: DataWarnings(world.log))
         let full = RegistryError(
             50302, "All \(settings.maximumStreams) streams of this gateway are in use. Try again.")
         return Serving(

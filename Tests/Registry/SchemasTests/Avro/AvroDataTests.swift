@@ -92,6 +92,17 @@ import Testing
         #expect(bare.contains("BRANCH"))
     }
 
+    @Test("in Avro's own JSON, a decimal's string is its bytes even if it reads like a number")
+    func quotedDecimals() throws {
+        let schema = try Avro.parse(Self.money)
+        for text in ["9.5", "1000", "7"] {
+            #expect(try Avro.encode("'\(text)'", schema, .wrapped) == Array(text.utf8))
+            #expect(
+                try Avro.decode(Array(text.utf8), schema, .wrapped).dropFirst().dropLast() == text)
+        }
+        #expect(try Avro.encode("9.5", schema, .wrapped) == [3, 182])
+    }
+
     @Test("bytes that do not fit are refused, and a few cannot announce billions of values")
     func damaged() throws {
         let huge: [UInt8] = [UInt8](repeating: 0xff, count: 9) + [1]
