@@ -107,8 +107,17 @@ struct RegistryTests {
         let running = try await RunningRegistry(broker)
         _ = await running.call("POST /subjects/s/versions", int)
         try await withKafka(broker.address) { kafka in
+            let key: KafkaBytes = #"{"keytype":"CONFIG","subject":"s","magic":0}"#
+            try await kafka.send(
+                ProducerRecord(topic: "_schemas", key: key, value: #"{"compatibilityLevel":{}}"#))
+            let console = ConsoleRoutes(registry: running.registry, rights: nil)
+            let listed = try await console.answer("/apus/subjects", body: .empty)
+            #expect(listed.compact.contains(#""level":null"#))
             try await kafka.admin.deleteTopic("_schemas")
             try await eventually { await running.call("GET /schemas/ids/2").hasPrefix("503") }
+            await #expect(throws: RegistryError.self) {
+                try await console.answer("/apus/schema", body: Bytes(#"{"subject":"t"}"#))
+            }
             let known = [
                 await running.call("GET /schemas/ids/1"),
                 await running.call("GET /subjects/s/versions/latest"),

@@ -76,7 +76,8 @@ struct ConsoleRoutes: Sendable {
         -> JSONValue
     {
         let (state, subject) = (view.state, view.state.resolving(given))
-        if mayRead(subject), state.latest(of: subject) == nil { return .null }
+        // A stale view cannot tell, and the console would then offer plain text without a warning.
+        if view.isCurrent, mayRead(subject), state.latest(of: subject) == nil { return .null }
         let shown = try view.version(number, of: given, rights: rights).version
         let versions = try state.versions(of: subject, includingDeleted: false).filter {
             rights?.allowsReading([VersionKey(subject, $0.number)], in: state) ?? true
@@ -93,6 +94,7 @@ struct ConsoleRoutes: Sendable {
 
     private func level(of subject: Subject, in state: RegistryState) -> JSONValue {
         let config = state.config(for: subject, defaultLevel: registry.rules.defaultLevel)
-        return config["compatibilityLevel"] ?? .null
+        // The topic may hold any JSON here, and the page takes an object for an element's properties.
+        return .optional(config["compatibilityLevel"]?.text)
     }
 }
