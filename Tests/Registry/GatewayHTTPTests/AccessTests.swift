@@ -290,6 +290,36 @@ import Testing
         }
     }
 
+    @Test("a proxy without a login or trust store uses its topic only if the registry shares it")
+    func siblingRegistry() async throws {
+        try await Site.with(broker: Self.broker, client: Self.client) { site in
+            try await site.create("t")
+            try await site.create("other", [("cleanup.policy", "compact")])
+            try await allow("ada", [.write], site)
+            try await site.startGateway {
+                ($0.authentication, $0.registry) = (.login, $0.registry + $0.registry)
+                $0.registry[1].isEncrypted = true
+                $0.tls["ssl.keystore.location"] = Site.certificate("server.pem")
+            }
+            let (urls, first) = (site.gateways[0].registryURLs, #""schema_id":1"#)
+            let cases = [(0, "_schemas", first), (1, "_schemas", first), (0, "other", "40301")]
+            for (listener, topic, expected) in cases {
+                try await site.startGateway {
+                    ($0.authentication, $0.registry, $0.recordsUseSchemas) = (.login, [], true)
+                    ($0.topic, $0.remoteRegistry) = (topic, ["schema.registry.url": urls[listener]])
+                    $0.tls["ssl.truststore.location"] = Site.certificate("ca.pem")
+                }
+                for (subject, wanted) in [("t-value", expected), ("u", "40301")] {
+                    let schema = #""type":"AVRO","schema":"\"long\"","subject":"\#(subject)""#
+                    let answer = try await site.ask(
+                        site.v3Line("t"), [Self.ada, Site.json], #"{"value":{\#(schema),"data":7}}"#
+                    )
+                    #expect(answer.body.contains(wanted), "\(listener) \(topic): \(answer.body)")
+                }
+            }
+        }
+    }
+
     @Test("a producer finds the imports of its schema, and only an ACL lets it change them")
     func imports() async throws {
         try await Site.with(broker: Self.broker, client: Self.client) { site in

@@ -16,6 +16,8 @@ struct RemoteRegistry: RecordSchemas {
         isReadOnly = settings.isReadOnly
     }
 
+    func header(_ name: String) async -> String? { await client.connection.header(name) }
+
     func schema(id: Int32, subject: String?, rights: (any SubjectRights)?) async throws
         -> RegisteredSchema
     {

@@ -31,6 +31,7 @@ final class SchemaLog: Sendable {
         /// They share the next catch-up.
         var askers: [CheckedContinuation<Void, Never>] = []
         var isStopped = false
+        var topicID: String?
     }
 
     let topic: SchemasTopic
@@ -47,6 +48,7 @@ final class SchemaLog: Sendable {
 
     /// nil while loading.
     var snapshot: Snapshot? { shared.withLock { $0.snapshot } }
+    var topicID: String? { shared.withLock { $0.topicID } }
     /// nil while following.
     var problem: String? { shared.withLock { $0.problem } }
 
@@ -162,7 +164,9 @@ final class SchemaLog: Sendable {
             let previous = snapshot?.replica
             do {
                 // A topic that has gone is not created again: its ids are still in use.
-                try await topic.prepare(mayCreate: previous == nil && !topic.settings.isReadOnly)
+                let id = try await topic.prepare(
+                    mayCreate: previous == nil && !topic.settings.isReadOnly)
+                shared.withLock { $0.topicID = id }
                 try await replay(into: previous?.restarted ?? LogReplica()) {
                     backoff.reset()
                     if let previous { reportLosses(since: previous.state) } else { loaded() }

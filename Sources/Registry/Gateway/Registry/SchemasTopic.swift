@@ -18,13 +18,19 @@ struct SchemasTopic: Sendable {
     var partition: KafkaPartition { KafkaPartition(name, 0) }
 
     /// Throws `UnusableTopic` if it could lose schemas or their order.
-    func prepare(mayCreate: Bool) async throws {
-        let partitions: Int
+    ///
+    /// - Returns: its id, if the cluster has topic ids.
+    func prepare(mayCreate: Bool) async throws -> String? {
+        func describe() async throws -> (String?, Int) {
+            let topic = try await kafka.admin.describeTopic(name)
+            return (topic.id, topic.partitions.count)
+        }
+        var (id, partitions) = (String?.none, 0)
         do {
-            partitions = try await kafka.admin.describeTopic(name).partitions.count
+            (id, partitions) = try await describe()
         } catch let error as KafkaError where error.kind == .unknownTopic && mayCreate {
             try await create()
-            partitions = try await kafka.admin.describeTopic(name).partitions.count
+            (id, partitions) = try await describe()
         }
         guard partitions == 1 else {
             throw UnusableTopic(
@@ -36,6 +42,7 @@ struct SchemasTopic: Sendable {
                 description: "the topic \(name) has cleanup.policy=\(policy), and would lose "
                     + "schemas. Set cleanup.policy=compact on it")
         }
+        return id
     }
 
     /// Throws while `apus restore` fills the topic, which then lacks some of its ids.

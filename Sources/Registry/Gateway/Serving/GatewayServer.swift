@@ -35,7 +35,7 @@ final class GatewayServer: Sendable {
             settings, kafka, takesCertificates: tlsSettings?.takesCertificates == true)
         let certificates = try tlsSettings.map { try ListenerCertificates($0) }
         tls = certificates?.context
-        let serving = try Self.serving(settings, kafka, registry, routes, status, world)
+        let serving = try Self.serving(settings, kafka, registry, routes, status, watchers, world)
 
         var bound: [any Listener] = []
         do {
@@ -74,10 +74,12 @@ final class GatewayServer: Sendable {
     private static func serving(
         _ settings: GatewaySettings, _ kafka: Kafka, _ registry: Registry?,
         _ routes: RegistryRoutes?,
-        _ status: StatusRoutes, _ world: World
+        _ status: StatusRoutes, _ tasks: TaskSet, _ world: World
     ) throws -> Serving {
         let schemas: (any RecordSchemas)? =
-            settings.usesRemoteRegistry ? try RemoteRegistry(settings) : registry
+            settings.usesRemoteRegistry
+            ? try NamedRegistry(settings, own: registry, kafka: kafka, tasks: tasks, world: world)
+            : registry
         let admission = try Admission(settings, beside: kafka, world: world)
         let meters = ServingMeters()
         let parsing = ParsingMemory(limit: settings.maximumParsedBytes, clock: world.clock)

@@ -86,6 +86,27 @@ package final class RegistryConnection: Sendable {
         }
     }
 
+    /// A header of the first instance that sends it, whatever the status. The request has no login.
+    package func header(_ name: String) async -> String? {
+        for address in servers.compactMap({ try? HTTPAddress($0.url + "/") }) {
+            var call = HTTPCall("GET", address, fields: [], byteLimit: 64 << 10)
+            call.isRepeatable = true
+            let reply = try? await send(call, within: timeout / servers.count).get()
+            if let value = reply?.fields[name.lowercased()] { return value }
+        }
+        return nil
+    }
+
+    private func send(_ given: HTTPCall, within time: Duration) async throws
+        -> Result<HTTPReply, HTTPFailure>
+    {
+        var call = given
+        call.timeoutMilliseconds = max(Int64(time / .milliseconds(1)), 1)
+        let outcome = Promise<Result<HTTPReply, HTTPFailure>>()
+        client.send(call) { outcome.finish(.success($0)) }
+        return try await outcome.value
+    }
+
     private func attempt(
         _ method: String, _ target: String, _ body: JSONValue?, at index: Int,
         by deadline: ContinuousClock.Instant
@@ -106,10 +127,7 @@ package final class RegistryConnection: Sendable {
         call.isRepeatable = true
         // A silent instance leaves time for the others.
         let share = min(deadline - .now, timeout / servers.count)
-        call.timeoutMilliseconds = max(Int64(share / .milliseconds(1)), 1)
-        let outcome = Promise<Result<HTTPReply, HTTPFailure>>()
-        client.send(call) { outcome.finish(.success($0)) }
-        switch try await outcome.value {
+        switch try await send(call, within: share) {
         case .failure(let failure):
             throw SchemaRegistryError(
                 failure.cause == .connection ? .unavailable : .malformedResponse,
