@@ -2,7 +2,9 @@ import ApusClient
 import ApusJSONText
 import ApusNetworking
 import ApusPrimitives
+import ApusSchemas
 import ApusSecurity
+import ApusTestSupport
 import Synchronization
 import Testing
 
@@ -45,11 +47,16 @@ import Testing
         return "Authorization: Bearer \(try #require(line?.split(separator: " ").last))"
     }
 
-    private func allow(_ user: String, _ operations: [ACL.Operation], _ site: Site) async throws {
+    private func allow(
+        _ user: String, _ operations: [ACL.Operation], _ site: Site, topic: String = "t",
+        isPrefix: Bool = false
+    ) async throws {
         try await site.admin.add(
             operations.map { operation in
                 var rule = ACL()
-                (rule.resource, rule.name, rule.pattern) = (.topic, "t", .literal)
+                (rule.resource, rule.name, rule.pattern) = (
+                    .topic, topic, isPrefix ? .prefixed : .literal
+                )
                 (rule.principal, rule.operation, rule.permission) = (
                     "User:\(user)", operation, .allow
                 )
@@ -104,6 +111,17 @@ import Testing
                     "POST /apus/decode", token, framed, at: site.registry)
                 #expect(decoded.body.contains(expected), "\(decoded.body)")
                 #expect(try await site.post([4], to: "t", token).status == 403)
+                #expect(try await site.ask("GET /subjects", token, at: site.registry).status == 403)
+                for (path, body, onlyAda) in [
+                    ("subjects", "{}", "t-value"),
+                    ("schema", #"{"subject":"t-value"}"#, #""versions":[{"version":1,"id":1}]"#),
+                    ("encode", #"{"subject":"t-value","json":"7"}"#, "AAAAAAEO"),
+                    ("encode", #"{"subject":"t-value","json":"[]"}"#, "does not fit t-value"),
+                ] {
+                    let found = try await site.ask(
+                        "POST /apus/\(path)", token, body, at: site.registry)
+                    #expect(found.body.contains(onlyAda) == (login == ada), "\(found.body)")
+                }
             }
 
             // The body of a stranger is not even asked for.
@@ -124,10 +142,11 @@ import Testing
             let clock = MovableClock()
             // Without `authentication.method`, too, nobody gets the gateway's own login.
             try await site.startGateway(clock: clock) {
-                ($0.registry, $0.saslMechanism) = ([], "SCRAM-SHA-256")
+                ($0.registry, $0.saslMechanism) = ([], "SCRAM-SHA-256,PLAIN")
             }
             #expect(try await site.ask("GET /brokers").status == 401)
             #expect(try await site.ask("GET /brokers", [Site.basic("eve", "e")]).status == 200)
+            #expect(try await site.ask("GET /brokers", [Self.bob]).status == 200)
             try await site.admin.delete(user)
             clock.skipped.store(61_000, ordering: .relaxed)
             #expect(try await site.ask("GET /brokers", [Site.basic("eve", "e")]).status == 401)
@@ -223,6 +242,146 @@ import Testing
                 let answer = try await site.ask(line, [Site.json], Self.schema, at: url, tls: tls)
                 #expect(answer.status == status, "\(line): \(answer.body)")
             }
+        }
+    }
+
+    @Test("records get their ids from the registry that is named, within the caller's rights")
+    func remoteRegistry() async throws {
+        try await Site.with(broker: Self.broker, client: Self.client) { site in
+            try await site.create("t")
+            try await allow("ada", [.write], site)
+            try await site.startGateway {
+                ($0.authentication, $0.superUsers, $0.topic) = (.login, ["User:gateway"], "other")
+            }
+            let (url, own) = (site.registry, [Site.basic("gateway", "g"), Site.json])
+            _ = try await site.ask("POST /subjects/u/versions", own, Self.schema, at: url)
+            _ = try await site.ask("PUT /config/t-key", own, #"{"alias":"u"}"#, at: url)
+            try await site.startGateway {
+                ($0.authentication, $0.registry, $0.recordsUseSchemas) = (.login, [], true)
+                $0.remoteRegistry = [
+                    "schema.registry.url": url, "basic.auth.user.info": "gateway:g",
+                ]
+            }
+            let (long, second) = (#""type":"AVRO","schema":"\"long\"""#, #""schema_id":2"#)
+            let cases = [
+                (long, second), (long, second), (second, second), (#""subject":"t-value""#, second),
+                (#""schema_id":1"#, "40301"), (#""subject":"u""#, "40301"),
+                (long + #","subject":"v""#, "40301"), (#""schema_id":3"#, "40403"),
+                (#""type":"AVRO","schema":"\"int\"""#, ":409,"),
+                (#""type":"AVRO","schema":"{""#, "42205"),
+                (#""subject":"t-key""#, "40301"), (long + #","subject":"t-key""#, "40301"),
+            ]
+            for (choice, expected) in cases {
+                let answer = try await site.ask(
+                    site.v3Line("t"), [Self.ada, Site.json], #"{"value":{\#(choice),"data":7}}"#)
+                #expect(answer.body.contains(expected), "\(choice): \(answer.body)")
+            }
+            #expect(site.gateways.last?.registry == nil)
+            var settings = GatewaySettings()
+            (settings.isReadOnly, settings.writeMilliseconds) = (true, HangDeadline.milliseconds)
+            settings.remoteRegistry = [
+                "schema.registry.url": url, "basic.auth.user.info": "gateway:g",
+            ]
+            let error = await #expect(throws: RegistryError.self) {
+                try await RemoteRegistry(settings).register(
+                    #""int""#, type: .avro, subject: "w", rights: nil)
+            }
+            #expect(error?.code == 42205)
+        }
+    }
+
+    @Test("a proxy without a login or trust store uses its topic only if the registry shares it")
+    func siblingRegistry() async throws {
+        try await Site.with(broker: Self.broker, client: Self.client) { site in
+            try await site.create("t")
+            try await site.create("other", [("cleanup.policy", "compact")])
+            try await allow("ada", [.write], site)
+            try await site.startGateway {
+                ($0.authentication, $0.registry) = (.login, $0.registry + $0.registry)
+                $0.registry[1].isEncrypted = true
+                $0.tls["ssl.keystore.location"] = Site.certificate("server.pem")
+            }
+            let (urls, first) = (site.gateways[0].registryURLs, #""schema_id":1"#)
+            let cases = [(0, "_schemas", first), (1, "_schemas", first), (0, "other", "40301")]
+            for (listener, topic, expected) in cases {
+                try await site.startGateway {
+                    ($0.authentication, $0.registry, $0.recordsUseSchemas) = (.login, [], true)
+                    ($0.topic, $0.remoteRegistry) = (topic, ["schema.registry.url": urls[listener]])
+                    $0.tls["ssl.truststore.location"] = Site.certificate("ca.pem")
+                }
+                for (subject, wanted) in [("t-value", expected), ("u", "40301")] {
+                    let schema = #""type":"AVRO","schema":"\"long\"","subject":"\#(subject)""#
+                    let answer = try await site.ask(
+                        site.v3Line("t"), [Self.ada, Site.json], #"{"value":{\#(schema),"data":7}}"#
+                    )
+                    #expect(answer.body.contains(wanted), "\(listener) \(topic): \(answer.body)")
+                }
+            }
+        }
+    }
+
+    @Test("a producer finds the imports of its schema, and only an ACL lets it change them")
+    func imports() async throws {
+        try await Site.with(broker: Self.broker, client: Self.client) { site in
+            try await allow("ada", [.write], site)
+            try await allow("bob", [.write], site)
+            try await allow("bob", [.write], site, topic: "a_m.proto")
+            try await allow("ada", [.write], site, topic: "b_", isPrefix: true)
+            try await allow("ada", [.write], site, topic: "c_d")
+            try await site.startGateway { $0.authentication = .login }
+            let head = #"{"schemaType":"PROTOBUF","schema":"syntax = 'proto3'; "#
+            let (old, new) = (head + #"message M {}"}"#, head + #"message M { int32 a = 1; }"}"#)
+            let order =
+                head + #"import 'a/m.proto'; message O { M m = 1; }","references":"#
+                + #"[{"name":"a/m.proto","subject":"a/m.proto","version":1}]}"#
+            let (find, register) = (
+                "POST /subjects/a%2Fm.proto", "POST /subjects/a%2Fm.proto/versions"
+            )
+            let (latest, ada, bob) = (
+                "GET /subjects/a%2Fm.proto/versions/latest", Self.ada, Self.bob
+            )
+            let cases: [(String, String, String, Int)] = [
+                (register, bob, old, 200), (find, ada, old, 403), (register, ada, old, 403),
+                ("POST /subjects/t-value/versions", bob, order, 200),
+                (find, ada, old, 200), (register, ada, old, 200), (latest, ada, "", 200),
+                (register, ada, new, 403), (register, bob, new, 200), (find, ada, new, 403),
+                (register, ada, new, 403), (latest, ada, "", 403), (find, ada, old, 200),
+                ("POST /subjects/b%2Fm.proto/versions", ada, old, 403),
+                ("POST /subjects/c%2Fd/versions", ada, old, 403),
+            ]
+            for (line, login, body, status) in cases {
+                let answer = try await site.ask(line, [login, Site.json], body, at: site.registry)
+                #expect(answer.status == status, "\(line) \(body): \(answer.body)")
+            }
+        }
+    }
+
+    @Test("right passwords at once are all accepted, and of wrong ones only five are tried")
+    func loginsAtOnce() async throws {
+        try await Site.with(broker: Self.broker, client: Self.client) { site in
+            let logins = UserLogins(
+                GatewaySettings(), beside: site.kafka, world: .posix(log: NoLog()))
+            for (login, expected) in [("bob:b", [200: 12]), ("bob:x", [401: 5, 429: 7])] {
+                // Each spelling of the field is a credential of its own.
+                let tasks = (1...12).map { count in
+                    let field =
+                        "Basic" + String(repeating: " ", count: count)
+                        + Base64.encode(Array(login.utf8))
+                    return Task {
+                        _ = try await logins.client(for: logins.credential(in: field), from: "a")
+                    }
+                }
+                var counts: [Int: Int] = [:]
+                for task in tasks {
+                    var status = 200
+                    do { try await task.value } catch {
+                        status = RegistryError(answering: error).status
+                    }
+                    counts[status, default: 0] += 1
+                }
+                #expect(counts == expected)
+            }
+            await logins.close()
         }
     }
 }

@@ -107,8 +107,17 @@ struct RegistryTests {
         let running = try await RunningRegistry(broker)
         _ = await running.call("POST /subjects/s/versions", int)
         try await withKafka(broker.address) { kafka in
+            let key: KafkaBytes = #"{"keytype":"CONFIG","subject":"s","magic":0}"#
+            try await kafka.send(
+                ProducerRecord(topic: "_schemas", key: key, value: #"{"compatibilityLevel":{}}"#))
+            let console = ConsoleRoutes(registry: running.registry, rights: nil)
+            let listed = try await console.answer("/apus/subjects", body: .empty)
+            #expect(listed.compact.contains(#""level":null"#))
             try await kafka.admin.deleteTopic("_schemas")
             try await eventually { await running.call("GET /schemas/ids/2").hasPrefix("503") }
+            await #expect(throws: RegistryError.self) {
+                try await console.answer("/apus/schema", body: Bytes(#"{"subject":"t"}"#))
+            }
             let known = [
                 await running.call("GET /schemas/ids/1"),
                 await running.call("GET /subjects/s/versions/latest"),
@@ -120,6 +129,27 @@ struct RegistryTests {
         #expect(await running.call("POST /subjects/t/versions", fixed(1)) == #"200 {"id":2}"#)
         #expect(await running.call("GET /subjects") == #"200 ["t"]"#)
         await running.stop()
+        broker.stop()
+    }
+
+    @Test("it waits for a restore of its topic, and then no other instance reuses an id")
+    func restoredTopic() async throws {
+        let broker = try RunningRegistry.broker()
+        let running = try await RunningRegistry(broker)
+        _ = await running.call("POST /subjects/s/versions", int)
+        try await withKafka(broker.address) { kafka in
+            try await kafka.admin.deleteTopic("_schemas")
+            let loading = ["retention.ms": "-1", "max.message.bytes": "\(1 << 30)"]
+            try await kafka.admin.createTopic("_schemas", partitions: 1, settings: loading)
+            try await eventually { running.registry.log.problem?.contains("apus restore") == true }
+            try await Admin(kafka.cluster).alter(
+                .topic("_schemas"), [.set(name: "cleanup.policy", value: "compact")])
+        }
+        try await eventually { running.registry.meters[.transactions] == 2 }
+        await running.stop()
+        let next = try await RunningRegistry(broker)
+        #expect(await next.call("POST /subjects/t/versions", fixed(1)) == #"200 {"id":2}"#)
+        await next.stop()
         broker.stop()
     }
 }

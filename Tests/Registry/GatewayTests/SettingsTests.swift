@@ -49,23 +49,46 @@ struct SettingsTests {
             "SCHEMA_REGISTRY_PORT": "tcp://10.0.0.1:8081",
             "SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS": "PLAINTEXT://a:1, b:2",
             "SCHEMA_REGISTRY_AVRO_COMPATIBILITY_LEVEL": "full",
+            "SCHEMA_REGISTRY_SCHEMA_VALIDATE_NEW_SCHEMAS": "true",
             "SCHEMA_REGISTRY_LOG4J_ROOT_LOGLEVEL": "WARN",
         ]
         var (settings, lines) = try parse(["--container"], registry)
         #expect(addresses(settings) == "[0.0.0.0:8081] []" && lines.hasPrefix("there is no login"))
         #expect(settings?.kafka.servers == "a:1,b:2" && settings?.defaultLevel == .full)
+        #expect(settings?.validatesNewSchemas == true)
         #expect(settings?.allowedHosts == ["registry.example"])
         let proxy = [
             "KAFKA_REST_LISTENERS": "http://0.0.0.0:80",
             "KAFKA_REST_SCHEMA_REGISTRY_URL": "http://r:8081",
             "KAFKA_REST_BOOTSTRAP_SERVERS": "SASL_PLAINTEXT://a:1",
             "KAFKA_REST_CLIENT_SASL_MECHANISM": "PLAIN",
+            "KAFKA_REST_CLIENT_BASIC_AUTH_CREDENTIALS_SOURCE": "USER_INFO",
+            "KAFKA_REST_CLIENT_SCHEMA_REGISTRY_BASIC_AUTH_USER_INFO": "a:b",
         ]
         (settings, lines) = try parse(["--container"], proxy)
         #expect(addresses(settings) == "[] [0.0.0.0:80]" && settings?.recordsUseSchemas == true)
+        #expect(settings?.remoteRegistry.values.sorted() == ["a:b", "http://r:8081"])
         #expect(
             settings?.authentication == nil, "the gateway's own login must not be open to everybody"
         )
+    }
+
+    @Test("a proxy starts with its serializers' settings, and does not call its own registry")
+    func namedRegistry() throws {
+        let table: [(String, String, remote: String?, warning: String)] = [
+            ("http://localhost:8081/", "", nil, ""),
+            ("https://r:1", "listeners=https://0.0.0.0:1\nhost.name=r", nil, ""),
+            ("r:8081", "host.name=r", "http://r:8081", ""),
+            ("localhost:1", "authentication.method=BASIC", "http://localhost:1", "has no login"),
+            ("r", "client.basic.auth.credentials.source=SASL_INHERIT", "http://r", "is ignored"),
+            ("r", "client.schema.registry.ssl.protocol=TLS", "http://r", "is ignored"),
+            ("", "", "", ""),
+        ]
+        for (url, more, remote, warning) in table {
+            let (settings, lines) = try parse([], file: "schema.registry.url=\(url)\n\(more)")
+            #expect(try #require(settings).remoteRegistry["schema.registry.url"] == remote)
+            #expect(warning.isEmpty ? lines.isEmpty : lines.contains(warning), "\(lines)")
+        }
     }
 
     @Test("a mistake is named with its place, and without a secret")

@@ -3,10 +3,12 @@ internal import ApusHTTP
 internal import ApusJSONText
 internal import ApusNetworking
 internal import ApusPrimitives
+internal import ApusSchemaClient
 internal import ApusWireProtocol
 
 extension RegistryError {
     static var stopping: Self { Self(50301, "The gateway is stopping. Try another instance.") }
+    static var busy: Self { Self(50302, "The gateway has too many requests under way. Try again.") }
     static var notFound: Self { Self(404, "HTTP 404 Not Found") }
     static var wrongMethod: Self { Self(405, "HTTP 405 Method Not Allowed") }
 
@@ -14,6 +16,7 @@ extension RegistryError {
     init(answering error: any Error) {
         switch KafkaError.wrapping(error) {
         case let error as RegistryError: self = error
+        case let error as SchemaRegistryError: self.init(remote: error)
         case let error as HTTPRefusal: self.init(error.status.rawValue, error.sentence)
         case let error as JSONError:
             self.init(error.isOverLimit ? 413 : 400, "The body is \(error).")

@@ -12,6 +12,8 @@ enum Change: Sendable {
     case deleteConfig(Subject)
     case setMode(Subject, RegistryMode, isForced: Bool)
     case deleteMode(Subject)
+    /// Stores the highest ids that this instance has seen.
+    case reserveIDs
 }
 
 /// What a change that succeeds is answered with.
@@ -57,6 +59,7 @@ struct Draft: Sendable {
         case .setMode(let scope, let mode, let isForced):
             .settings(try setMode(of: scope, to: mode, isForced: isForced))
         case .deleteMode(let scope): .settings(try deleteMode(of: scope))
+        case .reserveIDs: .settings(writeHighestIDs())
         }
     }
 
@@ -74,9 +77,7 @@ struct Draft: Sendable {
     }
 
     func requireWritable() throws(RegistryError) {
-        if rules.isReadOnly {
-            throw .notPermitted("The registry is in read-only mode, because of read.only=true")
-        }
+        if rules.isReadOnly { throw .readOnly }
     }
 
     /// Throws if a broker would refuse the record.
@@ -104,5 +105,11 @@ struct Draft: Sendable {
     private mutating func append(_ record: StoredRecord) {
         records.append(record)
         _ = state.replay(record, at: nil)
+    }
+}
+
+extension RegistryError {
+    static var readOnly: Self {
+        .notPermitted("The registry is in read-only mode, because of read.only=true")
     }
 }

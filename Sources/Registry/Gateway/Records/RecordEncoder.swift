@@ -61,10 +61,13 @@ struct RecordEncoder {
     private func lookUp(_ choice: SchemaChoice) async -> Result<RegisteredSchema, RegistryError> {
         guard let registry = writer.registry else {
             return .failure(
-                RegistryError(501, "This gateway has no schemas: set records.schemas=true."))
+                RegistryError(
+                    501,
+                    "This gateway has no schemas: set records.schemas=true, or schema.registry.url."
+                ))
         }
         let rights = writer.rights
-        do throws(RegistryError) {
+        do {
             switch choice {
             case .id(let id, let subject):
                 return .success(
@@ -79,6 +82,7 @@ struct RecordEncoder {
                         text.text, type: type, subject: subject.text, rights: rights))
             }
         } catch {
+            let error = RegistryError(answering: error)
             // Here 42201 means that the key's schema is missing.
             return .failure(error.code == 42201 ? RegistryError(42205, error.message) : error)
         }
@@ -117,7 +121,10 @@ struct RecordEncoder {
             bytes = decoded
         case .schema(let found):
             do throws(SchemaError) {
-                let options = DataOptions(unions: .wrapped)
+                var options = DataOptions(unions: .wrapped)
+                options.warn = { [writer] in
+                    writer.warnings.report($0, topic: writer.topic, schemaID: found.id)
+                }
                 bytes = Bytes(
                     try found.schema.encode(
                         data, framedWith: .id(found.id), options: options, budget: &budget))
@@ -134,52 +141,5 @@ struct RecordEncoder {
 
     private static func misfit(_ name: String, _ problem: String) -> RegistryError {
         RegistryError(42203, "\(name) \(problem).")
-    }
-}
-
-/// An object in a request. Its errors say where it is.
-struct RequestObject {
-    private let members: JSONMembers
-    /// Empty, or such as "records[2].".
-    private let prefix: String
-
-    /// A misspelt name is an error, because a missing value would be written as a tombstone.
-    init(_ value: JSONValue, at place: String, names: [String]) throws {
-        let name = place.isEmpty ? "The request" : place
-        guard let members = value.members else {
-            throw RegistryError(422, "\(name) is \(value.kind), not an object.")
-        }
-        if let unknown = members.first(where: { !names.contains(exactly: $0.name) }) {
-            throw RegistryError(
-                422,
-                "\(name) has the unknown member \"\(unknown.name.abridged)\". "
-                    + "It may have \(names.joined(separator: ", ")).")
-        }
-        self.members = members
-        prefix = place.isEmpty ? "" : place + "."
-    }
-
-    /// Nil also for null.
-    subscript(name: String) -> JSONValue? { members[name].flatMap { $0.isNull ? nil : $0 } }
-
-    func path(_ name: String) -> String { prefix + name }
-
-    func invalid(_ name: String, expected: String) -> RegistryError {
-        RegistryError(422, "\(path(name)) must be \(expected).")
-    }
-
-    func text(_ name: String) throws -> String? {
-        guard let value = self[name] else { return nil }
-        guard let text = value.text else { throw invalid(name, expected: "a string") }
-        return text
-    }
-
-    /// Other proxies also take a number in quotes.
-    func index(_ name: String) throws -> Int32? {
-        guard let value = self[name] else { return nil }
-        guard let index = (value.text.map(JSONValue.number) ?? value).index else {
-            throw invalid(name, expected: "a number from 0 on")
-        }
-        return index
     }
 }

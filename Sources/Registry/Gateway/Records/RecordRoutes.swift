@@ -21,14 +21,16 @@ struct RecordRoutes: Sendable {
     static let v2Type = "application/vnd.kafka.v2+json"
 
     /// Nil if it is switched off.
-    let registry: Registry?
+    let registry: (any RecordSchemas)?
     /// No caller may write to it.
     let schemasTopic: String
     let bodyLimit: Int
     let bodies: Allowance
+    let parsing: ParsingMemory
     let admission: Admission
     let meters: ServingMeters
     let random: any RandomSource
+    let warnings: DataWarnings
 
     /// Confluent's server has the routes of v3 under `/kafka`.
     private static func segments(of request: HTTPRequest) -> [String]? {
@@ -66,7 +68,7 @@ struct RecordRoutes: Sendable {
             try await events.run { _ = try await admission.confirm(caller) }
         case .produce(let cluster, let topic):
             let produce = try await produceV3(cluster, topic, open.head, for: caller)
-            try await produce.flow(open, bodies: bodies) {
+            try await produce.flow(open, bodies: bodies, parsing: parsing) {
                 try await admission.confirm(caller).rights
             }
         }
@@ -102,6 +104,8 @@ struct RecordRoutes: Sendable {
     private func produce(
         _ request: HTTPRequest, _ path: [String], for caller: Caller
     ) async throws -> HTTPResponse? {
+        let memory = try await parsing.reserve(ParsingMemory.cost(of: request.body))
+        defer { withExtendedLifetime(memory) {} }
         if let found = path.matching("topics", nil)
             ?? path.matching("topics", nil, "partitions", nil)
         {
@@ -135,7 +139,7 @@ struct RecordRoutes: Sendable {
         try TopicRoutes.check(name: topic)
         return TopicWriter(
             kafka: try kafka(of: caller), topic: topic, registry: registry, rights: caller.rights,
-            bodyLimit: bodyLimit, meters: meters)
+            bodyLimit: bodyLimit, meters: meters, warnings: warnings)
     }
 
     private func kafka(of caller: Caller) throws -> Kafka {

@@ -14,10 +14,11 @@ struct TopicWriter: Sendable {
 
     let kafka: Kafka
     let topic: String
-    let registry: Registry?
+    let registry: (any RecordSchemas)?
     var rights: (any SubjectRights)?
     let bodyLimit: Int
     let meters: ServingMeters
+    let warnings: DataWarnings
 
     /// The number of partitions. The cluster creates a missing topic if its settings allow that.
     ///

@@ -11,7 +11,17 @@ struct RegisteredSchema: Sendable {
     let schema: ParsedSchema
 }
 
-extension Registry {
+/// Where records get their schemas: this gateway's registry, or another one.
+protocol RecordSchemas: Sendable {
+    func schema(id: Int32, subject: String?, rights: (any SubjectRights)?) async throws
+        -> RegisteredSchema
+    func schema(subject: String, version: Int32?, rights: (any SubjectRights)?) async throws
+        -> RegisteredSchema
+    func register(_ text: String, type: SchemaType, subject: String, rights: (any SubjectRights)?)
+        async throws -> RegisteredSchema
+}
+
+extension Registry: RecordSchemas {
     /// - Parameter subject: gives the context.
     func schema(id: Int32, subject: String? = nil, rights: (any SubjectRights)?)
         async throws(RegistryError) -> RegisteredSchema
@@ -19,12 +29,6 @@ extension Registry {
         try await read(isFixed: true) { view in
             try parsed(try view.entry(id, near: Subject(subject ?? ""), rights: rights), in: view)
         }
-    }
-
-    func schema(guid: SchemaGUID, rights: (any SubjectRights)?) async throws(RegistryError)
-        -> RegisteredSchema
-    {
-        try await read(isFixed: true) { try parsed(try $0.entry(guid, rights: rights), in: $0) }
     }
 
     /// - Parameter version: nil for the latest.
@@ -58,7 +62,7 @@ extension Registry {
         }
     }
 
-    private func parsed(_ entry: (id: SchemaID, schema: StoredSchema), in view: View)
+    func parsed(_ entry: (id: SchemaID, schema: StoredSchema), in view: View)
         throws(RegistryError) -> RegisteredSchema
     {
         RegisteredSchema(

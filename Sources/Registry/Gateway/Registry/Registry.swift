@@ -38,7 +38,8 @@ final class Registry: Sendable {
         kafka.neverCreate(settings.topic)
         rules = RegistryRules(
             parser: ParsedSchemaCache(), defaultLevel: settings.defaultLevel,
-            allowsModeChanges: settings.allowsModeChanges, isReadOnly: settings.isReadOnly)
+            allowsModeChanges: settings.allowsModeChanges, isReadOnly: settings.isReadOnly,
+            validatesNewSchemas: settings.validatesNewSchemas)
         let topic = SchemasTopic(kafka: kafka, settings: settings, log: world.log)
         log = SchemaLog(topic, meters: meters, clock: world.clock)
         writer = RegistryWriter(log, rules: rules, meters: meters, world: world)
@@ -50,11 +51,28 @@ final class Registry: Sendable {
     func run(loaded: @escaping @Sendable () -> Void) async -> UnusableTopic? {
         let failure = await withTaskGroup { tasks in
             tasks.addTask { await self.writer.run() }
+            if !rules.isReadOnly { tasks.addTask { await self.reserveLostIDs() } }
             defer { tasks.cancelAll() }
             return await log.run(loaded: loaded)
         }
         await close()
         return failure
+    }
+
+    /// Writes the highest ids to a topic that has lost them, so that no instance gives them out again.
+    private func reserveLostIDs() async {
+        let topic = log.topic
+        for await _ in log.losses.stream {
+            var backoff = Backoff(500...60_000)
+            while case .failure(let error) = await writer.submit(.reserveIDs) {
+                if Task.isCancelled { return }
+                topic.log(
+                    .warn,
+                    "cannot reserve the ids that were in use, and keeps trying: \(error.message)")
+                await kafka.cluster.pause(milliseconds: backoff.next())
+            }
+            topic.log(.info, "reserved the ids that were in use in \(topic.name)")
+        }
     }
 
     /// For a registry that never ran. Nothing waits to be sent, so closing cannot lose anything.
@@ -101,12 +119,21 @@ final class Registry: Sendable {
         let state = try loadedView().state
         var submission = given
         submission.subject = state.resolving(given.subject)
-        try rights?.require(.register, submission, in: state)
         func registered(in state: RegistryState) -> StoredVersion? {
             guard var candidate = try? Candidate(submission, in: state, rules: rules) else {
                 return nil
             }
             return try? candidate.registered(id: submission.id, version: submission.version)
+        }
+        do { try rights?.require(.register, submission, in: state) } catch {
+            // A serializer registers every import again. If that changes nothing, it is only a read.
+            let known = try await read(isFixed: false) { view in
+                rights?.readableVersion(of: submission.subject, in: view.state) {
+                    registered(in: view.state)
+                }
+            }
+            guard let known else { throw error }
+            return (submission.subject, known)
         }
         if registered(in: state) != nil,
             let version = try await read(isFixed: false, { registered(in: $0.state) })
@@ -117,6 +144,21 @@ final class Registry: Sendable {
             preconditionFailure("a registration was answered like another change")
         }
         return (submission.subject, version)
+    }
+
+    /// A lookup by a caller who may not read the subject, but may read a schema that imports the
+    /// version. nil in every other case.
+    func lookUpImport(_ given: Submission, in state: RegistryState, rights: any SubjectRights) -> (
+        subject: Subject, version: StoredVersion
+    )? {
+        var submission = given
+        submission.subject = state.resolving(given.subject)
+        if rights.allows(.read, submission.subject) { return nil }
+        let version = rights.readableVersion(of: submission.subject, in: state) {
+            var candidate = try? Candidate(submission, in: state, rules: rules)
+            return try? candidate?.lookUp(includingDeleted: false)
+        }
+        return version.map { (submission.subject, $0) }
     }
 }
 
@@ -140,7 +182,7 @@ extension Registry.View {
         }
         guard let found else { throw .schemaNotFound(number) }
         guard rights?.allowsReading(found.versions, in: state) ?? true else {
-            throw RegistryError(40301, "User is denied operation Describe on schema \(number)")
+            throw .denied(schema: number)
         }
         return (id, found.schema)
     }
@@ -163,10 +205,9 @@ extension Registry.View {
         rights: (any SubjectRights)?
     ) throws(RegistryError) -> (subject: Subject, version: StoredVersion) {
         let subject = snapshot.state.resolving(given)
-        if let rights,
-            number.map({ rights.allowsReading([VersionKey(subject, $0)], in: state) }) != true
-        {
-            try rights.require(.read, subject)
+        if let rights {
+            let key = VersionKey(subject, number ?? state.latest(of: subject)?.number ?? -1)
+            if !rights.allowsReading([key], in: state) { try rights.require(.read, subject) }
         }
         let version = try snapshot.state.version(
             number, of: subject, includingDeleted: includingDeleted)

@@ -18,6 +18,7 @@ final class GatewayServer: Sendable {
     let recordsEndpoints: [Endpoint]
     private let listeners: [any Listener]
     private let serving: Serving
+    private let tls: TLSContext?
     private let cluster: Cluster
     private let watchers = TaskSet(on: nil)
 
@@ -32,8 +33,9 @@ final class GatewayServer: Sendable {
         let tlsSettings = isEncrypted ? try Self.tlsSettings(settings, world.files) : nil
         try Self.checkLogins(
             settings, kafka, takesCertificates: tlsSettings?.takesCertificates == true)
-        let tls = try tlsSettings.map { try TLSContext($0) }
-        let serving = try Self.serving(settings, kafka, registry, routes, status, world)
+        let certificates = try tlsSettings.map { try ListenerCertificates($0) }
+        tls = certificates?.context
+        let serving = try Self.serving(settings, kafka, registry, routes, status, watchers, world)
 
         var bound: [any Listener] = []
         do {
@@ -55,6 +57,13 @@ final class GatewayServer: Sendable {
         (listeners, self.serving, cluster) = (bound, serving, kafka.cluster)
 
         if let rights = serving.admission.rights { watchers.start { await rights.follow() } }
+        watchers.start {
+            guard var certificates else { return }
+            while !Task.isCancelled {
+                await kafka.cluster.pause(milliseconds: settings.watchMilliseconds)
+                certificates.reload(log: world.log) { try Self.tlsSettings(settings, world.files) }
+            }
+        }
         for (listener, part) in zip(bound, wanted.map(\.part)) {
             let sources = SourceRules(settings, needsLogin: serving.admission.needsLogin(for: part))
             let service = GatewayService(part: part, sources: sources, serving: serving)
@@ -65,15 +74,20 @@ final class GatewayServer: Sendable {
     private static func serving(
         _ settings: GatewaySettings, _ kafka: Kafka, _ registry: Registry?,
         _ routes: RegistryRoutes?,
-        _ status: StatusRoutes, _ world: World
+        _ status: StatusRoutes, _ tasks: TaskSet, _ world: World
     ) throws -> Serving {
+        let schemas: (any RecordSchemas)? =
+            settings.usesRemoteRegistry
+            ? try NamedRegistry(settings, own: registry, kafka: kafka, tasks: tasks, world: world)
+            : registry
         let admission = try Admission(settings, beside: kafka, world: world)
         let meters = ServingMeters()
-        let busy = RegistryError(50302, "The gateway has too many requests under way. Try again.")
-        let bodies = Allowance(settings.maximumBodyBytes * bodyCount, exhausted: busy)
+        let parsing = ParsingMemory(limit: settings.maximumParsedBytes, clock: world.clock)
+        let bodies = Allowance(settings.maximumBodyBytes * bodyCount, exhausted: .busy)
         let recordRoutes = RecordRoutes(
-            registry: registry, schemasTopic: settings.topic, bodyLimit: settings.maximumBodyBytes,
-            bodies: bodies, admission: admission, meters: meters, random: world.random)
+            registry: schemas, schemasTopic: settings.topic, bodyLimit: settings.maximumBodyBytes,
+            bodies: bodies, parsing: parsing, admission: admission, meters: meters,
+            random: world.random, warnings: DataWarnings(world.log))
         let full = RegistryError(
             50302, "All \(settings.maximumStreams) streams of this gateway are in use. Try again.")
         return Serving(
@@ -81,8 +95,10 @@ final class GatewayServer: Sendable {
             recordRoutes: recordRoutes, meters: meters, clock: world.clock,
             bodyLimit: settings.maximumBodyBytes,
             bodies: bodies,
+            registryParsing: ParsingMemory(
+                limit: settings.maximumParsedBytes / 4, clock: world.clock),
             // A place is given back a moment after its response, when the next request may have come.
-            requests: Allowance(settings.maximumConnections * 2 + 64, exhausted: busy),
+            requests: Allowance(settings.maximumConnections * 2 + 64, exhausted: .busy),
             streams: Allowance(settings.maximumStreams, exhausted: full))
     }
 
@@ -135,7 +151,14 @@ final class GatewayServer: Sendable {
     }
 
     var metrics: [GatewayMetric] {
-        serving.meters.metrics(logins: serving.admission.logins, streams: serving.streams.inUse)
+        let all = serving.meters.metrics(
+            logins: serving.admission.logins, streams: serving.streams.inUse)
+        guard let end = tls?.certificateEnd else { return all }
+        let expiry = GatewayMetric(
+            name: "apus_gateway_certificate_expiry_timestamp_seconds",
+            help: "When the certificate of the https listeners expires.", isCounter: false,
+            samples: [([:], .signed(end.rawValue / 1000))])
+        return all + [expiry]
     }
 
     /// Accepts no more connections, ends the streams, waits a moment for other requests, and closes the users'

@@ -16,6 +16,8 @@ struct Serving: Sendable {
     let bodyLimit: Int
     /// The memory of bodies that are too long to be collected before the login.
     let bodies: Allowance
+    /// Apart from that of the records, whose requests may be waiting for this registry.
+    let registryParsing: ParsingMemory
     /// Requests under way, including those whose connection has closed.
     let requests: Allowance
     let streams: Allowance
@@ -158,16 +160,19 @@ struct GatewayService: HTTPService {
         guard part == .registry, let registry = serving.registry,
             let routes = serving.registryRoutes
         else { return complete(try await serving.recordRoutes.respond(to: request, for: caller)) }
+        let memory = try await serving.registryParsing.reserve(ParsingMemory.cost(of: request.body))
+        defer { withExtendedLifetime(memory) {} }
         guard Self.isForConsole(request) else {
-            return routes.respond(to: request, rights: caller.rights, complete)
+            return routes.respond(to: request, rights: caller.rights) { response in
+                withExtendedLifetime(memory) { complete(response) }
+            }
         }
         guard request.method == "POST" else { throw RegistryError.wrongMethod }
         switch request.path {
         case "/apus/token": complete(HTTPResponse(try serving.admission.token(for: caller)))
-        case DecodeRoute.path:
-            var route = DecodeRoute(registry: registry, rights: caller.rights)
-            complete(HTTPResponse(try await route.answer(to: request.body)))
-        default: throw RegistryError.notFound
+        default:
+            let console = ConsoleRoutes(registry: registry, rights: caller.rights)
+            complete(HTTPResponse(try await console.answer(request.path, body: request.body)))
         }
     }
 
@@ -185,6 +190,9 @@ struct GatewayService: HTTPService {
         response.fields.append("X-Content-Type-Options: nosniff")
         if response.status == .unauthorized {
             response.fields.append(#"WWW-Authenticate: Basic realm="Apus", charset="UTF-8""#)
+        }
+        if part == .registry, let id = serving.registry?.log.topicID {
+            response.fields.append("\(NamedRegistry.topicHeader): \(id)")
         }
         if let origin {
             response.fields += [

@@ -43,8 +43,10 @@ struct GatewayKey: Sendable {
                 $0.uppercased() == "NONE" ? GatewaySettings.Authentication.none : .login
         },
         Self("authentication.sasl.mechanism", "what a Basic login becomes at the brokers") {
-            guard ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"].contains($0.uppercased()) else {
-                throw Expected(text: "PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")
+            let names = Set(ConfigurationText.list($0.uppercased()))
+            guard !names.isEmpty, names.isSubset(of: ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"])
+            else {
+                throw Expected(text: "PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512, or a list of them")
             }
             $1.saslMechanism = $0.uppercased()
         },
@@ -72,6 +74,9 @@ struct GatewayKey: Sendable {
         Self("max.request.bytes", "the longest body (8388608)") {
             $1.maximumBodyBytes = try number($0, in: 1024...1 << 30)
         },
+        Self("max.parsed.bytes", "memory for parsed requests; others wait (134217728)") {
+            $1.maximumParsedBytes = try number($0, in: 1 << 20...1 << 40)
+        },
         Self("max.connections", "open connections (1024)") {
             $1.maximumConnections = try number($0, in: 1...1 << 20)
         },
@@ -88,9 +93,7 @@ struct GatewayKey: Sendable {
 
     private static let registry = [
         Self("kafkastore.topic", "the registry's topic (_schemas)") {
-            let isLegal = $0.allSatisfy {
-                $0.isASCII && ($0.isLetter || $0.isNumber || "._-".contains($0))
-            }
+            let isLegal = $0.allSatisfy(\.isLegalInTopic)
             guard isLegal, (1...249).contains($0.count) else {
                 throw Expected(text: "a topic's name")
             }
@@ -107,6 +110,9 @@ struct GatewayKey: Sendable {
                 throw Expected(text: "one of \(names)")
             }
             $1.defaultLevel = level
+        },
+        Self("schema.validate.new.schemas", "refuse invalid Avro defaults and namespaces (false)") {
+            $1.validatesNewSchemas = try flag($0)
         },
         Self("mode.mutability", "whether modes may be changed (true)") {
             $1.allowsModeChanges = try flag($0)
@@ -159,4 +165,8 @@ struct GatewayKey: Sendable {
                 isEncrypted: isEncrypted)
         }
     }
+}
+
+extension Character {
+    var isLegalInTopic: Bool { isASCII && (isLetter || isNumber || "._-".contains(self)) }
 }

@@ -37,23 +37,36 @@ struct GatewaySettings: Sendable, Unprintable {
     ]
     /// Whether records may use schemas although the registry has no listener.
     var recordsUseSchemas = false
+    /// `schema.registry.url` with its login and TLS, by the names of Confluent's serializers.
+    var remoteRegistry: [String: String] = [:]
+    static let remoteLoginAdvice =
+        "Give the gateway a login for that registry in schema.registry.basic.auth.user.info. If the "
+        + "registry is a gatewayd with the same cluster and topic, you can instead replace "
+        + "schema.registry.url with records.schemas=true"
+    var usesRemoteRegistry: Bool {
+        remoteRegistry["schema.registry.url"]?.isEmpty == false && !records.isEmpty
+            && (recordsUseSchemas || !registry.isEmpty)
+    }
     /// The `ssl.*` settings of the listeners, unread.
     var tls: [String: String] = [:]
     var principalMappingRules = "DEFAULT"
     /// nil if nobody has decided, which is enough for loopback.
     var authentication: Authentication?
-    /// What a Basic login becomes.
+    /// What a Basic login becomes: one mechanism, or a list to try in order.
     var saslMechanism: String?
     var superUsers: [String] = []
     var allowsWithoutRules = false
     var allowedOrigins: [String] = []
     var allowedHosts: [String] = []
     var maximumBodyBytes = 8 << 20
+    var maximumParsedBytes = 128 << 20
     var maximumConnections = 1024
     var maximumClients = 256
     var maximumStreams = 256
     /// Event loops. 0 for one a processor, up to four.
     var threads = 0
+    /// The time between two checks of the certificates, and of the cluster. Only tests change it.
+    var watchMilliseconds: Int64 = 3000
 
     // MARK: The registry
 
@@ -62,6 +75,7 @@ struct GatewaySettings: Sendable, Unprintable {
     /// The group in which other registries elect their leader. Empty if it is not to be checked.
     var otherRegistryGroup = "schema-registry"
     var defaultLevel = CompatibilityLevel.backward
+    var validatesNewSchemas = false
     var allowsModeChanges = true
     var isReadOnly = false
     var ignoresMisplaced = false

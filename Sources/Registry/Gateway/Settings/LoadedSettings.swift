@@ -1,4 +1,5 @@
 internal import ApusClient
+internal import ApusHTTP
 internal import ApusNetworking
 internal import ApusPrimitives
 
@@ -14,6 +15,11 @@ struct LoadedSettings {
         "key.password", "truststore.location", "truststore.password", "truststore.certificates",
         "client.auth", "enabled.protocols", "cipher.suites",
     ].map { "ssl.\($0)" }
+    private static let remoteKeys =
+        (tlsKeys + [
+            "ssl.keystore.type", "ssl.truststore.type", "ssl.endpoint.identification.algorithm",
+            "basic.auth.user.info", "bearer.auth.token",
+        ]).map { ForeignSettings.remotePrefix + $0 }
 
     /// - Parameters:
     ///   - properties: a later one counts over an earlier one.
@@ -36,6 +42,35 @@ struct LoadedSettings {
                 "access.control.allow.origin: * allows nothing; list the origins by name")
         }
         if isContainer, settings.authentication == nil { waiveLogin() }
+        checkRemoteRegistry()
+    }
+
+    /// A gateway that is itself the named registry needs no login or trust store to reach it.
+    private mutating func checkRemoteRegistry() {
+        guard settings.usesRemoteRegistry else { return }
+        let remote = settings.remoteRegistry
+        let urls = ConfigurationText.list(remote["schema.registry.url"] ?? "")
+        let hasLogin =
+            urls.contains { $0.contains("@") }
+            || remote.keys.contains { $0.contains(".auth.") || $0.contains(".keystore.") }
+        if urls.contains(where: isOwnRegistry) {
+            settings.remoteRegistry = [:]
+        } else if settings.authentication == .login, !hasLogin {
+            warnings.append(
+                "schema.registry.url has no login. \(GatewaySettings.remoteLoginAdvice)")
+        }
+    }
+
+    private func isOwnRegistry(_ url: String) -> Bool {
+        guard let address = try? HTTPAddress(url), address.target == "/" else { return false }
+        let host = address.endpoint.host.lowercased()
+        let loopback = ["localhost", "127.0.0.1"]
+        return settings.registry.map(\.endpoint).contains { own in
+            var names = [own.host]
+            if loopback.contains(own.host) { names += loopback }
+            if ["0.0.0.0", "::"].contains(own.host) { names += loopback + settings.allowedHosts }
+            return own.port == address.endpoint.port && names.contains { $0.lowercased() == host }
+        }
     }
 
     /// Each of Confluent's images serves one part, on all addresses.
@@ -79,9 +114,17 @@ struct LoadedSettings {
                     settings.records[0].endpoint.port = port
                 }
             case "host.name", "records.host.name": settings.allowedHosts.append(value)
-            // The gateway reads the registry's topic itself.
             case "schema.registry.url":
                 if given["records.schemas"] == nil { settings.recordsUseSchemas = true }
+                settings.remoteRegistry[key] = ConfigurationText.list(value)
+                    .map { $0.contains("://") ? $0 : "http://\($0)" }.joined(separator: ",")
+            case _ where Self.remoteKeys.contains(key): settings.remoteRegistry[key] = value
+            case "schema.registry.basic.auth.credentials.source",
+                "schema.registry.bearer.auth.credentials.source":
+                if ["", "URL", "USER_INFO", "STATIC_TOKEN"].contains(value.uppercased()) { return }
+                warnings.append(
+                    "\(property.origin): \(property.key) is ignored, because it is not URL, "
+                        + "USER_INFO or STATIC_TOKEN")
             case "ssl.client.auth", "ssl.client.authentication":
                 let old = ["true": "required", "false": "none"]
                 settings.tls["ssl.client.auth"] = old[value.lowercased()] ?? value.lowercased()
@@ -104,7 +147,8 @@ struct LoadedSettings {
     /// in something that protects, stops the start.
     private mutating func reportUnknown(_ property: Property) {
         let key = property.key
-        let names = GatewayKey.all.map(\.name) + Self.tlsKeys + ["bootstrap.servers"]
+        let names =
+            GatewayKey.all.map(\.name) + Self.tlsKeys + Self.remoteKeys + ["bootstrap.servers"]
         let isOfClient = key == "security.protocol" || key.hasPrefix("sasl.")
         let meant =
             isOfClient ? ForeignSettings.clientPrefix + key : NearestName.find(key, among: names)
@@ -113,8 +157,12 @@ struct LoadedSettings {
         let isOurs =
             property.origin.hasPrefix("--") || property.origin.hasPrefix(ForeignSettings.ownPrefix)
         let guards = ["read.only", "mode.mutability", "kafkastore.topic", "super.users"]
-        if isOurs || isOfClient || ForeignSettings.isProtective(key) || guards.contains(meant ?? "")
-        {
+        let mustBeKnown =
+            isOurs || isOfClient || ForeignSettings.isProtective(key)
+            || guards.contains(meant ?? "")
+        // The proxy's files pass these to Java's serializers, which have many more settings.
+        let isOfSerializer = key.hasPrefix("client.") || key.hasPrefix("producer.")
+        if mustBeKnown, !isOfSerializer {
             problems.append(line + advice)
         } else {
             warnings.append("\(line), and is ignored\(advice)")

@@ -137,6 +137,13 @@ extension AvroType {
     func couldTakeForNumber(_ text: String) -> Bool {
         if case .decimal? = logical { DecimalNumber(text) != nil } else { false }
     }
+
+    /// Whether a decimal's string in Avro's own JSON is more likely an amount than bytes. Libraries
+    /// write "7" for 0.55, so it needs a decimal point, or bytes that exceed the precision.
+    func looksLikeAmount(_ text: String) -> Bool {
+        couldTakeForNumber(text)
+            && (text.contains(".") || AvroDecimal(Bytes(text), of: self) == nil)
+    }
 }
 
 extension Int128 {

@@ -14,6 +14,8 @@ package struct DataOptions: Sendable {
     /// The path of a Protobuf message in its file. Other formats ignore it.
     package var message: [Int32]
     package var unions: UnionStyle
+    /// Called for a value that is valid, but probably not what its author meant.
+    package var warn: (@Sendable (String) -> Void)?
 
     package init(message: [Int32] = [0], unions: UnionStyle = .bare) {
         (self.message, self.unions) = (message, unions)
@@ -47,7 +49,10 @@ package protocol SchemaFormat: Sendable {
     var printed: String { get }
     /// Like `printed`, with everything sorted whose order has no meaning.
     var normalized: String { get }
-    /// The form for a lookup's last try. The default is `normalized`.
+    /// The same for all texts that clients print for one schema. It is only compared, and need not
+    /// parse. The default is `normalized`.
+    var identityForm: String { get }
+    /// The form for a lookup's last try. The default is `identityForm`.
     var lookupForm: String { get }
     /// What `format=serialized` returns, if the language has such a form. The default is nil.
     var serialized: String? { get }
@@ -56,6 +61,9 @@ package protocol SchemaFormat: Sendable {
     /// Why a new schema like this must be refused, although a stored one can be used. The default is
     /// nil.
     var flaw: SchemaError? { get }
+
+    /// Throws if the registry's `validateNewSchemas` refuses it. The default accepts everything.
+    func validate(budget: inout SchemaBudget) throws(SchemaError)
 
     /// Why this schema cannot read everything that `writer` can write.
     func problems(
@@ -74,9 +82,11 @@ package protocol SchemaFormat: Sendable {
 }
 
 extension SchemaFormat {
-    package var lookupForm: String { normalized }
+    package var identityForm: String { normalized }
+    package var lookupForm: String { identityForm }
     package var serialized: String? { nil }
     package var name: String? { nil }
     package var flaw: SchemaError? { nil }
+    package func validate(budget: inout SchemaBudget) throws(SchemaError) {}
     package func messagePath(named name: String) -> [Int32]? { nil }
 }
