@@ -71,6 +71,19 @@ struct AccessRuleTests {
         #expect(create(host: range) == [.invalidRequest])
     }
 
+    @Test(
+        "a range holds in the spellings that only Kafka's controller accepts",
+        arguments: [
+            ("010.001.0.0/16", "10.1.0.0/16"), ("10.0.0.0/08", "10.0.0.0/8"),
+            ("[2001:db8::]/+32", "2001:db8::/32"), ("fe80::%1/10", "fe80::/10"),
+        ])
+    func spellings(stored: String, plain: String) {
+        let rule = AccessRule(
+            pattern: AccessPattern(type: .topic, kind: .literal, name: "t"),
+            principal: Principal(user: "alice"), host: stored, operation: .read, permission: .deny)
+        #expect(rule.range != nil && rule.range == AddressRange(plain))
+    }
+
     @Test("a denied range wins until it is deleted by its own text")
     mutating func denial() {
         create(host: "10.0.0.0/8")

@@ -114,7 +114,7 @@ package struct AccessRule: Hashable, Sendable {
         self.pattern = pattern
         self.principal = principal
         self.host = NumericAddress.canonical(host) ?? host
-        range = AddressRange(host)
+        range = AddressRange(stored: host)
         self.operation = operation
         self.permission = permission
     }

@@ -45,6 +45,17 @@ package struct AddressRange: Hashable, Sendable {
         prefixLength = Int(length)
     }
 
+    /// Also reads the spellings that only Kafka's controller accepts, so that no ACL loses its effect:
+    /// decimal numbers with leading zeros, and an IPv6 address in brackets or with an interface.
+    init?(stored text: String) {
+        let parts = text.split(separator: "/", omittingEmptySubsequences: false)
+        guard parts.count == 2, let length = UInt8(parts[1]) else { return nil }
+        let address = parts[0].drop { $0 == "[" }.prefix { $0 != "%" && $0 != "]" }
+        let numbers = address.split(separator: ".", omittingEmptySubsequences: false)
+            .map { UInt8($0)?.description ?? String($0) }
+        self.init("\(numbers.joined(separator: "."))/\(length)")
+    }
+
     package func contains(_ address: IPAddress) -> Bool {
         address.width == base.width
             && (address.bits ^ base.bits) >> (base.width - prefixLength) == 0
