@@ -63,7 +63,7 @@ package enum KnownKeys {
     }
 
     private static let changeablePrefixes = [
-        "remote.log.manager.", "sasl.kerberos.", "sasl.login.refresh.",
+        "log.remote.copy.lag.", "remote.log.manager.", "sasl.kerberos.", "sasl.login.refresh.",
     ]
 
     private static let changeable: Set<String> = [
@@ -128,7 +128,7 @@ package enum KnownKeys {
         "inter.broker.protocol.version", "internal.metadata.delete.delay.millis",
         "internal.metadata.max.batch.size.in.bytes", "kafka.metrics.polling.interval.secs",
         "kafka.metrics.reporters", "leader.imbalance.per.broker.percentage",
-        "log.dir.failure.timeout.ms",
+        "log.dir.failure.timeout.ms", "log.remote.copy.lag.bytes", "log.remote.copy.lag.ms",
         "log.message.downconversion.enable", "log.message.format.version",
         "log.message.timestamp.difference.max.ms", "metric.reporters", "metrics.num.samples",
         "metrics.recording.level", "metrics.sample.window.ms", "num.io.threads",
@@ -150,6 +150,7 @@ package enum KnownKeys {
         "sasl.login.refresh.min.period.seconds", "sasl.login.refresh.window.factor",
         "sasl.login.refresh.window.jitter", "sasl.login.retry.backoff.max.ms",
         "sasl.login.retry.backoff.ms", "sasl.oauthbearer.assertion.algorithm",
+        "sasl.oauthbearer.allow.unverified.audience", "sasl.oauthbearer.allow.unverified.issuer",
         "sasl.oauthbearer.assertion.claim.aud", "sasl.oauthbearer.assertion.claim.exp.seconds",
         "sasl.oauthbearer.assertion.claim.iss", "sasl.oauthbearer.assertion.claim.jti.include",
         "sasl.oauthbearer.assertion.claim.nbf.seconds", "sasl.oauthbearer.assertion.claim.sub",
