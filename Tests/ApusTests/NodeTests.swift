@@ -84,7 +84,7 @@ internal import Testing
         }
         let listed = await apus("feature", "list", at: broker.address)
         let cells = listed.lines.map { $0.split(separator: " ").map(String.init) }
-        #expect(cells.contains(["metadata.version", "25", "4.0-IV3", "7", "to", "30"]))
+        #expect(cells.contains(["metadata.version", "25", "4.0-IV3", "7", "to", "33"]))
 
         let words = ["feature", "upgrade", "metadata.version=4.2"]
         let tried = await apus(words + ["--dry-run"], at: broker.address)

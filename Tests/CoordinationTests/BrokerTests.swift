@@ -19,7 +19,7 @@ import Testing
     func futureVersion() throws {
         var record = FeatureLevelRecord()
         record.name = "metadata.version"
-        record.featureLevel = 31
+        record.featureLevel = 34
         let image = try MetadataImage(clusterID: "c")
             .applying([.featureLevel(record)], at: .zero, epoch: .zero)
         let machine = ControllerMachine(

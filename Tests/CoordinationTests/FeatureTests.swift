@@ -1,8 +1,8 @@
-import ApusCoordination
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
+@testable import ApusCoordination
 @testable import ApusMetadata
 
 @Suite("Features change where every node can work with them") struct FeatureTests {
@@ -18,7 +18,7 @@ import Testing
             initialMetadataVersion: MetadataVersion(rawValue: version),
             supportedFeatures: Self.settings.supportedFeatures)
         var cluster = try Scenario(brokers: 0, settings: settings)
-        try register(0, knowing: 7...29, in: &cluster)
+        try register(0, knowing: 7...max(29, version), in: &cluster)
         return cluster
     }
 
@@ -116,6 +116,39 @@ import Testing
         #expect(upgrade() == .noError)
     }
 
+    @Test(
+        "from 4.4-IV2 on, a controller that is not a voter can be unregistered",
+        arguments: [
+            (33, 103, ErrorCode.noError), (32, 103, .unsupportedVersion),
+            (33, 101, .invalidRequest),
+            (33, 102, .invalidRequest), (33, 104, .controllerIdNotRegistered),
+        ] as [(Int16, Int32, ErrorCode)])
+    func unregistration(level: Int16, id: Int32, expected: ErrorCode) throws {
+        var cluster = try cluster(at: level)
+        for id: Int32 in 101...103 { _ = register(controller: id, knowing: 7...33, in: &cluster) }
+        let context = DecisionContext(
+            random: cluster.random, nextOffset: cluster.context.nextOffset,
+            controller: BrokerID(101), otherVoters: { [BrokerID(102)] })
+        let decision = cluster.machine.unregisterController(.with { $0.controllerId = id }, context)
+        #expect(cluster.commit(decision).errorCode == expected.rawValue)
+        let left = try cluster.imageOfReader().controllers.keys.map(\.rawValue)
+        #expect(left == (expected == .noError ? [101, 102] : [101, 102, 103]))
+    }
+
+    @Test("a new cluster takes its levels from the snapshot at offset 0, where Kafka 4.4 puts them")
+    func formattedByKafka() throws {
+        let files = MemoryFileSystem(capacity: 1 << 20, clock: PosixClock())
+        let log = SnapshotFiles(directory: "/data/\(MetadataLog.partition)", files: files)
+        try files.createDirectory(log.directory)
+        try log.writeFounding(of: VoterSet([]), clusterID: "c")
+        #expect(try InitialFeatures(in: "/data", files) == nil)
+        _ = try log.write(
+            MetadataSnapshot(
+                .founding, of: try cluster(at: 33).image, lastAppended: Timestamp(0),
+                quorum: (kraftVersion: 0, voters: VoterSet([]))))
+        #expect(try InitialFeatures(in: "/data", files)?.metadataVersion.rawValue == 33)
+    }
+
     @Test("below 3.7 controllers cannot register, and only brokers are asked")
     func old() throws {
         var cluster = try cluster(at: 14)
@@ -136,6 +169,8 @@ import Testing
             (22, 17, .safeDowngrade, .noError), (22, 16, .safeDowngrade, .invalidUpdateVersion),
             (25, 26, .safeDowngrade, .invalidUpdateVersion),
             (7, 6, .unsafeDowngrade, .invalidUpdateVersion),
+            (31, 30, .safeDowngrade, .noError), (32, 31, .safeDowngrade, .invalidUpdateVersion),
+            (33, 32, .safeDowngrade, .invalidUpdateVersion),
             (25, 30, .upgrade, .invalidUpdateVersion),
         ] as [(Int16, Int16, FeatureChange, ErrorCode)])
     func downgrade(from: Int16, to: Int16, change: FeatureChange, expected: ErrorCode) throws {
@@ -180,10 +215,10 @@ import Testing
 
     @Test("a release stands for its last level")
     func names() {
-        let levels = ["3.3", "3.9", "4.0", "4.0-IV1", "27", "3.3-IV0"].map {
+        let levels = ["3.3", "3.9", "4.0", "4.0-IV1", "27", "3.3-IV0", "4.4"].map {
             MetadataVersion(text: $0)?.rawValue
         }
-        #expect(levels == [7, 21, 25, 23, 27, 4])
+        #expect(levels == [7, 21, 25, 23, 27, 4, 33])
         for text in ["", "4.9", "level 0", "4.0-IV", "x"] {
             #expect(MetadataVersion(text: text) == nil, "\(text)")
         }

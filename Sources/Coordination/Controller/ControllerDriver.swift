@@ -284,7 +284,7 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
             DecisionContext(
                 random: world.random, nextOffset: quorum.nextOffset,
                 isLiving: { sessions.isLiving($0, at: now) }, isHeard: heard.contains,
-                doubtful: state.silenceWatch?.doubtful ?? [],
+                doubtful: state.silenceWatch?.doubtful ?? [], controller: own,
                 otherVoters: { voters.without(own).voters.map(\.id) },
                 kraftVersion: quorum.machine.log.voters.kraftVersion,
                 unreadyVoters: { [quorum] in quorum.machine.unreadyVoters },

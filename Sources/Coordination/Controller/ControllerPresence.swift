@@ -10,7 +10,7 @@ internal import Synchronization
 ///
 /// It registers once in its life, with the active controller, which may be itself. It waits until the
 /// cluster is at a `metadata.version` that has such records, and tries again until it is told that it is
-/// done.
+/// done. If it is unregistered while it runs, it registers again, as in Kafka.
 package final class ControllerPresence: Sendable {
     private let request: ControllerRegistrationRequest
     private let feed: MetadataFeed
@@ -50,9 +50,11 @@ package final class ControllerPresence: Sendable {
     ///
     /// - Parameter shown: called once, with the first image that has this registration.
     package func start(shown: @escaping @Sendable (MetadataImage) -> Void) {
-        feed.follow { [weak self] _, image in
+        feed.follow { [weak self] before, image in
             guard let self, image.metadataVersion.hasControllers else { return }
-            if !self.hasBegun.exchange(true, ordering: .relaxed) {
+            let id = BrokerID(request.controllerId)
+            let wasRemoved = isShown(in: before) && image.controllers[id] == nil
+            if !self.hasBegun.exchange(true, ordering: .relaxed) || wasRemoved {
                 scope.execute { self.register(Backoff(100...120_000)) }
             } else if isShown(in: image), !self.wasShown.exchange(true, ordering: .relaxed) {
                 shown(image)

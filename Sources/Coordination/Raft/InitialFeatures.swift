@@ -5,7 +5,8 @@ package import ApusWireProtocol
 /// The levels of features with which a new cluster begins (KIP-778, KIP-1022).
 ///
 /// `--format` writes them into `bootstrap.checkpoint`, which has the form of a metadata snapshot; the first
-/// controller that leads reads them from there.
+/// controller that leads reads them from there. Kafka 4.4 writes them into the metadata log's snapshot at
+/// offset 0 instead (KIP-1170).
 package struct InitialFeatures: Sendable {
     package static let fileName = "bootstrap.checkpoint"
 
@@ -52,18 +53,29 @@ package struct InitialFeatures: Sendable {
 // MARK: The file
 
 extension InitialFeatures {
-    /// What the file in a log directory says; nil where there is none.
+    /// What a log directory was formatted with; nil if it does not say.
     package init?(
         in directory: String, _ files: any FileSystem
     ) throws(SnapshotError) {
-        let path = "\(directory)/\(Self.fileName)"
+        var path = "\(directory)/\(Self.fileName)"
+        let hasFile: Bool
         do throws(FileError) {
-            if try files.attributes(path) == nil { return nil }
+            hasFile = try files.attributes(path) != nil
         } catch {
             throw SnapshotError("\(error)")
         }
-        let snapshot = try SnapshotFiles(directory: directory, files: files)
-            .load(.founding, from: path, clusterID: "")
+        let log = SnapshotFiles(directory: "\(directory)/\(MetadataLog.partition)", files: files)
+        let snapshot: MetadataSnapshot
+        if hasFile {
+            snapshot = try log.load(.founding, from: path, clusterID: "")
+        } else {
+            // `MetadataLog.survey` stops the start if this snapshot is damaged and still needed.
+            guard let founding = try? log.loadFounding(clusterID: ""),
+                founding.image.features[MetadataVersion.featureName] != nil
+            else { return nil }
+            snapshot = founding
+            path = "\(log.directory)/\(SnapshotID.founding.fileName)"
+        }
         others = []
         credentials = snapshot.image.scramCredentials
         for name in snapshot.image.features.keys {

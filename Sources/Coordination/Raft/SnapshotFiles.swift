@@ -70,8 +70,8 @@ extension SnapshotFiles {
         try load(id, from: path(of: id, .fetched), clusterID: clusterID)
     }
 
-    /// The snapshot with which a quorum of `kraft.version` 1 began: it names the first voters. Nil in any
-    /// other.
+    /// The snapshot with which a quorum of `kraft.version` 1 began: it names the first voters. Any other
+    /// quorum has one only if Kafka 4.4 formatted it.
     package func loadFounding(clusterID: String) throws(SnapshotError) -> MetadataSnapshot? {
         do throws(FileError) {
             if try files.attributes(path(of: .founding)) == nil { return nil }

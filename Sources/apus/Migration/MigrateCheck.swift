@@ -18,7 +18,7 @@ struct MigrateCheck: ClusterCommand {
         each node's machine, where the key stores are, and with the node's KAFKA_OPTS.
         Only the topics and groups that this user may see are checked.
 
-          --back                  checks the way from Apus back to Kafka 4.3 instead
+          --back                  checks the way from Apus back to Kafka instead
 
           $ apus migrate check /etc/kafka/server.properties -b kafka-1:9092
 

@@ -43,9 +43,9 @@ internal import Testing
     @Test("ZooKeeper and metadata versions outside the range are blockers")
     func metadataVersions() {
         let surveys = [
-            survey([:]), survey(["metadata.version": 6]), survey(["metadata.version": 31]),
+            survey([:]), survey(["metadata.version": 6]), survey(["metadata.version": 34]),
         ]
-        for (survey, action) in zip(surveys, ["to KRaft", "upgrade", "metadata.version=30"]) {
+        for (survey, action) in zip(surveys, ["to KRaft", "upgrade", "metadata.version=33"]) {
             let findings = survey.findingsForApus(withFilesOf: [])
             #expect(findings.map(\.severity) == [.blocker])
             #expect(findings.first?.action.contains(action) == true)
@@ -116,5 +116,8 @@ internal import Testing
         survey.groups = [.init(id: "a", type: "share", settings: [setting])]
         let blockers = survey.findingsForKafka.filter { $0.severity == .blocker }
         #expect(blockers.map(\.subject) == [.feature, .group])
+        // Only Kafka 4.4 can take this cluster over, and it has both.
+        survey.features = self.survey(["metadata.version": 31, "share.version": 2]).features
+        #expect(survey.findingsForKafka.map(\.severity) == [.note])
     }
 }

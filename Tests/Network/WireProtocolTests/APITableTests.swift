@@ -67,7 +67,7 @@ internal import Testing
 
     @Test("error codes have distinct names, and are found by number")
     func errorCodes() {
-        #expect(ErrorCode.allCases.map(\.rawValue) == Array(-1...133))
+        #expect(ErrorCode.allCases.map(\.rawValue) == Array(-1...136))
         #expect(Set(ErrorCode.allCases.map(\.name)).count == ErrorCode.allCases.count)
         #expect(ErrorCode(rawValue: 6) == .notLeaderOrFollower)
         #expect(ErrorCode.notLeaderOrFollower.name == "NOT_LEADER_OR_FOLLOWER")

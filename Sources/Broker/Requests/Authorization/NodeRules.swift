@@ -71,6 +71,9 @@ extension AlterPartitionReassignmentsRequest: ClusterRequest {
 extension UnregisterBrokerRequest: ClusterRequest {
     static var wish: AccessOperation { .alter }
 }
+extension UnregisterControllerRequest: ClusterRequest {
+    static var wish: AccessOperation { .alter }
+}
 extension UpdateFeaturesRequest: ClusterRequest {
     static var wish: AccessOperation { .alter }
 }
@@ -89,6 +92,7 @@ extension DescribeUserScramCredentialsResponse: RefusableResponse {}
 extension ListConfigResourcesResponse: RefusableResponse {}
 extension AlterPartitionReassignmentsResponse: RefusableResponse {}
 extension UnregisterBrokerResponse: RefusableResponse {}
+extension UnregisterControllerResponse: RefusableResponse {}
 extension UpdateFeaturesResponse: RefusableResponse {}
 
 extension AlterReplicaLogDirsRequest: GuardedRequest {

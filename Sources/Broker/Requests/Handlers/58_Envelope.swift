@@ -64,6 +64,7 @@ struct EnvelopeHandler: RequestHandler {
             route(CreateTopicsRequest.self), route(DeleteTopicsRequest.self),
             route(CreatePartitionsRequest.self), route(AlterConfigsRequest.self),
             route(IncrementalAlterConfigsRequest.self), route(UnregisterBrokerRequest.self),
+            route(UnregisterControllerRequest.self),
             route(ElectLeadersRequest.self), route(AlterPartitionReassignmentsRequest.self),
             route(ListPartitionReassignmentsRequest.self), route(UpdateFeaturesRequest.self),
             route(CreateAclsRequest.self), route(DeleteAclsRequest.self),

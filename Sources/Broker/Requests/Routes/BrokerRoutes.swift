@@ -81,6 +81,7 @@ package enum BrokerRoutes {
             Route(ShareStateHandler<DeleteShareGroupStateRequest>(shards: coordinators.shares)),
             Route(ShareStateSummaryHandler(shards: coordinators.shares, view: view)),
             controller.route(UnregisterBrokerRequest.self),
+            controller.route(UnregisterControllerRequest.self),
             controller.route(UpdateFeaturesRequest.self),
             Route(ListConfigResourcesHandler(view: view)),
             Route(

@@ -49,6 +49,7 @@ package enum ControllerRoutes {
             adminRoute(DeleteTopicsRequest.self),
             adminRoute(CreatePartitionsRequest.self), adminRoute(AlterConfigsRequest.self),
             adminRoute(UnregisterBrokerRequest.self), adminRoute(ElectLeadersRequest.self),
+            adminRoute(UnregisterControllerRequest.self),
             adminRoute(AlterPartitionReassignmentsRequest.self),
             adminRoute(ListPartitionReassignmentsRequest.self),
             adminRoute(AlterUserScramCredentialsRequest.self),

@@ -12,11 +12,13 @@ extension MigrationSurvey {
             + clientMetricsFindings + restartFindings
     }
 
-    /// What stands in the way of Kafka 4.3.
+    /// What stands in the way of Kafka 4.3, or of 4.4 if the cluster's `metadata.version` needs it.
     package var findingsForKafka: [MigrationFinding] {
         var findings: [MigrationFinding] = []
         let shares = level(of: SupportedFeatures.shares.name)
-        if shares > 1 {
+        let version = MetadataVersion(rawValue: level(of: MetadataVersion.featureName))
+        let lacksDeadLetters = version < .withDeadLetters
+        if shares > 1, lacksDeadLetters {
             findings.append(
                 .blocker(
                     .feature, "the cluster is at share.version \(shares), and Kafka 4.3 supports 1",
@@ -31,7 +33,6 @@ extension MigrationSurvey {
                     "Turn it off for every topic, run 'apus feature downgrade \(archives)=0', then "
                         + "wait until every node has written a metadata snapshot."))
         }
-        let version = MetadataVersion(rawValue: level(of: MetadataVersion.featureName))
         findings.append(
             .note(
                 .feature,
@@ -42,7 +43,8 @@ extension MigrationSurvey {
             .group, "Kafka 4.3 has no dead letters, and would drop these records",
             "Remove errors.deadletterqueue.* with 'apus config unset --group'.")
         let senders = groups.filter { group in
-            group.settings.contains { $0.name.hasPrefix("errors.deadletterqueue.") }
+            lacksDeadLetters
+                && group.settings.contains { $0.name.hasPrefix("errors.deadletterqueue.") }
         }
         return findings + MigrationFinding.merged(senders.map { ($0.id, deadLetters) })
             + restartFindings

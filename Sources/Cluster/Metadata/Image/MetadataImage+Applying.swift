@@ -56,6 +56,7 @@ extension MetadataImage {
             try updateBroker(BrokerID(record.id), BrokerEpoch(record.epoch)) { $0.isFenced = false }
         case .brokerRegistrationChange(let record): try apply(record)
         case .registerController(let record): apply(record)
+        case .unregisterController(let record): controllers[BrokerID(record.controllerId)] = nil
         case .featureLevel(let record):
             // Level 0 means that the feature is off, which is the same as never named.
             features[record.name] = record.featureLevel == 0 ? nil : record.featureLevel

@@ -12,9 +12,14 @@ extension MetadataVersion {
     package static let withEligibleLeaders = MetadataVersion(rawValue: 23)
     /// 4.3-IV0: registrations name cordoned log directories (KIP-1066).
     package static let withCordons = MetadataVersion(rawValue: 30)
+    /// 4.4-IV0: every node knows dead letters (KIP-1191).
+    package static let withDeadLetters = MetadataVersion(rawValue: 31)
+    /// 4.4-IV2: controllers can be unregistered (KIP-1312).
+    package static let withControllerUnregistration = MetadataVersion(rawValue: 33)
 
     /// The levels that brought new records, or new versions of some: below them, what these say is lost.
-    private static let ofNewRecords: [Int16] = [8, 11, 13, 14, 15, 17, 23, 30]
+    /// Level 32 brought address ranges in ACLs (KIP-1276), which earlier releases of Kafka ignore.
+    private static let ofNewRecords: [Int16] = [8, 11, 13, 14, 15, 17, 23, 30, 32, 33]
 
     /// Whether controllers register.
     package var hasControllers: Bool { self >= .withControllers }

@@ -34,6 +34,8 @@ package struct DecisionContext: Sendable {
     package let isHeard: @Sendable (BrokerID) -> Bool
     /// Brokers that may be gone though they are not fenced.
     package let doubtful: Set<BrokerID>
+    /// The id of this controller, which is the active one.
+    package let controller: BrokerID
     /// The voters of the metadata quorum beside this controller.
     package let otherVoters: @Sendable () -> [BrokerID]
     /// That of the metadata log.
@@ -47,7 +49,7 @@ package struct DecisionContext: Sendable {
         random: any RandomSource, nextOffset: Offset,
         isLiving: @escaping @Sendable (BrokerID) -> Bool = { _ in false },
         isHeard: @escaping @Sendable (BrokerID) -> Bool = { _ in true },
-        doubtful: Set<BrokerID> = [],
+        doubtful: Set<BrokerID> = [], controller: BrokerID = .none,
         otherVoters: @escaping @Sendable () -> [BrokerID] = { [] }, kraftVersion: Int16 = 1,
         unreadyVoters: @escaping @Sendable () -> [BrokerID] = { [] }, balancerStatus: [String] = []
     ) {
@@ -59,6 +61,7 @@ package struct DecisionContext: Sendable {
         self.isLiving = isLiving
         self.isHeard = isHeard
         self.doubtful = doubtful
+        self.controller = controller
         self.otherVoters = otherVoters
     }
 }

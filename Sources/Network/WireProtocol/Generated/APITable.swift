@@ -86,6 +86,7 @@ extension APIKey {
     package static let describeShareGroupOffsets = APIKey(rawValue: 90)
     package static let alterShareGroupOffsets = APIKey(rawValue: 91)
     package static let deleteShareGroupOffsets = APIKey(rawValue: 92)
+    package static let unregisterController = APIKey(rawValue: 94)
     package static let findCluster = APIKey(rawValue: 120)
     package static let alterArchives = APIKey(rawValue: 121)
     package static let alterArchiveFolder = APIKey(rawValue: 122)
@@ -356,6 +357,9 @@ extension APIDescription {
         APIDescription(
             DeleteShareGroupOffsetsRequest.self, name: "DeleteShareGroupOffsets",
             listeners: [.broker]),
+        APIDescription(
+            UnregisterControllerRequest.self, name: "UnregisterController",
+            listeners: [.broker, .controller]),
         APIDescription(
             FindClusterRequest.self, name: "FindCluster",
             listeners: [.controller]),

@@ -274,6 +274,12 @@ package enum ErrorCode: Int16, CaseIterable, Sendable {
     case streamsTopologyFenced = 132
     /// The broker has as many share sessions as it may have.
     case shareSessionLimitReached = 133
+    /// The group could not be deleted.
+    case groupDeletionFailed = 134
+    /// The description of the streams topology could not be stored.
+    case streamsTopologyDescriptionUpdateFailed = 135
+    /// No controller is registered with this id.
+    case controllerIdNotRegistered = 136
 
     /// Kafka's name.
     package var name: String { text.name }
@@ -433,6 +439,11 @@ package enum ErrorCode: Int16, CaseIterable, Sendable {
         ("STREAMS_INVALID_TOPOLOGY_EPOCH", "The epoch of the streams topology is not valid."),
         ("STREAMS_TOPOLOGY_FENCED", "The epoch of the streams topology is out of date."),
         ("SHARE_SESSION_LIMIT_REACHED", "The broker has as many share sessions as it may have."),
+        ("GROUP_DELETION_FAILED", "The group could not be deleted."),
+        (
+            "STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED",
+            "The description of the streams topology could not be stored."),
+        ("CONTROLLER_ID_NOT_REGISTERED", "No controller is registered with this id."),
     ]
 
     /// Whether the same request may succeed later without any change to it.

@@ -18,8 +18,8 @@ package struct MetadataVersion: RawRepresentable, Hashable, Comparable, Sendable
     package static let withOtherFeatures = MetadataVersion(rawValue: 24)
     /// 4.0-IV3: where a new cluster begins, so that nodes of Kafka 4.0 can join it.
     package static let initial = MetadataVersion(rawValue: 25)
-    /// 4.3-IV0.
-    package static let latest = MetadataVersion(rawValue: 30)
+    /// 4.4-IV2.
+    package static let latest = MetadataVersion(rawValue: 33)
 
     /// The levels a node of ours can work at.
     package static let supported = oldest...latest
@@ -48,6 +48,7 @@ package struct MetadataVersion: RawRepresentable, Hashable, Comparable, Sendable
         "level 0", "3.0-IV1", "3.1-IV0", "3.2-IV0", "3.3-IV0", "3.3-IV1", "3.3-IV2", "3.3-IV3",
         "3.4-IV0", "3.5-IV0", "3.5-IV1", "3.5-IV2", "3.6-IV0", "3.6-IV1", "3.6-IV2", "3.7-IV0",
         "3.7-IV1", "3.7-IV2", "3.7-IV3", "3.7-IV4", "3.8-IV0", "3.9-IV0", "4.0-IV0", "4.0-IV1",
-        "4.0-IV2", "4.0-IV3", "4.1-IV0", "4.1-IV1", "4.2-IV0", "4.2-IV1", "4.3-IV0",
+        "4.0-IV2", "4.0-IV3", "4.1-IV0", "4.1-IV1", "4.2-IV0", "4.2-IV1", "4.3-IV0", "4.4-IV0",
+        "4.4-IV1", "4.4-IV2",
     ]
 }

@@ -105,7 +105,7 @@ import Testing
         #expect(try update([("metadata.version", 26)], at: client, version: 0).code == .noError)
         #expect(try levels(client).contains("metadata.version 26"))
         #expect(try update([("metadata.version", 25)], at: client, version: 1).code != .noError)
-        #expect(try update([("metadata.version", 31)], at: client).code == .invalidUpdateVersion)
+        #expect(try update([("metadata.version", 34)], at: client).code == .invalidUpdateVersion)
         try fixture.restart()
         #expect(try levels(fixture.connect()).contains("metadata.version 26"))
     }
@@ -129,9 +129,9 @@ import Testing
     @Test(
         "--format refuses levels that this release does not know",
         arguments: [
-            (["--release-version", "3.2"], "3.3-IV3 to 4.3-IV0"),
+            (["--release-version", "3.2"], "3.3-IV3 to 4.4-IV2"),
             (["--release-version", "x"], "release of Kafka"),
-            (["--feature", "metadata.version=31"], "3.3-IV3 to 4.3-IV0"),
+            (["--feature", "metadata.version=34"], "3.3-IV3 to 4.4-IV2"),
             (["--feature", "x=1"], "no feature x"),
             (["--feature", "group.version"], "NAME=LEVEL"), (["--feature"], "NAME=LEVEL"),
         ])

@@ -139,7 +139,7 @@ struct BrokerSettingsTests {
         #expect(
             supported.sorted() == [
                 "eligible.leader.replicas.version 0-1", "group.version 0-1", "kraft.version 0-1",
-                "metadata.version 7-30", "share.version 0-2", "streams.version 0-1",
+                "metadata.version 7-33", "share.version 0-2", "streams.version 0-1",
                 "transaction.version 0-2",
             ])
         // Kafka's clients before 3.9 take a least version of 0 for a mistake.

@@ -32,6 +32,7 @@ package enum MetadataRecord: Sendable {
     case removeDelegationToken(RemoveDelegationTokenRecord)
     case registerController(RegisterControllerRecord)
     case clearElr(ClearElrRecord)
+    case unregisterController(UnregisterControllerRecord)
     case archiveFolder(ArchiveFolderRecord)
     case topicArchive(TopicArchiveRecord)
     case archiveHead(ArchiveHeadRecord)
@@ -66,6 +67,7 @@ package enum MetadataRecord: Sendable {
         case .removeDelegationToken(let body): body
         case .registerController(let body): body
         case .clearElr(let body): body
+        case .unregisterController(let body): body
         case .archiveFolder(let body): body
         case .topicArchive(let body): body
         case .archiveHead(let body): body
@@ -116,6 +118,8 @@ package enum MetadataRecord: Sendable {
         case 27: self = .registerController(
             try RegisterControllerRecord(from: &reader, version: version))
         case 28: self = .clearElr(try ClearElrRecord(from: &reader, version: version))
+        case 29: self = .unregisterController(
+            try UnregisterControllerRecord(from: &reader, version: version))
         case 120: self = .archiveFolder(try ArchiveFolderRecord(from: &reader, version: version))
         case 121: self = .topicArchive(try TopicArchiveRecord(from: &reader, version: version))
         case 122: self = .archiveHead(try ArchiveHeadRecord(from: &reader, version: version))
