@@ -105,9 +105,8 @@ struct ACLsScript: ClusterCommand {
         }
         return named.map { kind, name in
             var filter = ACL()
-            (filter.resource, filter.name) = (
-                kind, kind == .transactionalId ? name : name?.withoutBlanks
-            )
+            filter.resource = kind
+            filter.name = if case .transactionalId = kind { name } else { name?.withoutBlanks }
             filter.pattern = kind == .cluster ? .literal : pattern
             return filter
         }
