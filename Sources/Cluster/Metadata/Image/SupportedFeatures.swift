@@ -111,7 +111,9 @@ package enum SupportedFeatures {
     /// For a level that is too high.
     package static func remedy(for feature: FeatureLevel) -> String {
         let highest = all(withArchives: true).first { $0.name == feature.name }?.maximum ?? 0
-        return "Lower it with 'apus feature downgrade \(feature.name)=\(highest)'"
+        let command = "'apus feature downgrade \(feature.name)=\(highest)'"
+        guard feature.name == MetadataVersion.featureName else { return "Lower it with \(command)" }
+        return "Use a newer release of Apus. Only some levels can be undone with \(command)"
     }
 }
 

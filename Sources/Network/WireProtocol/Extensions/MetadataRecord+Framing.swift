@@ -25,7 +25,9 @@ extension MetadataRecord {
         }
         guard let record = try MetadataRecord(recordType: type, from: &reader, version: version)
         else {
-            throw DecodeError(.invalid("unknown metadata record type \(type)"), at: place)
+            throw DecodeError(
+                .invalid("unknown metadata record type \(type), perhaps of a newer release"),
+                at: place)
         }
         try reader.expectEnd()
         return (record, version)
