@@ -13,7 +13,8 @@ struct ArchiveSeedTests {
         #expect(try isRepeatable { try ArchiveSeed(seed: 2, event: .restore).run().fingerprint })
     }
 
-    @Test("a follower fetches as soon as it has installed the archive", arguments: [1, 2, 3, 4, 6])
+    /// Seed 5 has a single node. In seed 1 retention overtakes the archive, so the follower may not need it.
+    @Test("a follower fetches as soon as it has installed the archive", arguments: [2, 3, 4, 6, 8])
     func straggler(seed: UInt64) throws {
         // One delay after the last failure, and no second one.
         #expect(try ArchiveSeed(seed: seed).timeStraggler() < 1500)
