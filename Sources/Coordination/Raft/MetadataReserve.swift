@@ -12,6 +12,8 @@ package struct MetadataReserve: Sendable {
     private static let firstStep = 16 << 10
     /// Bytes for a clean shutdown. They are lent only from a reserve that is at least half full.
     private static let loan = 1 << 20
+    /// With less free space than this, partitions could fill the disk before the first refill.
+    private static let scarceBytes = 1 << 30
     /// The content repeats after this many bytes, which is what Btrfs and ZFS compress at a time.
     private static let noisePeriod = 128 << 10
 
@@ -64,14 +66,20 @@ package struct MetadataReserve: Sendable {
         return (try? file.truncate(to: max(size - bytes, 0))) != nil
     }
 
-    /// Grows the file to its full size, unless the disk is short of space. Blocks.
+    /// Call this at a start, before partitions write. On a disk with much room it writes nothing, so
+    /// the start does not wait for it. Blocks.
+    package func refillIfSpaceIsScarce() {
+        if let free = try? files.capacity(directory).free, free < Self.scarceBytes { refill() }
+    }
+
+    /// Grows the file towards its full size, and leaves at least as much free as the file holds. Blocks.
     func refill() {
         let held = (try? files.attributes(path))?.size ?? 0
-        guard held < Self.size, let free = try? files.capacity(directory).free,
-            free >= 2 * Self.size
-        else { return }
+        guard held < Self.size, let free = try? files.capacity(directory).free else { return }
+        let count = min(Self.size - held, (free - held) / 2)
+        guard count > 0 else { return }
         // Not synced: what a power cut takes is written again after the start.
-        try? files.open(path, .create).write(Self.noise(count: Self.size - held), at: held)
+        try? files.open(path, .create).write(Self.noise(count: count), at: held)
     }
 
     /// Bytes that a compressing file system has to store in full. Zeros would take no space there.

@@ -157,6 +157,7 @@ final class MetadataMember: Sendable {
     }
 
     func start() {
+        quorum.log.reserve.refillIfSpaceIsScarce()
         quorum.start()
         security.watch(feed, on: quorum.loop)
     }

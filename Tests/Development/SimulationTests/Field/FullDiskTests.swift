@@ -108,6 +108,19 @@ struct FullDiskTests {
         try field.requireWrites(within: 3000)
     }
 
+    @Test("it starts again if the disk filled right after its first start", arguments: [16, 3])
+    func fillsAtOnce(mebibytes: Int) throws {
+        let scene = try ClusterScene(of: 1, seed: 1, overrides: [], sabotage: .none)
+        let node = scene.nodes[0]
+        node.trouble(spare: mebibytes << 20, slowSyncs: nil)
+        node.start()
+        try scene.within(500, "it starts") { node.isUp }
+        node.trouble(spare: 0, slowSyncs: nil)
+        node.kill()
+        node.start()
+        try scene.within(10_000, "it starts again") { node.isUp }
+    }
+
     @Test("it stops cleanly, and keeps most of its reserve")
     func cleanStop() throws {
         let field = try DiskField(of: 1)
