@@ -320,6 +320,25 @@ import Testing
         }
     }
 
+    @Test("a proxy outlives a registry that has shown it the same topic")
+    func siblingRegistryStops() async throws {
+        try await Site.with { site in
+            try await site.create("t")
+            try await site.startGateway()
+            let url = site.gateways[0].registryURLs[0]
+            try await site.startGateway {
+                ($0.registry, $0.recordsUseSchemas) = ([], true)
+                $0.remoteRegistry = ["schema.registry.url": url]
+            }
+            try await eventually { site.log.has("so records use that topic") }
+            await site.stopGateway(at: 0)
+            let answer = try await site.ask(
+                site.v3Line("t"), [Site.json],
+                #"{"value":{"type":"AVRO","schema":"\"long\"","data":7}}"#)
+            #expect(answer.body.contains(#""schema_id":1"#), "\(answer.body)")
+        }
+    }
+
     @Test("a producer finds the imports of its schema, and only an ACL lets it change them")
     func imports() async throws {
         try await Site.with(broker: Self.broker, client: Self.client) { site in

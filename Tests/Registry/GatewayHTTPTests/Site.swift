@@ -98,8 +98,9 @@ final class Site {
         try await loaded.value
     }
 
-    func stopGateway() async {
-        let gateway = gateways.removeLast()
+    /// Stops the newest one by default.
+    func stopGateway(at index: Int? = nil) async {
+        let gateway = gateways.remove(at: index ?? gateways.count - 1)
         await withCheckedContinuation { stopped in
             DispatchQueue(label: "stop").async {
                 gateway.stop()

@@ -3,8 +3,11 @@ internal import ApusPrimitives
 internal import ApusSchemaClient
 internal import ApusSchemas
 
-/// Calls the registry at `schema.registry.url`. If that cannot be used, and is a gateway on this
-/// gateway's own topic, reads and writes the topic from then on. Callable from any thread.
+/// Calls the registry at `schema.registry.url`. If that proves to be a gateway on this gateway's
+/// own topic, reads and writes the topic from then on. Callable from any thread.
+///
+/// Without a login for the registry it compares the topics as soon as the registry responds, so that
+/// a later outage does no harm. With a login it does so only if the registry refuses it.
 ///
 /// The proof is the topic's id, because separate clusters often share a cluster id from an example.
 final class NamedRegistry: RecordSchemas {
@@ -35,6 +38,19 @@ final class NamedRegistry: RecordSchemas {
         (self.tasks, self.world) = (tasks, world)
     }
 
+    /// Call this once, when the gateway starts. It returns early if it is cancelled.
+    func compareOnceReachable() async {
+        if settings.hasRemoteLogin { return }
+        var backoff = Backoff(100...10_000)
+        while !Task.isCancelled {
+            if let isShared = await sharesTopic() {
+                if isShared { try? await compareTopics() }
+                return
+            }
+            await kafka.cluster.pause(milliseconds: backoff.next())
+        }
+    }
+
     func schema(id: Int32, subject: String?, rights: (any SubjectRights)?) async throws
         -> RegisteredSchema
     {
@@ -61,8 +77,9 @@ final class NamedRegistry: RecordSchemas {
         }
         do {
             return try await question(remote)
-        } catch let error as SchemaRegistryError where mayLackSettings(error) {
-            try await compareTopics()
+        } catch let error as SchemaRegistryError where [.denied, .unavailable].contains(error.kind)
+        {
+            if mayLackSettings(error) { try await compareTopics() }
             guard let local = state.withLock({ $0.local }) else { throw error }
             return try await question(local)
         }
@@ -91,7 +108,7 @@ final class NamedRegistry: RecordSchemas {
         }
         if comparison === fresh {
             let task = tasks.start { [self] in
-                if await sharesTopic() { return await followTopic(loaded: fresh) }
+                if await sharesTopic() == true { return await followTopic(loaded: fresh) }
                 fresh.succeed()
                 await kafka.cluster.pause(milliseconds: settings.watchMilliseconds)
                 state.withLock { $0.comparison = nil }
@@ -101,15 +118,22 @@ final class NamedRegistry: RecordSchemas {
         try await comparison?.value
     }
 
-    private func sharesTopic() async -> Bool {
+    /// nil while the registry or the cluster does not respond.
+    private func sharesTopic() async -> Bool? {
         for trust in [[:]] + spareTrustStores {
             var probe = settings
             for (key, value) in trust { probe.remoteRegistry["schema.registry.\(key)"] = value }
             let registry = trust.isEmpty ? remote : try? RemoteRegistry(probe)
             guard let id = await registry?.header(Self.topicHeader) else { continue }
-            return (try? await kafka.admin.describeTopic(settings.topic))?.id == id
+            if id.isEmpty { return false }
+            do {
+                return try await kafka.admin.describeTopic(settings.topic).id == id
+            } catch {
+                let kind = (error as? KafkaError)?.kind
+                return kind == .unknownTopic || kind == .authorizationFailed ? false : nil
+            }
         }
-        return false
+        return nil
     }
 
     /// - Parameter loaded: also finished when requests have waited long enough.

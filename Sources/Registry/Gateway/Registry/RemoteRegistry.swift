@@ -94,7 +94,7 @@ extension RegistryError {
     init(remote error: SchemaRegistryError) {
         let text = error.description
         switch error.kind {
-        case .unavailable: self = .unavailable(text)
+        case .unavailable: self = .unavailable("\(text). \(GatewaySettings.ownTopicAdvice)")
         case .invalidSchema: self.init(42201, text)
         case .incompatible: self.init(409, text)
         case .notFound: self.init(error.code.flatMap { $0 / 100 == 404 ? $0 : nil } ?? 40403, text)

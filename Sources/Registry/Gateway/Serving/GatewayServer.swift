@@ -35,7 +35,11 @@ final class GatewayServer: Sendable {
             settings, kafka, takesCertificates: tlsSettings?.takesCertificates == true)
         let certificates = try tlsSettings.map { try ListenerCertificates($0) }
         tls = certificates?.context
-        let serving = try Self.serving(settings, kafka, registry, routes, status, watchers, world)
+        let named =
+            settings.usesRemoteRegistry
+            ? try NamedRegistry(
+                settings, own: registry, kafka: kafka, tasks: watchers, world: world) : nil
+        let serving = try Self.serving(settings, kafka, registry, routes, status, named, world)
 
         var bound: [any Listener] = []
         do {
@@ -57,6 +61,7 @@ final class GatewayServer: Sendable {
         (listeners, self.serving, cluster) = (bound, serving, kafka.cluster)
 
         if let rights = serving.admission.rights { watchers.start { await rights.follow() } }
+        if let named { watchers.start { await named.compareOnceReachable() } }
         watchers.start {
             guard var certificates else { return }
             while !Task.isCancelled {
@@ -74,12 +79,9 @@ final class GatewayServer: Sendable {
     private static func serving(
         _ settings: GatewaySettings, _ kafka: Kafka, _ registry: Registry?,
         _ routes: RegistryRoutes?,
-        _ status: StatusRoutes, _ tasks: TaskSet, _ world: World
+        _ status: StatusRoutes, _ named: NamedRegistry?, _ world: World
     ) throws -> Serving {
-        let schemas: (any RecordSchemas)? =
-            settings.usesRemoteRegistry
-            ? try NamedRegistry(settings, own: registry, kafka: kafka, tasks: tasks, world: world)
-            : registry
+        let schemas: (any RecordSchemas)? = named ?? registry
         let admission = try Admission(settings, beside: kafka, world: world)
         let meters = ServingMeters()
         let parsing = ParsingMemory(limit: settings.maximumParsedBytes, clock: world.clock)
