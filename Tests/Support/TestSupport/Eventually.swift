@@ -29,7 +29,7 @@ package func eventually(
     }
 }
 
-// This target cannot record an issue itself: the static build, which has no `Testing`, compiles it too.
+// This target cannot record an issue itself: a static build of the whole package has no `Testing`.
 private struct DeadlinePassed: Error, CustomStringConvertible {
     let what: String
     let file: String
