@@ -51,7 +51,14 @@ struct CodeOnly {
     }
 
     private mutating func stepCode(_ parentheses: Int?) {
-        let isSlash = bytes[index] == 0x2f
+        // Only a slash, a quote, a number sign and parentheses need a closer look. All are below "0".
+        let byte = bytes[index]
+        if byte >= 0x30 || byte == 0x20 {
+            output.append(byte)
+            index += 1
+            return
+        }
+        let isSlash = byte == 0x2f
         if isSlash, starts("//") {
             regions.append(.lineComment)
             hide(2)
@@ -112,9 +119,11 @@ struct CodeOnly {
     private mutating func replaceRegion(_ region: Region) { regions[regions.count - 1] = region }
 
     private mutating func hide(_ count: Int) {
-        for byte in bytes[index..<min(index + count, bytes.count)] {
-            output.append(byte == UInt8(ascii: "\n") ? byte : UInt8(ascii: " "))
+        // Without the optimiser, a loop over a slice costs many times as much.
+        let end = min(index + count, bytes.count)
+        while index < end {
+            output.append(bytes[index] == 0x0a ? 0x0a : 0x20)
+            index += 1
         }
-        index = min(index + count, bytes.count)
     }
 }
