@@ -320,22 +320,33 @@ import Testing
         }
     }
 
-    @Test("a proxy outlives a registry that has shown it the same topic")
+    @Test("a proxy asks a registry on the same topic while that runs, and outlives it")
     func siblingRegistryStops() async throws {
         try await Site.with { site in
             try await site.create("t")
-            try await site.startGateway()
-            let url = site.gateways[0].registryURLs[0]
+            try await site.startGateway { $0.defaultLevel = .none }
+            let url = site.registry
             try await site.startGateway {
-                ($0.registry, $0.recordsUseSchemas) = ([], true)
+                ($0.registry, $0.recordsUseSchemas, $0.watchMilliseconds) = ([], true, 20)
                 $0.remoteRegistry = ["schema.registry.url": url]
             }
+            func produce(_ type: String, _ data: String, as subject: String) async throws -> String
+            {
+                let schema = #""type":"AVRO","schema":"\"\#(type)\"","subject":"\#(subject)""#
+                return try await site.ask(
+                    site.v3Line("t"), [Site.json], #"{"value":{\#(schema),"data":\#(data)}}"#
+                ).body
+            }
             try await eventually { site.log.has("so records use that topic") }
+            #expect(try await produce("long", "7", as: "a").contains(#""schema_id":1"#))
+            // The proxy's own default level would refuse this change.
+            #expect(try await produce("boolean", "true", as: "a").contains(#""schema_id":2"#))
+
+            // A registry that has responded is otherwise retried until the test's long timeout.
             await site.stopGateway(at: 0)
-            let answer = try await site.ask(
-                site.v3Line("t"), [Site.json],
-                #"{"value":{"type":"AVRO","schema":"\"long\"","data":7}}"#)
-            #expect(answer.body.contains(#""schema_id":1"#), "\(answer.body)")
+            try await eventually { site.log.has("so records use _schemas meanwhile") }
+            #expect(try await produce("long", "7", as: "a").contains(#""schema_id":1"#))
+            #expect(try await produce("int", "7", as: "b").contains(#""schema_id":3"#))
         }
     }
 

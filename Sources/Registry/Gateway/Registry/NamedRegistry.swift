@@ -3,22 +3,31 @@ internal import ApusPrimitives
 internal import ApusSchemaClient
 internal import ApusSchemas
 
-/// Calls the registry at `schema.registry.url`. If that proves to be a gateway on this gateway's
-/// own topic, reads and writes the topic from then on. Callable from any thread.
+/// Calls the registry at `schema.registry.url`. If that cannot be used, and is a gateway on this
+/// gateway's own topic, reads and writes the topic instead. Callable from any thread.
 ///
-/// Without a login for the registry it compares the topics as soon as the registry responds, so that
-/// a later outage does no harm. With a login it does so only if the registry refuses it.
+/// - While that gateway works, it is asked, because its rules for new schemas may differ.
+/// - While it is down, the topic is used if its latest response named the topic.
+/// - Once it has refused this gateway and named the topic, the topic is used until the stop.
 ///
 /// The proof is the topic's id, because separate clusters often share a cluster id from an example.
 final class NamedRegistry: RecordSchemas {
     /// Has the id of a registry's topic, in its responses to callers without a login too.
     static let topicHeader = "Apus-Schemas-Topic-Id"
+    /// Its value until the registry has found its topic.
+    static let unknownTopic = "unknown"
 
     private struct State {
-        /// Set once the topic has proved to be the same. It may still be loading.
-        var local: Registry?
-        /// The comparison that is under way or has just ended. Requests share it.
+        /// The latest response of the registry named this gateway's topic.
+        var isShared = false
+        var isDown = false
+        var isRefused = false
+        /// The comparison after a refusal that is under way or has just ended. Requests share it.
         var comparison: Promise<Void>?
+        /// Set once the topic is needed. It may still be loading.
+        var local: Registry?
+        /// Finished when `local` has loaded or failed, or requests have waited long enough.
+        var loading: Promise<Void>?
     }
 
     private let remote: RemoteRegistry
@@ -38,16 +47,12 @@ final class NamedRegistry: RecordSchemas {
         (self.tasks, self.world) = (tasks, world)
     }
 
-    /// Call this once, when the gateway starts. It returns early if it is cancelled.
-    func compareOnceReachable() async {
-        if settings.hasRemoteLogin { return }
-        var backoff = Backoff(100...10_000)
-        while !Task.isCancelled {
-            if let isShared = await sharesTopic() {
-                if isShared { try? await compareTopics() }
-                return
-            }
-            await kafka.cluster.pause(milliseconds: backoff.next())
+    /// Keeps comparing the topics, so that the answer is known when the registry goes down. Returns when
+    /// it is cancelled, or when the answer can no longer matter.
+    func watch() async {
+        while !Task.isCancelled, !state.withLock({ $0.isRefused }) {
+            if await compareTopics() == false { return }
+            await kafka.cluster.pause(milliseconds: settings.watchMilliseconds)
         }
     }
 
@@ -72,15 +77,20 @@ final class NamedRegistry: RecordSchemas {
     private func ask(_ question: (any RecordSchemas) async throws -> RegisteredSchema) async throws
         -> RegisteredSchema
     {
-        if let local = state.withLock({ $0.local }), local.known != nil {
+        if state.withLock({ $0.isShared && ($0.isRefused || $0.isDown) }),
+            let local = try await localRegistry(), local.known != nil
+        {
             return try await question(local)
         }
         do {
             return try await question(remote)
-        } catch let error as SchemaRegistryError where [.denied, .unavailable].contains(error.kind)
-        {
-            if mayLackSettings(error) { try await compareTopics() }
-            guard let local = state.withLock({ $0.local }) else { throw error }
+        } catch let error as SchemaRegistryError {
+            if mayLackSettings(error) { try await compareAfterRefusal() }
+            let isOutage = error.kind == .unavailable
+            guard isOutage || error.kind == .denied,
+                state.withLock({ $0.isShared && ($0.isRefused || isOutage) }),
+                let local = try await localRegistry()
+            else { throw error }
             return try await question(local)
         }
     }
@@ -100,7 +110,7 @@ final class NamedRegistry: RecordSchemas {
             .map { $0.filter { $0.key.hasPrefix("ssl.truststore.") } }.filter { !$0.isEmpty }
     }
 
-    private func compareTopics() async throws {
+    private func compareAfterRefusal() async throws {
         let fresh = Promise<Void>()
         let comparison = state.withLock { state in
             state.comparison = state.comparison ?? fresh
@@ -108,7 +118,10 @@ final class NamedRegistry: RecordSchemas {
         }
         if comparison === fresh {
             let task = tasks.start { [self] in
-                if await sharesTopic() == true { return await followTopic(loaded: fresh) }
+                if await compareTopics() == true {
+                    state.withLock { $0.isRefused = true }
+                    return fresh.succeed()
+                }
                 fresh.succeed()
                 await kafka.cluster.pause(milliseconds: settings.watchMilliseconds)
                 state.withLock { $0.comparison = nil }
@@ -118,6 +131,27 @@ final class NamedRegistry: RecordSchemas {
         try await comparison?.value
     }
 
+    /// Notes and returns the result of `sharesTopic`.
+    private func compareTopics() async -> Bool? {
+        let result = await sharesTopic()
+        let old = state.withLock { state in
+            defer { (state.isShared, state.isDown) = (result ?? state.isShared, result == nil) }
+            return state
+        }
+        if result == true, !old.isShared {
+            world.log(
+                .info,
+                "schema.registry.url is a gateway on \(settings.topic), so records use that topic "
+                    + "if the gateway is down or refuses this one")
+        } else if result == nil, old.isShared, !old.isDown, !Task.isCancelled {
+            world.log(
+                .warn,
+                "schema.registry.url or the cluster does not respond, so records use "
+                    + "\(settings.topic) meanwhile")
+        }
+        return result
+    }
+
     /// nil while the registry or the cluster does not respond.
     private func sharesTopic() async -> Bool? {
         for trust in [[:]] + spareTrustStores {
@@ -125,6 +159,7 @@ final class NamedRegistry: RecordSchemas {
             for (key, value) in trust { probe.remoteRegistry["schema.registry.\(key)"] = value }
             let registry = trust.isEmpty ? remote : try? RemoteRegistry(probe)
             guard let id = await registry?.header(Self.topicHeader) else { continue }
+            if id == Self.unknownTopic { return nil }
             if id.isEmpty { return false }
             do {
                 return try await kafka.admin.describeTopic(settings.topic).id == id
@@ -136,16 +171,26 @@ final class NamedRegistry: RecordSchemas {
         return nil
     }
 
-    /// - Parameter loaded: also finished when requests have waited long enough.
+    /// Begins to follow the topic at the first call. Returns nil if that has failed.
+    private func localRegistry() async throws -> Registry? {
+        if let own { return own }
+        let fresh = Promise<Void>()
+        let loading = state.withLock { state in
+            state.loading = state.loading ?? fresh
+            return state.loading
+        }
+        if loading === fresh, tasks.start({ [self] in await followTopic(loaded: fresh) }) == nil {
+            fresh.succeed()
+        }
+        try await loading?.value
+        return state.withLock { $0.local }
+    }
+
     private func followTopic(loaded: Promise<Void>) async {
         defer { loaded.succeed() }
         do {
-            let local = try own ?? Registry(settings, world: world)
+            let local = try Registry(settings, world: world)
             state.withLock { $0.local = local }
-            world.log(
-                .info,
-                "schema.registry.url is a gateway on \(settings.topic), so records use that topic")
-            if own != nil { return }
             tasks.start { [self] in
                 await kafka.cluster.pause(milliseconds: settings.writeMilliseconds)
                 loaded.succeed()

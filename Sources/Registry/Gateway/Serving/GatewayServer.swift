@@ -61,7 +61,7 @@ final class GatewayServer: Sendable {
         (listeners, self.serving, cluster) = (bound, serving, kafka.cluster)
 
         if let rights = serving.admission.rights { watchers.start { await rights.follow() } }
-        if let named { watchers.start { await named.compareOnceReachable() } }
+        if let named { watchers.start { await named.watch() } }
         watchers.start {
             guard var certificates else { return }
             while !Task.isCancelled {

@@ -43,12 +43,8 @@ struct GatewaySettings: Sendable, Unprintable {
         "Give the gateway a login for that registry in schema.registry.basic.auth.user.info. "
         + ownTopicAdvice
     static let ownTopicAdvice =
-        "If the registry is a gatewayd with the same cluster and topic, you can instead replace "
+        "If the registry is a gatewayd with the same cluster and topic, you can replace "
         + "schema.registry.url with records.schemas=true"
-    var hasRemoteLogin: Bool {
-        remoteRegistry["schema.registry.url"]?.contains("@") == true
-            || remoteRegistry.keys.contains { $0.contains(".auth.") || $0.contains(".keystore.") }
-    }
     var usesRemoteRegistry: Bool {
         remoteRegistry["schema.registry.url"]?.isEmpty == false && !records.isEmpty
             && (recordsUseSchemas || !registry.isEmpty)

@@ -48,10 +48,14 @@ struct LoadedSettings {
     /// A gateway that is itself the named registry needs no login or trust store to reach it.
     private mutating func checkRemoteRegistry() {
         guard settings.usesRemoteRegistry else { return }
-        let urls = ConfigurationText.list(settings.remoteRegistry["schema.registry.url"] ?? "")
+        let remote = settings.remoteRegistry
+        let urls = ConfigurationText.list(remote["schema.registry.url"] ?? "")
+        let hasLogin =
+            urls.contains { $0.contains("@") }
+            || remote.keys.contains { $0.contains(".auth.") || $0.contains(".keystore.") }
         if urls.contains(where: isOwnRegistry) {
             settings.remoteRegistry = [:]
-        } else if settings.authentication == .login, !settings.hasRemoteLogin {
+        } else if settings.authentication == .login, !hasLogin {
             warnings.append(
                 "schema.registry.url has no login. \(GatewaySettings.remoteLoginAdvice)")
         }
