@@ -350,6 +350,26 @@ import Testing
         }
     }
 
+    @Test("a proxy does not create its registry's topic again while that registry is down")
+    func siblingTopicDeleted() async throws {
+        try await Site.with { site in
+            try await site.create("t")
+            try await site.startGateway()
+            let url = site.registry
+            try await site.startGateway {
+                ($0.registry, $0.recordsUseSchemas) = ([], true)
+                $0.remoteRegistry = ["schema.registry.url": url]
+            }
+            try await eventually { site.log.has("so records use that topic") }
+            await site.stopGateway(at: 0)
+            try await site.kafka.admin.deleteTopic("_schemas")
+            let answer = try await site.ask(
+                site.v3Line("t"), [Site.json],
+                #"{"value":{"type":"AVRO","schema":"\"long\"","data":7}}"#)
+            #expect(answer.body.contains("50301"), "\(answer.body)")
+        }
+    }
+
     @Test("a producer finds the imports of its schema, and only an ACL lets it change them")
     func imports() async throws {
         try await Site.with(broker: Self.broker, client: Self.client) { site in

@@ -7,8 +7,10 @@ internal import ApusSchemas
 /// gateway's own topic, reads and writes the topic instead. Callable from any thread.
 ///
 /// - While that gateway works, it is asked, because its rules for new schemas may differ.
-/// - While it is down, the topic is used if its latest response named the topic.
-/// - Once it has refused this gateway and named the topic, the topic is used until the stop.
+/// - While it is down, the topic is used.
+/// - Once it has refused this gateway, or has a certificate that needs a spare trust store, it is not
+///   asked again.
+/// - The topic is used only while the latest response of that gateway names it.
 ///
 /// The proof is the topic's id, because separate clusters often share a cluster id from an example.
 final class NamedRegistry: RecordSchemas {
@@ -18,10 +20,13 @@ final class NamedRegistry: RecordSchemas {
     static let unknownTopic = "unknown"
 
     private struct State {
-        /// The latest response of the registry named this gateway's topic.
-        var isShared = false
+        /// The id of this gateway's topic, if the latest response of the registry named it.
+        var sharedID: String?
+        var wasShared = false
         var isDown = false
         var isRefused = false
+        /// Has the spare trust store with which the registry responded, if it needs one.
+        var probe: RemoteRegistry?
         /// The comparison after a refusal that is under way or has just ended. Requests share it.
         var comparison: Promise<Void>?
         /// Set once the topic is needed. It may still be loading.
@@ -48,10 +53,10 @@ final class NamedRegistry: RecordSchemas {
     }
 
     /// Keeps comparing the topics, so that the answer is known when the registry goes down. Returns when
-    /// it is cancelled, or when the answer can no longer matter.
+    /// it is cancelled, or if the registry has another topic from the start.
     func watch() async {
-        while !Task.isCancelled, !state.withLock({ $0.isRefused }) {
-            if await compareTopics() == false { return }
+        while !Task.isCancelled {
+            if await compareTopics() == false, !state.withLock({ $0.wasShared }) { return }
             await kafka.cluster.pause(milliseconds: settings.watchMilliseconds)
         }
     }
@@ -77,20 +82,18 @@ final class NamedRegistry: RecordSchemas {
     private func ask(_ question: (any RecordSchemas) async throws -> RegisteredSchema) async throws
         -> RegisteredSchema
     {
-        if state.withLock({ $0.isShared && ($0.isRefused || $0.isDown) }),
-            let local = try await localRegistry(), local.known != nil
+        if state.withLock({ $0.isRefused || $0.isDown || $0.probe != nil }),
+            let local = try await provenRegistry(), local.known != nil
         {
             return try await question(local)
         }
         do {
             return try await question(remote)
-        } catch let error as SchemaRegistryError {
-            if mayLackSettings(error) { try await compareAfterRefusal() }
-            let isOutage = error.kind == .unavailable
-            guard isOutage || error.kind == .denied,
-                state.withLock({ $0.isShared && ($0.isRefused || isOutage) }),
-                let local = try await localRegistry()
-            else { throw error }
+        } catch let error as SchemaRegistryError where [.denied, .unavailable].contains(error.kind)
+        {
+            if mayLackSettings(error) { try await compareAgain() }
+            guard let local = try await provenRegistry() else { throw error }
+            if error.kind == .denied { state.withLock { $0.isRefused = true } }
             return try await question(local)
         }
     }
@@ -110,7 +113,8 @@ final class NamedRegistry: RecordSchemas {
             .map { $0.filter { $0.key.hasPrefix("ssl.truststore.") } }.filter { !$0.isEmpty }
     }
 
-    private func compareAfterRefusal() async throws {
+    /// The watch may have ended, or may not have had a response yet.
+    private func compareAgain() async throws {
         let fresh = Promise<Void>()
         let comparison = state.withLock { state in
             state.comparison = state.comparison ?? fresh
@@ -118,10 +122,7 @@ final class NamedRegistry: RecordSchemas {
         }
         if comparison === fresh {
             let task = tasks.start { [self] in
-                if await compareTopics() == true {
-                    state.withLock { $0.isRefused = true }
-                    return fresh.succeed()
-                }
+                _ = await compareTopics()
                 fresh.succeed()
                 await kafka.cluster.pause(milliseconds: settings.watchMilliseconds)
                 state.withLock { $0.comparison = nil }
@@ -131,59 +132,89 @@ final class NamedRegistry: RecordSchemas {
         try await comparison?.value
     }
 
-    /// Notes and returns the result of `sharesTopic`.
+    /// Notes and returns whether the registry names this gateway's topic. Returns nil if that is not known.
     private func compareTopics() async -> Bool? {
-        let result = await sharesTopic()
-        let old = state.withLock { state in
-            defer { (state.isShared, state.isDown) = (result ?? state.isShared, result == nil) }
-            return state
+        let old = state.withLock { $0 }
+        guard let id = await namedTopic() else {
+            state.withLock { $0.isDown = true }
+            if old.sharedID != nil, !old.isDown, !Task.isCancelled {
+                log(.warn, "does not respond, so records use \(settings.topic) meanwhile")
+            }
+            return nil
         }
-        if result == true, !old.isShared {
-            world.log(
+        state.withLock { state in
+            state.isDown = false
+            if state.sharedID != id { state.sharedID = nil }
+        }
+        if old.sharedID != nil, old.sharedID != id {
+            log(.info, "no longer names the topic that it did, so records do not use that")
+        }
+        let isShared = await isOwnTopic(id)
+        guard isShared == true else { return isShared }
+        state.withLock { ($0.sharedID, $0.wasShared) = (id, true) }
+        if old.sharedID != id {
+            log(
                 .info,
-                "schema.registry.url is a gateway on \(settings.topic), so records use that topic "
-                    + "if the gateway is down or refuses this one")
-        } else if result == nil, old.isShared, !old.isDown, !Task.isCancelled {
-            world.log(
-                .warn,
-                "schema.registry.url or the cluster does not respond, so records use "
-                    + "\(settings.topic) meanwhile")
+                "is a gateway on \(settings.topic), so records use that topic if the gateway is "
+                    + "down or refuses this one")
         }
-        return result
+        return true
     }
 
-    /// nil while the registry or the cluster does not respond.
-    private func sharesTopic() async -> Bool? {
-        for trust in [[:]] + spareTrustStores {
-            var probe = settings
-            for (key, value) in trust { probe.remoteRegistry["schema.registry.\(key)"] = value }
-            let registry = trust.isEmpty ? remote : try? RemoteRegistry(probe)
-            guard let id = await registry?.header(Self.topicHeader) else { continue }
-            if id == Self.unknownTopic { return nil }
-            if id.isEmpty { return false }
-            do {
-                return try await kafka.admin.describeTopic(settings.topic).id == id
-            } catch {
-                let kind = (error as? KafkaError)?.kind
-                return kind == .unknownTopic || kind == .authorizationFailed ? false : nil
-            }
+    private func log(_ level: LogLevel, _ text: String) {
+        world.log(level, "schema.registry.url \(text)")
+    }
+
+    /// The registry's `topicHeader`: empty if it sends none, and nil if it does not respond.
+    private func namedTopic() async -> String? {
+        if let probe = state.withLock({ $0.probe }) { return await probe.header(Self.topicHeader) }
+        if let id = await remote.header(Self.topicHeader) { return id }
+        // Once the registry's own client has reached it, silence is an outage.
+        if state.withLock({ $0.wasShared }) { return nil }
+        for trust in spareTrustStores {
+            var trusting = settings
+            for (key, value) in trust { trusting.remoteRegistry["schema.registry.\(key)"] = value }
+            guard let probe = try? RemoteRegistry(trusting),
+                let id = await probe.header(Self.topicHeader)
+            else { continue }
+            // The registry may only just have come up.
+            if await remote.header(Self.topicHeader) == nil { state.withLock { $0.probe = probe } }
+            return id
         }
         return nil
     }
 
-    /// Begins to follow the topic at the first call. Returns nil if that has failed.
-    private func localRegistry() async throws -> Registry? {
-        if let own { return own }
-        let fresh = Promise<Void>()
-        let loading = state.withLock { state in
-            state.loading = state.loading ?? fresh
-            return state.loading
+    /// nil while the registry or the cluster cannot tell.
+    private func isOwnTopic(_ id: String) async -> Bool? {
+        if id.isEmpty { return false }
+        if id == Self.unknownTopic { return nil }
+        do {
+            return try await kafka.admin.describeTopic(settings.topic).id == id
+        } catch {
+            let kind = (error as? KafkaError)?.kind
+            return kind == .unknownTopic || kind == .authorizationFailed ? false : nil
         }
-        if loading === fresh, tasks.start({ [self] in await followTopic(loaded: fresh) }) == nil {
-            fresh.succeed()
+    }
+
+    /// A registry on the topic that the named one has named, or nil. The first call begins to follow it.
+    private func provenRegistry() async throws -> Registry? {
+        guard let id = state.withLock({ $0.sharedID }) else { return nil }
+        if own == nil {
+            // A new registry would create a topic that has been deleted.
+            if state.withLock({ $0.loading == nil }), await isOwnTopic(id) != true { return nil }
+            let fresh = Promise<Void>()
+            let loading = state.withLock { state in
+                state.loading = state.loading ?? fresh
+                return state.loading
+            }
+            if loading === fresh {
+                let task = tasks.start { [self] in await followTopic(loaded: fresh) }
+                if task == nil { fresh.succeed() }
+            }
+            try await loading?.value
         }
-        try await loading?.value
-        return state.withLock { $0.local }
+        let local = own ?? state.withLock { $0.local }
+        return local?.log.topicID == id ? local : nil
     }
 
     private func followTopic(loaded: Promise<Void>) async {
