@@ -52,12 +52,16 @@ final class NamedRegistry: RecordSchemas {
         (self.tasks, self.world) = (tasks, world)
     }
 
-    /// Keeps comparing the topics, so that the answer is known when the registry goes down. Returns when
-    /// it is cancelled, or if the registry has another topic from the start.
+    /// Compares the topics until it is cancelled, so that the answer is known when the registry goes down.
+    /// A registry that has only ever had another topic is asked seldom.
     func watch() async {
+        var pauses = 0
         while !Task.isCancelled {
-            if await compareTopics() == false, !state.withLock({ $0.wasShared }) { return }
+            if pauses == 0 || state.withLock({ $0.wasShared }) {
+                pauses = await compareTopics() == false ? 20 : 1
+            }
             await kafka.cluster.pause(milliseconds: settings.watchMilliseconds)
+            pauses -= 1
         }
     }
 
@@ -113,7 +117,7 @@ final class NamedRegistry: RecordSchemas {
             .map { $0.filter { $0.key.hasPrefix("ssl.truststore.") } }.filter { !$0.isEmpty }
     }
 
-    /// The watch may have ended, or may not have had a response yet.
+    /// The watch's last comparison may be a minute old.
     private func compareAgain() async throws {
         let fresh = Promise<Void>()
         let comparison = state.withLock { state in
@@ -200,15 +204,13 @@ final class NamedRegistry: RecordSchemas {
     private func provenRegistry() async throws -> Registry? {
         guard let id = state.withLock({ $0.sharedID }) else { return nil }
         if own == nil {
-            // A new registry would create a topic that has been deleted.
-            if state.withLock({ $0.loading == nil }), await isOwnTopic(id) != true { return nil }
             let fresh = Promise<Void>()
             let loading = state.withLock { state in
                 state.loading = state.loading ?? fresh
                 return state.loading
             }
             if loading === fresh {
-                let task = tasks.start { [self] in await followTopic(loaded: fresh) }
+                let task = tasks.start { [self] in await follow(id, loaded: fresh) }
                 if task == nil { fresh.succeed() }
             }
             try await loading?.value
@@ -217,19 +219,25 @@ final class NamedRegistry: RecordSchemas {
         return local?.log.topicID == id ? local : nil
     }
 
-    private func followTopic(loaded: Promise<Void>) async {
-        defer { loaded.succeed() }
+    /// If it fails, a later request starts it again.
+    private func follow(_ id: String, loaded: Promise<Void>) async {
+        tasks.start { [self] in
+            await kafka.cluster.pause(milliseconds: settings.writeMilliseconds)
+            loaded.succeed()
+        }
         do {
-            let local = try Registry(settings, world: world)
-            state.withLock { $0.local = local }
-            tasks.start { [self] in
-                await kafka.cluster.pause(milliseconds: settings.writeMilliseconds)
-                loaded.succeed()
+            // A new registry would create a topic that has been deleted.
+            if await isOwnTopic(id) == true {
+                let local = try Registry(settings, world: world)
+                state.withLock { $0.local = local }
+                if let failure = await local.run(loaded: { loaded.succeed() }) { throw failure }
             }
-            if let failure = await local.run(loaded: { loaded.succeed() }) { throw failure }
         } catch {
             state.withLock { $0.local = nil }
             world.log(.error, "records cannot use \(settings.topic): \(error)")
         }
+        loaded.succeed()
+        await kafka.cluster.pause(milliseconds: settings.watchMilliseconds)
+        state.withLock { $0.loading = nil }
     }
 }
