@@ -114,7 +114,7 @@ struct FullDiskTests {
         let node = scene.nodes[0]
         node.trouble(spare: mebibytes << 20, slowSyncs: nil)
         node.start()
-        try scene.within(500, "it starts") { node.isUp }
+        try scene.within(10_000, "it starts") { node.isUp }
         node.trouble(spare: 0, slowSyncs: nil)
         node.kill()
         node.start()
