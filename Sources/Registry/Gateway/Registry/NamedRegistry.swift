@@ -20,9 +20,12 @@ final class NamedRegistry: RecordSchemas {
     static let unknownTopic = "unknown"
 
     private struct State {
-        /// The id of this gateway's topic, if the latest response of the registry named it.
-        var sharedID: String?
-        var wasShared = false
+        /// The `topicHeader` of the registry's latest response.
+        var namedID: String?
+        /// The last such id that proved to be that of this gateway's topic.
+        var provenID: String?
+        var sharedID: String? { namedID == provenID ? provenID : nil }
+        var wasShared: Bool { provenID != nil }
         var isDown = false
         var isRefused = false
         /// Has the spare trust store with which the registry responded, if it needs one.
@@ -146,16 +149,13 @@ final class NamedRegistry: RecordSchemas {
             }
             return nil
         }
-        state.withLock { state in
-            state.isDown = false
-            if state.sharedID != id { state.sharedID = nil }
-        }
+        state.withLock { ($0.namedID, $0.isDown) = (id, false) }
         if old.sharedID != nil, old.sharedID != id {
             log(.info, "no longer names the topic that it did, so records do not use that")
         }
         let isShared = await isOwnTopic(id)
         guard isShared == true else { return isShared }
-        state.withLock { ($0.sharedID, $0.wasShared) = (id, true) }
+        state.withLock { $0.provenID = id }
         if old.sharedID != id {
             log(
                 .info,
@@ -171,9 +171,13 @@ final class NamedRegistry: RecordSchemas {
 
     /// The registry's `topicHeader`: empty if it sends none, and nil if it does not respond.
     private func namedTopic() async -> String? {
-        if let probe = state.withLock({ $0.probe }) { return await probe.header(Self.topicHeader) }
-        if let id = await remote.header(Self.topicHeader) { return id }
-        // Once the registry's own client has reached it, silence is an outage.
+        if let id = await state.withLock({ $0.probe })?.header(Self.topicHeader) { return id }
+        if let id = await remote.header(Self.topicHeader) {
+            // A renewed certificate may need no spare trust store.
+            state.withLock { $0.probe = nil }
+            return id
+        }
+        // Once one of these clients has reached it, silence is an outage.
         if state.withLock({ $0.wasShared }) { return nil }
         for trust in spareTrustStores {
             var trusting = settings
