@@ -31,7 +31,7 @@ extension MetadataLog {
         }
         let (start, end) = try extent()
         let usable = stored.filter { $0.id.endOffset >= start }
-        guard let newest = loadNewest(of: usable) else {
+        guard let newest = try loadNewest(of: usable) else {
             // An empty log beside a damaged snapshot is no new cluster's.
             if start > .zero || end == .zero && !stored.isEmpty {
                 throw .beginningLost(path: directory, start: start)
@@ -73,11 +73,14 @@ extension MetadataLog {
         return (found, hasRecords)
     }
 
-    private func loadNewest(of stored: [StoredSnapshot]) -> MetadataSnapshot? {
+    private func loadNewest(of stored: [StoredSnapshot]) throws(MetadataLogError)
+        -> MetadataSnapshot?
+    {
         for snapshot in stored.reversed() {
             do throws(SnapshotError) {
                 return try snapshots.load(snapshot.id, clusterID: clusterID)
             } catch {
+                if error.isLibraryFailure { throw .snapshotNeedsCodec(error) }
                 world.log(.warn, "skipping a metadata snapshot: \(error)")
             }
         }

@@ -23,6 +23,8 @@ package enum MetadataLogError: Error, Sendable, CustomStringConvertible {
     /// The log's last records are gone: a snapshot has more.
     case endLost(path: String, end: Offset, SnapshotID)
     case snapshots(FileError)
+    /// A snapshot may be sound, but its codec is missing.
+    case snapshotNeedsCodec(SnapshotError)
     /// Who votes first cannot be read, and the log does not say it yet.
     case votersLost(SnapshotError)
     /// The log has records, but neither it nor the settings say who votes.
@@ -54,6 +56,7 @@ package enum MetadataLogError: Error, Sendable, CustomStringConvertible {
         case .record(let error): "\(error)"
         case .replay(let error): "\(error)"
         case .compression(let error): "metadata log: \(error)"
+        case .snapshotNeedsCodec(let error): "metadata snapshot \(error)"
         case .quorumState(let path, let reason):
             "\(path) cannot be read (\(reason)), and this node's votes are in it: restore the file. With "
                 + "kraft.version 1 you can remove it, too: then the node starts without a vote, until "

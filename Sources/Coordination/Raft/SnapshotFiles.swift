@@ -97,7 +97,7 @@ extension SnapshotFiles {
                 }
             }
         } catch {
-            throw SnapshotError("\(path): \(error)")
+            throw SnapshotError("\(path): ", cause: error)
         }
     }
 

@@ -164,7 +164,7 @@ struct KeyIndexContents: Sendable {
                 pending.lastBatch = KeyRun.LastBatch(header, at: region.position + position)
             } catch {
                 recent.truncate(to: count)
-                throw region.damage(error.description, at: position)
+                throw region.failure(error, at: position)
             }
         } while recent.weight < limit
         try region.requireProgress(from: before, to: end)

@@ -16,6 +16,12 @@ extension FileRegion {
         .damaged(file: file.path, position: position + place, reason: reason)
     }
 
+    /// The error for a batch that cannot be read. It is damage unless the codec is missing.
+    func failure(_ error: BatchError, at place: Int) -> LogStoreError {
+        error.isLibraryFailure
+            ? .io(path: file.path, reason: error.description) : damage(error.description, at: place)
+    }
+
     /// Throws if reading the region has not moved the reader on. It would read the region for ever.
     func requireProgress(from before: Int64, to next: Int64) throws(LogStoreError) {
         if next <= before { throw damage("no batch here reaches offset \(before)") }

@@ -33,7 +33,7 @@ extension PartitionCore {
                 position = batches.position
             }
         } catch let error as BatchError {
-            throw region.damage(error.description, at: position)
+            throw region.failure(error, at: position)
         }
         try region.requireProgress(from: before, to: next)
         return next

@@ -90,7 +90,7 @@ extension PartitionCore {
                     try decode(batch, maxRecords, &room, into: &chunk)
                 }
             } catch {
-                throw region.damage(error.description, at: position)
+                throw region.failure(error, at: position)
             }
         }
     }

@@ -85,6 +85,9 @@ struct CommittedWalk: Sendable {
             records += found
             return size
         } catch {
+            if error.isLibraryFailure {
+                throw .io(path: partition.directory, reason: error.description)
+            }
             throw .damaged(
                 file: partition.directory, position: 0,
                 reason: "the batch at offset \(batch.header.baseOffset): \(error)")

@@ -231,10 +231,16 @@ extension PartitionOnDisk {
             guard batch.header.maxTimestamp >= time, !batch.header.attributes.isControl else {
                 continue
             }
-            // Reading a batch that cannot be decoded reports the damage.
-            guard
-                let records = try? LogRecord.records(of: batch, from: start.rawValue, partition: 0)
-            else { return max(start, batch.header.baseOffset) }
+            let records: [LogRecord]
+            do throws(BatchError) {
+                records = try LogRecord.records(of: batch, from: start.rawValue, partition: 0)
+            } catch {
+                if error.isLibraryFailure {
+                    throw LogStoreError.io(path: directory, reason: error.description)
+                }
+                // Reading a batch that cannot be decoded reports the damage.
+                return max(start, batch.header.baseOffset)
+            }
             if let found = records.first(where: { $0.timestamp >= time.rawValue }) {
                 return Offset(found.offset)
             }

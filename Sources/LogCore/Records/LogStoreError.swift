@@ -78,6 +78,9 @@ public enum LogStoreError: Error, Sendable, Hashable {
     case offline(path: String, reason: String)
     /// Another call to the file system failed. A change to a topic or its settings may be on disk all the
     /// same: the next opening shows it.
+    ///
+    /// It is also thrown if the library of a compression codec is missing. `reason` then says what to
+    /// install.
     case io(path: String, reason: String)
 }
 

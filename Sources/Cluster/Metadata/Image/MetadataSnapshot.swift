@@ -92,8 +92,23 @@ extension MetadataSnapshot {
 /// Why a snapshot cannot be used.
 package struct SnapshotError: Error, Sendable, CustomStringConvertible {
     package let description: String
+    /// See `BatchError.isLibraryFailure`.
+    package let isLibraryFailure: Bool
 
-    package init(_ description: String) { self.description = description }
+    package init(_ description: String) { self.init(description, isLibraryFailure: false) }
+
+    /// - Parameter prefix: what comes before the description of `cause`.
+    package init(_ prefix: String = "", cause: any Error) {
+        self.init(
+            "\(prefix)\(cause)",
+            isLibraryFailure: (cause as? BatchError)?.isLibraryFailure == true
+                || (cause as? SnapshotError)?.isLibraryFailure == true)
+    }
+
+    private init(_ description: String, isLibraryFailure: Bool) {
+        self.description = description
+        self.isLibraryFailure = isLibraryFailure
+    }
 }
 
 /// Makes a snapshot of the batches in its file, one after another.
@@ -138,7 +153,7 @@ package struct SnapshotReader {
         } catch let error as SnapshotError {
             throw error
         } catch {
-            throw SnapshotError("\(error)")
+            throw SnapshotError(cause: error)
         }
     }
 

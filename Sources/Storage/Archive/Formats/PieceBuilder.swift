@@ -25,11 +25,17 @@ struct PieceBuilder: ~Copyable {
     }
 
     /// - Precondition: the batch follows the last one.
-    mutating func append(_ batch: RecordBatch) {
+    /// - Throws: if the index needs the records' times, and their codec is missing.
+    mutating func append(_ batch: RecordBatch) throws(ArchiveError) {
         let header = batch.header
         precondition(header.baseOffset >= end, "the batches of a piece do not ascend")
         var latest = header.maxTimestamp
-        if header.hasDoubtfulTime { try? batch.forEachTime { latest = max(latest, $1) } }
+        if header.hasDoubtfulTime {
+            do throws(BatchError) { try batch.forEachTime { latest = max(latest, $1) } } catch {
+                // The index is final, and searches would miss these records for good.
+                if error.isLibraryFailure { throw .log(.invalidBatch(error)) }
+            }
+        }
         if let last = index.marks.last, last.position / indexBytes == size / indexBytes {
             index.marks[index.marks.count - 1].maxTimestamp = max(last.maxTimestamp, latest)
         } else {

@@ -1,3 +1,4 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
@@ -39,6 +40,7 @@ struct PieceWalk {
     ) throws(Interruption) {
         let bytes = try bytes(at: position, count: header.sizeInBytes, &parts)
         do throws(BatchError) { try RecordBatch(atFrontOf: bytes).forEachTime(visit) } catch {
+            if error.isLibraryFailure { throw .failed(.log(.invalidBatch(error))) }
             throw damage(error.description, parts)
         }
     }

@@ -51,7 +51,7 @@ struct PieceCutter {
 
         var piece = PieceBuilder(topic: log.topicPartition.topic, sizes)
         var overlap: Offset?
-        try forEachBatch(in: first..<offsets.upperBound, listing) { batch in
+        try forEachBatch(in: first..<offsets.upperBound, listing) { (batch) throws(ArchiveError) in
             let header = batch.header
             if piece.end > next, piece.size + header.sizeInBytes > pieceBytes { return false }
             if isJoined, header.nextOffset > next, header.baseOffset < next {
@@ -61,7 +61,7 @@ struct PieceCutter {
             if header.nextOffset > next, let transaction = producers.note(batch) {
                 aborted.append(transaction)
             }
-            piece.append(batch)
+            try piece.append(batch)
             return true
         }
         if let overlap {
@@ -118,7 +118,8 @@ struct PieceCutter {
 
     /// Visits checked batches that ascend, until `visit` returns false.
     private func forEachBatch(
-        in offsets: Range<Offset>, _ listing: LogListing, _ visit: (RecordBatch) -> Bool
+        in offsets: Range<Offset>, _ listing: LogListing,
+        _ visit: (RecordBatch) throws(ArchiveError) -> Bool
     ) throws(ArchiveError) {
         var (next, checkedEnd, isFirst) = (offsets.lowerBound, Offset.none, true)
         var epochs = listing.epochs[...]
@@ -141,7 +142,7 @@ struct PieceCutter {
                 if isOdd, header.nextOffset > checkedEnd, next >= listing.start {
                     checkedEnd = try check(from: next)
                 }
-                guard visit(batch) else { return }
+                guard try visit(batch) else { return }
                 reader.pass(batch)
                 (next, isFirst) = (header.nextOffset, false)
             } while reader.position < region.position + region.count

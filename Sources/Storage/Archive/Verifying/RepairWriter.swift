@@ -111,11 +111,11 @@ struct RepairWriter: Sendable {
                     direct.batches(
                         in: offsets, of: source, footer.index,
                         then: onSuccess(orElse: release) { bytes in
-                            inBackground(release) {
+                            inBackground(release) { () throws(ArchiveError) in
                                 let aborted = footer.aborted.filter {
                                     offsets.contains($0.lastOffset)
                                 }
-                                let piece = build(
+                                let piece = try build(
                                     bytes, within: offsets, aborted, footer.producers,
                                     time: source.ageTime)
                                 if let piece { add(piece.entry) }
@@ -130,13 +130,13 @@ struct RepairWriter: Sendable {
     private func build(
         _ bytes: Bytes, within offsets: Range<Offset>, _ aborted: [AbortedTransaction],
         _ producers: Bytes, time: Timestamp
-    ) -> Piece? {
+    ) throws(ArchiveError) -> Piece? {
         var batches = RecordBatches(bytes)
         var piece = PieceBuilder(topic: topic, sizes)
         while let batch = try? batches.next(), batch.header.baseOffset < offsets.upperBound {
             let header = batch.header
             if header.nextOffset > offsets.lowerBound, header.baseOffset >= piece.end {
-                piece.append(batch)
+                try piece.append(batch)
             }
         }
         guard piece.size > 0 else { return nil }
@@ -202,7 +202,7 @@ struct RepairWriter: Sendable {
                 // A transaction that is not known to have ended stays open, so nobody takes it for committed.
                 let isAnyOpen = !ProducerSnapshot.openTransactions(in: earlier).isEmpty
                 let snapshot = own ?? logged ?? (isAnyOpen ? earlier : ProducerSnapshot.empty)
-                let piece = build(
+                let piece = try build(
                     batch ?? .empty, within: offsets, aborted, snapshot, time: time(of: lost))
                 if let piece { add(piece.entry, inPlaceOf: lost) }
                 store(piece, done)

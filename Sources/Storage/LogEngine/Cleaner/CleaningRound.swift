@@ -269,11 +269,12 @@ struct CleaningRound {
         }
     }
 
-    /// Runs `body`, which decodes a batch, and adds the batch's offset to its error.
+    /// Runs `body`, which decodes a batch, and reports damage with the batch's offset.
     private func opening<Result>(
         _ batch: RecordBatch, _ body: () throws(BatchError) -> Result
     ) throws(LogError) -> Result {
         do throws(BatchError) { return try body() } catch {
+            if error.isLibraryFailure { throw .invalidBatch(error) }
             throw .corrupt(
                 file: "log \(log.topicPartition)", position: 0,
                 reason: "batch at offset \(batch.header.baseOffset): \(error)")

@@ -1,4 +1,5 @@
 package import ApusPrimitives
+internal import ApusRecordFormat
 
 /// Compacts one log. `CleaningRound` has the steps, and what a crash leaves at each.
 package struct LogCleaner {
@@ -21,8 +22,8 @@ package struct LogCleaner {
     /// - Returns: nil if there is nothing to clean, another round is running, or the log is unclaimed
     ///   or uncleanable.
     /// - Throws: `cleaningAbandoned` if the log was truncated or the round was cancelled; `io` for a
-    ///   full disk. After `corrupt` or a failed read, the log is uncleanable. Groups of segments that
-    ///   were finished stay cleaned.
+    ///   full disk; `invalidBatch` for a missing codec. After that, `corrupt` or a failed read, the
+    ///   log is uncleanable. Groups of segments that were finished stay cleaned.
     @discardableResult
     package func clean(
         _ resources: CleaningResources, now: ClusterTime
@@ -123,6 +124,8 @@ package struct LogCleaner {
     private func failCleaning(_ error: LogError) -> LogError {
         switch error {
         case .corrupt:
+            setUncleanable(error)
+        case .invalidBatch(let cause) where cause.isLibraryFailure:
             setUncleanable(error)
         // A broker's log adopts what has become of its files, and can be cleaned afterwards.
         case .io(let cause) where context.blameLog(for: cause, isWrite: false):

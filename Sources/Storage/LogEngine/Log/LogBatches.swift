@@ -78,6 +78,8 @@ package enum LogReadError: Error, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .log(let error): "\(error)"
+        case .batch(let error, let file, let offset) where error.isLibraryFailure:
+            "\(file) cannot be read at offset \(offset): \(error)"
         case .batch(let error, let file, let offset):
             "\(file) is damaged in the batch at offset \(offset): \(error)"
         case .nothingToRead(let offset): "there is no whole batch at offset \(offset)"

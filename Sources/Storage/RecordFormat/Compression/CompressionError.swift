@@ -6,7 +6,7 @@ package enum CompressionError: Error, Equatable, Sendable, CustomStringConvertib
     case truncated(Compression)
     /// The compressed bytes break a rule of their format; the text says which.
     case corrupt(Compression, String)
-    /// The codec's library failed for a reason that is not in the bytes, such as memory.
+    /// The codec's library is missing, or failed for another reason that is not in the bytes.
     case library(Compression, String)
 
     package var description: String {

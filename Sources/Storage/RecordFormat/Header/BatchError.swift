@@ -31,6 +31,12 @@ package enum BatchError: Error, Equatable, Sendable, CustomStringConvertible {
     /// than can be named.
     case refusedRecords([RefusedRecord], areAll: Bool)
 
+    /// Whether the codec's library is missing or has failed. The batch may be sound, so it must not
+    /// be skipped, repaired or reported as damaged. `description` says what to install.
+    package var isLibraryFailure: Bool {
+        if case .compression(.library) = self { true } else { false }
+    }
+
     package var description: String {
         switch self {
         case .truncated(let needed, let available):

@@ -163,7 +163,7 @@ package struct RecordBatchBuilder: ~Copyable {
     ///
     /// - Parameter lastOffset: what the header gives as its last offset, where records after the
     ///   last appended one were taken away. Needed for a batch without records.
-    /// - Throws: only what the codec's library reports (out of memory).
+    /// - Throws: only if the codec's library is missing or out of memory.
     package consuming func build(lastOffset: Offset? = nil) throws(CompressionError) -> Bytes {
         let last = lastOffset.map { $0.distance(from: baseOffset) } ?? Int64(max(lastDelta, 0))
         precondition(
