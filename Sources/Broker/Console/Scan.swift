@@ -202,6 +202,8 @@ struct Scan: Sendable {
                 var outcome: Outcome? = isAdmitted == false ? .aborted : nil
                 if isAdmitted == nil, batch.header.attributes.isTransactional { outcome = .pending }
                 try search(batch, outcome, into: &found)
+            } catch let error as BatchError where error.isLibraryFailure {
+                throw error
             } catch {
                 // It may have been expanded up to the limit: that is enough for one step.
                 found.skippedBatches += 1

@@ -33,6 +33,11 @@ extension Partition {
             record =
                 time == -3 ? try log.maxTimestamp() : try log.offset(forTimestamp: Timestamp(time))
         } catch {
+            // The response has only an error code, which does not say what to install.
+            if case .invalidBatch(let cause) = error, cause.isLibraryFailure {
+                let isNew = context.codecFailures.withLock { $0.insert(cause.description).inserted }
+                if isNew { context.warn("cannot search \(id) by time: \(cause)") }
+            }
             throw Refusal(error)
         }
         guard let record else { return nil }

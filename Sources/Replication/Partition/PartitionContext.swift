@@ -20,8 +20,10 @@ final class PartitionContext: Sendable {
     /// Sends a request to the controller on behalf of this broker. The completion gets nil if
     /// there is no response.
     let alterPartition: AlterPartition
-    /// Tells the operator of lost records.
+    /// Tells the operator of lost records, or of a missing codec.
     let warn: @Sendable (String) -> Void
+    /// The failures of codec libraries that have been logged. Clients retry, so each is logged once.
+    let codecFailures = Guarded<Set<String>>([])
     /// nil without `remote.storage.url`.
     let bucket: Bucket?
     /// Has logs that await a refill replaced. `Publication` sets it.

@@ -44,10 +44,8 @@ extension BatchError {
     /// what can never become right has a code that is final.
     fileprivate var code: ErrorCode {
         switch self {
-        case .truncated, .invalidLength, .checksumMismatch, .invalidOffsets,
-            .compression(.library):
-            .corruptMessage
-        case .unknownCompression: .unsupportedCompressionType
+        case .truncated, .invalidLength, .checksumMismatch, .invalidOffsets: .corruptMessage
+        case .unknownCompression, .compression(.library): .unsupportedCompressionType
         // Java's producer divides such a batch, and sends the parts.
         case .compression(.exceedsLimit): .messageTooLarge
         case .refusedRecords(let records, _) where records.contains { $0.isOutOfTime }:

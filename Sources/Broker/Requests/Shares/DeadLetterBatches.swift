@@ -10,6 +10,8 @@ internal import ApusWireProtocol
 /// A letter has no copy of its record if that is too large for the topic, deleted or unreadable. Its
 /// message header says so. Waiting would not help, and would hold up the share partition. A compressed
 /// record that is too large without compression gets a compressed batch of its own.
+///
+/// If a codec is missing, the letters do wait, because their copies can be made once it is installed.
 struct DeadLetterBatches: Sendable {
     struct Batch: Sendable {
         let bytes: Bytes
@@ -97,7 +99,7 @@ struct DeadLetterBatches: Sendable {
             headers += original?.headers.filter { Self.schemaHeaders.contains($0.key) } ?? []
             if original != nil, Self.batchOverhead + Self.size(original, headers) > singleLimit {
                 if originals.codec != .none, count > 0 { break }
-                if let bytes = compressed(original, headers, like: originals.codec, at: now) {
+                if let bytes = try compressed(original, headers, like: originals.codec, at: now) {
                     rest.dropFirst()
                     return (Batch(bytes: bytes, letterCount: 1, hasCopies: true), rest)
                 }
@@ -135,13 +137,18 @@ struct DeadLetterBatches: Sendable {
     /// harder than this broker does, so zstd is tried too.
     private func compressed(
         _ original: Record?, _ headers: [RecordHeader], like codec: Compression, at now: Timestamp
-    ) -> Bytes? {
+    ) throws(Refusal) -> Bytes? {
         if codec == .none { return nil }
         for candidate in codec == .zstd ? [codec] : [codec, .zstd] {
             var builder = RecordBatchBuilder(compression: candidate)
             builder.append(
                 timestamp: now, key: original?.key, value: original?.value, headers: headers)
-            if let bytes = try? builder.build(), bytes.count <= singleLimit { return bytes }
+            do throws(CompressionError) {
+                let bytes = try builder.build()
+                if bytes.count <= singleLimit { return bytes }
+            } catch {
+                throw Refusal(BatchError.compression(error))
+            }
         }
         return nil
     }
@@ -203,6 +210,7 @@ struct DeadLetterBatches: Sendable {
                 if record.offset >= offset { originals.records[record.offset] = record }
             }
         } catch {
+            if error.isLibraryFailure { throw Refusal(error) }
             originals.absence = "its batch cannot be read"
         }
         return originals

@@ -108,8 +108,13 @@ struct EmptyOffsets {
         } catch {
             throw Refusal(.kafkaStorageError, "\(error)")
         }
-        // A damaged batch may have had any of its records.
-        return ((try? content(of: bytes, isHidden, among: due)) ?? .records, header.lastOffset)
+        do throws(BatchError) {
+            return (try content(of: bytes, isHidden, among: due), header.lastOffset)
+        } catch {
+            if error.isLibraryFailure { throw Refusal(error) }
+            // A damaged batch may have had any of its records.
+            return (.records, header.lastOffset)
+        }
     }
 
     private func content(of bytes: Bytes, _ isHidden: Bool, among due: [Offset]) throws(BatchError)

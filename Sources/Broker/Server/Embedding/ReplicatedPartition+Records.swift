@@ -85,8 +85,9 @@ extension ReplicatedPartition {
                     offset = Swift.max(offset, batch.header.nextOffset.rawValue)
                     return true
                 } catch {
+                    let problem = error.isLibraryFailure ? "cannot be read" : "is damaged"
                     throw NodeError(
-                        .storage, "\(partition.name) is damaged at offset \(offset): \(error)")
+                        .storage, "\(partition.name) \(problem) at offset \(offset): \(error)")
                 }
             }
         }
