@@ -107,7 +107,8 @@ struct FetchedRecords: Sendable {
     }
 
     private static func damage(_ partition: TopicPartition, _ error: BatchError) -> ClientError {
-        .invalid("a record batch of partition \(partition) cannot be read: \(error)")
+        let reason = "a record batch of partition \(partition) cannot be read: \(error)"
+        return error.isLibraryFailure ? .codecLibrary(reason) : .invalid(reason)
     }
 
     /// After `next` has thrown: lets it go on with the following batch.

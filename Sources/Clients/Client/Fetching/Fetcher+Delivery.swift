@@ -92,7 +92,7 @@ extension PartitionReader {
         if open == nil { open = queued.popFirst() }
         do { return try open?.next() } catch {
             dropBuffer(serial: version)
-            state = .failed(.damaged(error))
+            state = .failed(error.isLibraryFailure ? .other(error) : .damaged(error))
             return nil
         }
     }

@@ -16,7 +16,7 @@ struct AcquiredRecords {
     /// Offsets without a record. They are gaps if the log has none there: a control record, or one
     /// that compaction has removed. They are released if one may be there that could not be read.
     private(set) var absent: [(offsets: ClosedRange<Int64>, type: AcknowledgeType)] = []
-    /// Why records could not be read.
+    /// Why records could not be read. A missing codec takes precedence over damage.
     private(set) var damage: ClientError?
 
     private var source: FetchedRecords?
@@ -58,7 +58,8 @@ struct AcquiredRecords {
                 ahead.record = try source?.next()
                 return
             } catch {
-                (damage, ahead.followsDamage) = (error, true)
+                if damage?.isLibraryFailure != true { damage = error }
+                ahead.followsDamage = true
                 source?.skipBatch()
             }
         }

@@ -112,7 +112,8 @@ extension ShareMachine {
                 continue
             }
             troubles[partition] = nil
-            if let part, !part.acquiredRecords.isEmpty { acquire(part, of: partition, lock) }
+            guard let part, !part.acquiredRecords.isEmpty else { continue }
+            if let error = acquire(part, of: partition, lock) { failure = error }
         }
         if phase != .running { stop() }
         if let failure { throw failure }
@@ -200,11 +201,12 @@ extension ShareMachine {
             .tolerates(error, from: .shareFetch, at: now, settings)
     }
 
+    /// Returns an error if it ends the work.
     private mutating func acquire(
         _ part: ShareFetchResponse.PartitionData, of partition: SharedPartition,
         _ lock: AcquisitionLock
-    ) {
-        guard var session = sessions.removeValue(forKey: lock.broker) else { return }
+    ) -> ClientError? {
+        guard var session = sessions.removeValue(forKey: lock.broker) else { return nil }
         defer { sessions[lock.broker] = session }
         // An answer for an earlier delivery would overlap the one for this delivery.
         session.pending.removeAll { earlier in
@@ -224,10 +226,13 @@ extension ShareMachine {
         session.scheduleRenewal(now: lock.since)
         guard let damage = acquired.damage else {
             session.quietUntil = nil
-            return
+            return nil
         }
+        // Fetching them again would use up their deliveries, and the group would give up on them.
+        if damage.isLibraryFailure { return damage }
         let message = "\(damage); its records are released"
         events.append(KafkaEvent(kind: .recordsUnreadable, level: .error, message: message))
+        return nil
     }
 }
 

@@ -32,6 +32,8 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
     case invalid(String)
     /// The address now belongs to a cluster with another id.
     case wrongCluster(address: String, expected: String, found: String)
+    /// Fetched records may be sound, but their codec's library is missing or has failed.
+    case codecLibrary(String)
     /// The client was closed.
     case closed
 
@@ -90,7 +92,8 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
         case .noServer(_, let wasReached): wasReached
         case .refused(let refusal): ErrorTable.reaction(to: refusal.code, from: nil).retries
         case .loginFailed(_, _, let mayPass): mayPass
-        case .unsupported, .malformed, .missing, .invalid, .wrongCluster, .closed: false
+        case .unsupported, .malformed, .missing, .invalid, .wrongCluster, .codecLibrary, .closed:
+            false
         }
     }
 
@@ -99,7 +102,7 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
         switch self {
         case .noServer, .unreachable, .unlisted, .connectionLost, .timedOut, .noTimeLeft: true
         case .unsupported, .malformed, .refused, .missing, .invalid, .loginFailed, .wrongCluster,
-            .closed:
+            .codecLibrary, .closed:
             false
         }
     }
@@ -110,6 +113,8 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
     }
 
     var isFailedLogin: Bool { if case .loginFailed = self { true } else { false } }
+
+    var isLibraryFailure: Bool { if case .codecLibrary = self { true } else { false } }
 
     var isTimeout: Bool { if case .timedOut = self { true } else { false } }
 
@@ -153,7 +158,7 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
         case .loginFailed(let address, let reason, _): "cannot log in at \(address): \(reason)"
         case .refused(let refusal): refusal.description
         case .missing(let what): "\(what) does not exist"
-        case .invalid(let reason): reason
+        case .invalid(let reason), .codecLibrary(let reason): reason
         case .wrongCluster(let address, let expected, let found):
             "\(address) belongs to cluster \(found), and this client was using cluster "
                 + "\(expected); check the bootstrap servers, and start a new client"

@@ -24,7 +24,8 @@ public struct KafkaError: Error, Sendable, CustomStringConvertible {
         public static let authenticationFailed = Kind("authenticationFailed")
         /// The ACLs do not allow the operation.
         public static let authorizationFailed = Kind("authorizationFailed")
-        /// The broker lacks an API or a version that the operation needs.
+        /// The broker lacks an API or a version that the operation needs, or this machine lacks the
+        /// library that decompresses the fetched records.
         public static let unsupported = Kind("unsupported")
         /// The topic or partition does not exist.
         public static let unknownTopic = Kind("unknownTopic")
@@ -119,7 +120,7 @@ extension ClientError {
         switch self {
         case .noServer, .unreachable, .unlisted, .connectionLost: .unreachable
         case .timedOut, .noTimeLeft: .timedOut
-        case .unsupported: .unsupported
+        case .unsupported, .codecLibrary: .unsupported
         case .malformed: .malformedResponse
         case .loginFailed: .authenticationFailed
         case .missing(.topic), .missing(.partition): .unknownTopic

@@ -180,8 +180,8 @@ struct RecordCopier {
             do {
                 return try store(data, of: partition, upTo: end)
             } catch let error as BatchError {
-                throw BackupFailure.damaged(
-                    "partition \(partition) after offset \(position(of: partition))", "\(error)")
+                throw BackupFailure.unreadable(
+                    "partition \(partition) after offset \(position(of: partition))", error)
             }
         }
         switch error.code {

@@ -13,6 +13,12 @@ struct BackupFailure: Error, CustomStringConvertible {
         BackupFailure("\(path) is damaged: \(reason)")
     }
 
+    /// A batch that cannot be read is damaged, unless its codec is missing.
+    static func unreadable(_ path: String, _ error: BatchError) -> BackupFailure {
+        error.isLibraryFailure
+            ? BackupFailure("\(path) cannot be read: \(error)") : damaged(path, error)
+    }
+
     /// The cluster has lost something that the backup in `path` has.
     static func loss(_ what: String, _ path: String) -> BackupFailure {
         BackupFailure(

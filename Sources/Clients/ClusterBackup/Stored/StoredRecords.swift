@@ -32,7 +32,7 @@ struct StoredRecords {
                 records = try batch.records(decompressionLimit: Self.decompressionLimit)
                 return batch.header.compression
             } catch let error as BatchError {
-                throw BackupFailure.damaged(directory.path(of: file), "\(error)")
+                throw BackupFailure.unreadable(directory.path(of: file), error)
             }
         }
         return nil
