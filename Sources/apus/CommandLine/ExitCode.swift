@@ -15,7 +15,7 @@ enum ExitCode: Sendable, Equatable {
     case unclean
     /// A path that names nothing of a log.
     case noInput
-    /// Reading or writing failed.
+    /// Reading or writing failed. `log`: also a missing codec.
     case io
     /// `dev`: that of the command it ran, as a shell tells it.
     case command(Int32)

@@ -137,8 +137,8 @@ struct DumpCommand {
                 if batch.header.baseOffset > filter.offsets.upperBound { return false }
                 guard filter.mayAdmit(batch.header) else { return true }
                 if let problem = dump(batch, at: position, of: partition, isMetadata) {
-                    say(file, position, problem)
-                    worst = .damaged
+                    say(file, position, problem.reason)
+                    worst = worst.combined(with: problem.code)
                 }
             case .damage(let damage):
                 say(file, damage.position, damage.reason)
@@ -164,7 +164,7 @@ struct DumpCommand {
     /// Returns why the batch's records cannot be read.
     private func dump(
         _ batch: RecordBatch, at position: Int, of partition: TopicPartition?, _ isMetadata: Bool
-    ) -> String? {
+    ) -> (reason: String, code: ExitCode)? {
         let header = batch.header
         if showsBatches { form.write(header, at: position, of: partition) }
         if header.attributes.isControl, !showsControl { return nil }
@@ -176,7 +176,7 @@ struct DumpCommand {
                     do throws(DecodeError) {
                         form.write(try ControlRecord(record), record, header, of: partition)
                     } catch {
-                        return "control record at offset \(record.offset): \(error)"
+                        return ("control record at offset \(record.offset): \(error)", .damaged)
                     }
                 } else if isMetadata, let value = record.value,
                     let (metadata, version) = try? MetadataRecord.decode(value)
@@ -188,7 +188,7 @@ struct DumpCommand {
             }
             return nil
         } catch {
-            return error.description
+            return (error.description, error.isLibraryFailure ? .io : .damaged)
         }
     }
 }

@@ -33,9 +33,9 @@ struct VerifyCommand {
         var isInUse = false
         var verifier = LogVerifier(files: shell.files, options: options) { findings, omitted in
             // The files of a running broker always look as they would after a crash.
-            for finding in findings where !isInUse || finding.severity == .damaged {
+            for finding in findings where !isInUse || finding.severity != .unclean {
                 form.write(finding)
-                code = code.combined(with: finding.severity == .damaged ? .damaged : .unclean)
+                code = code.combined(with: finding.severity.exitCode)
             }
             if omitted > 0 { shell.errors.write("apus: \(omitted) more findings\n") }
         }
@@ -56,6 +56,16 @@ struct VerifyCommand {
         shell.errors.flush()
         if !usesJSON { form.write(verifier.counts, code) }
         return code
+    }
+}
+
+extension Finding.Severity {
+    fileprivate var exitCode: ExitCode {
+        switch self {
+        case .unclean: .unclean
+        case .unchecked: .io
+        case .damaged: .damaged
+        }
     }
 }
 

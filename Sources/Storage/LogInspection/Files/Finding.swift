@@ -1,5 +1,6 @@
 internal import ApusLogEngine
 package import ApusPrimitives
+internal import ApusRecordFormat
 
 /// Something in a log's files that is not as it should be, and where.
 package struct Finding: Sendable, Equatable, CustomStringConvertible {
@@ -7,11 +8,12 @@ package struct Finding: Sendable, Equatable, CustomStringConvertible {
     ///   them, may be lost; recovery refuses it, or would go on with less.
     /// - `unclean`: what a crash leaves, or a running broker has not finished. Recovery cuts,
     ///   completes or recreates, and loses nothing that had been synced.
+    /// - `unchecked`: the checksums are right, but the records' codec is missing.
     ///
-    /// Which of the two a bad place is follows from `Trust`: with the clean-stop marker everything
-    /// is damage; without it what lies below the log's recovery point.
+    /// Whether a bad place is damaged or unclean follows from `Trust`: with the clean-stop marker
+    /// everything is damage; without it what lies below the log's recovery point.
     package enum Severity: Int, Sendable, Comparable {
-        case unclean, damaged
+        case unclean, unchecked, damaged
         package static func < (left: Severity, right: Severity) -> Bool {
             left.rawValue < right.rawValue
         }
@@ -65,6 +67,7 @@ final class FindingList {
     /// What did not fit.
     private(set) var omitted = 0
     private var worst: Finding.Severity?
+    private var unchecked: Set<String> = []
 
     init(_ trust: Trust) { self.trust = trust }
 
@@ -74,6 +77,12 @@ final class FindingList {
         if findings.count < Self.limit { return findings.append(finding) }
         omitted += 1
         if isWorse { findings[Self.limit - 1] = finding }
+    }
+
+    /// Adds a batch that was not opened because its codec is missing, once for a file and a codec.
+    func addUnchecked(_ file: String, at position: Int, offset: Offset, _ error: BatchError) {
+        guard unchecked.insert("\(file): \(error)").inserted else { return }
+        add(Finding(.unchecked, file, at: position, offset: offset, error.description))
     }
 
     /// Adds bytes after an index's entries: a crash leaves them at any offset, a clean stop never,

@@ -133,8 +133,12 @@ struct SegmentVerifier {
         do throws(BatchError) {
             walk.counts.records += try countRecords(batch)
         } catch {
-            findings.add(
-                segment.log, at: position, offset: header.baseOffset, error.description)
+            if error.isLibraryFailure {
+                findings.addUnchecked(segment.log, at: position, offset: header.baseOffset, error)
+            } else {
+                findings.add(
+                    segment.log, at: position, offset: header.baseOffset, error.description)
+            }
         }
         try indexes.offsets?.visit(header, at: position)
         try indexes.times?.visit(header)

@@ -72,6 +72,11 @@ struct SmallFileCheck {
                         }
                     }
                 } catch {
+                    if error.isLibraryFailure {
+                        findings.addUnchecked(
+                            path, at: position, offset: batch.header.baseOffset, error)
+                        continue
+                    }
                     findings.add(
                         Finding(
                             .damaged, path, at: position, offset: batch.header.baseOffset,
