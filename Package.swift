@@ -1,11 +1,12 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-/// One set of rules for every target: Swift 6, every unsafe use marked, no warning left standing.
+/// One set of rules for every target: Swift 6, every unsafe use marked, no warning left standing. Warnings
+/// stay warnings on macOS, where no check would have seen them first.
 let settings: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
     .strictMemorySafety(),
-    .treatAllWarnings(as: .error),
+    .treatAllWarnings(as: .error, .when(platforms: [.linux])),
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("MemberImportVisibility"),
     .enableUpcomingFeature("InternalImportsByDefault"),
@@ -27,8 +28,25 @@ func named(_ folders: [String]) -> [Target.Dependency] {
     folders.map { .byName(name: targetName($0)) }
 }
 
-func cModule(_ folder: String) -> Target {
-    .target(name: targetName(folder), path: "Sources/\(folder)")
+/// APUS_PORTABLE gives a build for Linux the C code that macOS has. The Swift code is the same.
+let cSettings: [CSetting] =
+    Context.environment["APUS_PORTABLE"] == "1" ? [.define("APUS_PORTABLE")] : []
+
+/// The libraries that a build for Linux links. On macOS they are loaded when they are first used.
+let systemLibraries = ["CZstd": "zstd", "CLZ4": "lz4"]
+
+func cModule(_ folder: String, _ imports: [String] = []) -> Target {
+    .target(
+        name: targetName(folder),
+        dependencies: imports.map {
+            .byName(
+                name: targetName($0),
+                condition: systemLibraries[$0] == nil ? nil : .when(platforms: [.linux]))
+        }, path: "Sources/\(folder)", exclude: folder == "Base/CPlatform" ? ["README.md"] : [],
+        cSettings: cSettings,
+        linkerSettings: imports.compactMap { systemLibraries[$0] }.map {
+            .linkedLibrary($0, .when(platforms: [.linux]))
+        })
 }
 
 func systemLibrary(_ folder: String, package: String) -> Target {
@@ -73,10 +91,11 @@ func tests(_ folder: String, _ imports: [String], exclude: [String] = []) -> Tar
 /// `TidyTests` holds the sources to this list, and `scripts/picture` draws it.
 let sources: [Target] = [
     cModule("Base/CPlatform"),
-    cModule("Base/CTLS"),
+    cModule("Base/CTLS", ["CPlatform"]),
     cModule("Base/COldGlibc"),
     systemLibrary("Base/CZstd", package: "libzstd"),
     systemLibrary("Base/CLZ4", package: "liblz4"),
+    cModule("Base/CCodecs", ["CLZ4", "CPlatform", "CZstd"]),
     cModule("Base/CAllocations"),
     module("Base/Primitives", ["CPlatform"]),
     module("Base/JSONText", ["Primitives"]),
@@ -85,7 +104,7 @@ let sources: [Target] = [
     module("Base/Codecs", ["Primitives"]),
     module("Base/JSON", ["Codecs"]),
 
-    module("Storage/RecordFormat", ["CLZ4", "CZstd", "Primitives"]),
+    module("Storage/RecordFormat", ["CCodecs", "Primitives"]),
     module("Storage/LogEngine", ["Primitives", "RecordFormat"]),
     module("Storage/LogInspection", ["LogEngine", "Primitives", "RecordFormat"]),
     module("Storage/ObjectStorage", ["Primitives"]),
@@ -208,9 +227,9 @@ let sources: [Target] = [
         "Events/EventsNode",
         ["Client", "Events", "EventsClient", "Metrics", "Primitives", "Server"]),
 
-    program("brokerd", ["Daemon"]),
-    program("controllerd", ["Daemon"]),
-    program("gatewayd", ["Gateway"]),
+    program("brokerd", ["Daemon", "Primitives"]),
+    program("controllerd", ["Daemon", "Primitives"]),
+    program("gatewayd", ["Gateway", "Primitives"]),
     program(
         "apus",
         [
@@ -288,10 +307,12 @@ let testTargets: [Target] = [
 let others: [Target] = [
     .executableTarget(
         name: "ApusBenchmarks",
-        dependencies: named(["Arguments", "CPlatform", "CTLS", "EventsClient", "Server"]),
+        dependencies: named(["Arguments", "CEpoll", "CTLS", "EventsClient", "Server"]),
         path: "Benchmarks",
-        exclude: ["README.md", "RESULTS.md", "KAFKA.md", "StreamsJobs.java", "quix_count.py"],
-        swiftSettings: settings),
+        exclude: [
+            "CEpoll", "README.md", "RESULTS.md", "KAFKA.md", "StreamsJobs.java", "quix_count.py",
+        ], swiftSettings: settings),
+    .systemLibrary(name: targetName("CEpoll"), path: "Benchmarks/CEpoll"),
     // What the interop suite runs as a user's program, so it sees only the public API.
     .executableTarget(
         name: "ApusClientWorker", dependencies: ["ApusClient"], path: "Tests/Support/ClientWorker",
@@ -308,6 +329,7 @@ let others: [Target] = [
 
 let package = Package(
     name: "apus",
+    platforms: [.macOS(.v15)],
     products: [
         .library(name: "LogCore", targets: ["LogCore"]),
         .library(name: "ApusClient", targets: ["ApusClient"]),
@@ -328,6 +350,23 @@ let package = Package(
     ],
     targets: sources + testTargets + others
 )
+
+#if os(Linux)
+// scripts/darwin sets this, to get the package that a Mac gets.
+let isOnLinux = Context.environment["APUS_AS_ON_MACOS"] == nil
+#else
+let isOnLinux = false
+#endif
+
+// The tests, the simulator and the benchmarks call Linux directly.
+if !isOnLinux {
+    package.targets.removeAll { target in
+        let path = target.path ?? ""
+        return !path.hasPrefix("Sources/") || path.hasPrefix("Sources/Development/")
+            || path.hasSuffix("/CAllocations")
+    }
+    package.products.removeAll { ["wiregen", "simulate"].contains($0.name) }
+}
 
 // APUS_WITHOUT names targets and products to leave out, so that the scripts' builds compile only what they run.
 if let names = Context.environment["APUS_WITHOUT"]?.split(separator: ",").map(String.init) {

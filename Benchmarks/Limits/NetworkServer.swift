@@ -1,6 +1,6 @@
 internal import ApusNetworking
 internal import ApusPrimitives
-internal import CApusPlatform
+internal import CApusEpoll
 internal import Glibc
 
 /// What the network alone costs: the limit loops' work, but through `Networking`.

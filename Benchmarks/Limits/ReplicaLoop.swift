@@ -1,5 +1,5 @@
 internal import ApusPrimitives
-internal import CApusPlatform
+internal import CApusEpoll
 internal import Glibc
 
 /// The system calls of a replica for one record after another, and the record's CRC.

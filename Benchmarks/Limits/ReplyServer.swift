@@ -1,4 +1,4 @@
-internal import CApusPlatform
+internal import CApusEpoll
 internal import Glibc
 
 /// The least that a server of many connections must do: wait, receive what came, answer.

@@ -1,6 +1,5 @@
 internal import ApusPrimitives
 internal import ApusSecurity
-internal import Glibc
 
 /// The command's entry: `apus COMMAND …`, as `kafka-*.sh` are to Kafka, for people and scripts.
 @main
@@ -10,12 +9,12 @@ enum Apus {
         // The runtime may need /proc for the arguments. Without it even the program's name is missing.
         if CommandLine.arguments.isEmpty {
             PosixProcess.write("apus: cannot read the command line; mount /proc\n", to: .error)
-            exit(ExitCode.usage.number)
+            PosixProcess.exit(ExitCode.usage.number)
         }
         let arguments = Array(CommandLine.arguments.dropFirst())
         if arguments.first == "dev" {
             let shell = Shell.ofProcess(StopRequest())
-            exit(finish(DevCommand.run(arguments.dropFirst(), shell), shell).number)
+            PosixProcess.exit(finish(DevCommand.run(arguments.dropFirst(), shell), shell).number)
         }
         // Others have nothing to put in order when a signal comes.
         let endsInOrder =
@@ -25,7 +24,7 @@ enum Apus {
         Task.detached {
             var shell = Shell.ofProcess(stop)
             shell.javaOptions = JavaOptions(PosixProcess.variable(JavaOptions.variable) ?? "")
-            exit(await run(arguments, shell).number)
+            PosixProcess.exit(await run(arguments, shell).number)
         }
         // An asynchronous entry would leave this thread open to the signals that are waited for.
         while true { WakeUp().sleep() }

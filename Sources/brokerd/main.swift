@@ -1,4 +1,4 @@
 internal import ApusDaemon
-internal import Glibc
+internal import ApusPrimitives
 
-exit(NodeProcess.run(.brokerd, arguments: CommandLine.arguments))
+PosixProcess.exit(NodeProcess.run(.brokerd, arguments: CommandLine.arguments))

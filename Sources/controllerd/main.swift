@@ -1,4 +1,4 @@
 internal import ApusDaemon
-internal import Glibc
+internal import ApusPrimitives
 
-exit(NodeProcess.run(.controllerd, arguments: CommandLine.arguments))
+PosixProcess.exit(NodeProcess.run(.controllerd, arguments: CommandLine.arguments))

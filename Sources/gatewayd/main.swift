@@ -1,4 +1,4 @@
 internal import ApusGateway
-internal import Glibc
+internal import ApusPrimitives
 
-exit(GatewayProcess.run(arguments: CommandLine.arguments))
+PosixProcess.exit(GatewayProcess.run(arguments: CommandLine.arguments))

@@ -8,11 +8,14 @@ static inline uint64_t load(const uint8_t *p) {
 }
 
 #if defined(__x86_64__)
+#include <cpuid.h>
 #include <nmmintrin.h>
 #include <wmmintrin.h>
 
 int apus_crc32c_is_available(void) {
-    return __builtin_cpu_supports("sse4.2") && __builtin_cpu_supports("pclmul");
+    unsigned a, b, c, d;
+    __cpuid(1, a, b, c, d);
+    return (c & bit_SSE4_2) && (c & bit_PCLMUL);
 }
 
 // One crc32 instruction has a latency of three cycles and a throughput of one, so three independent
@@ -29,14 +32,14 @@ struct lane {
 static const struct lane LONG_LANE = {1024, 0x170076fa, 0xa51b6135};
 static const struct lane SHORT_LANE = {64, 0x9e4addf8, 0x0d3b6092};
 
-__attribute__((target("sse4.2,pclmul")))
+__attribute__((target("sse4.2,crc32,pclmul")))
 static inline uint64_t multiply(uint32_t crc, uint64_t factor) {
     __m128i product = _mm_clmulepi64_si128(
         _mm_cvtsi32_si128((int)crc), _mm_cvtsi64_si128((long long)factor), 0);
     return (uint64_t)_mm_cvtsi128_si64(product);
 }
 
-__attribute__((target("sse4.2,pclmul"), always_inline))
+__attribute__((target("sse4.2,crc32,pclmul"), always_inline))
 static inline uint64_t three_lanes(uint64_t a, const uint8_t *p, struct lane lane) {
     const size_t n = lane.bytes;
     uint64_t b = 0, c = 0;
@@ -52,7 +55,7 @@ static inline uint64_t three_lanes(uint64_t a, const uint8_t *p, struct lane lan
     return _mm_crc32_u64(c, load(p + 3 * n - 8) ^ moved);
 }
 
-__attribute__((target("sse4.2,pclmul")))
+__attribute__((target("sse4.2,crc32,pclmul")))
 uint32_t apus_crc32c_hardware(uint32_t crc, const void *data, size_t length) {
     const uint8_t *p = data;
     uint64_t a = ~crc;
@@ -65,10 +68,16 @@ uint32_t apus_crc32c_hardware(uint32_t crc, const void *data, size_t length) {
 
 #elif defined(__aarch64__)
 #include <arm_acle.h>
+
+#ifdef __APPLE__
+// Every Apple processor for a Mac has them.
+int apus_crc32c_is_available(void) { return 1; }
+#else
 #include <asm/hwcap.h>
 #include <sys/auxv.h>
 
 int apus_crc32c_is_available(void) { return (getauxval(AT_HWCAP) & HWCAP_CRC32) != 0; }
+#endif
 
 // One stream: to join several takes a carry-less multiplication, which not all of these processors
 // have, and here the instruction's latency is short.

@@ -1,4 +1,5 @@
 #define _GNU_SOURCE
+#include "cplatform.h"
 #include "cplatform_tls.h"
 #include "openssl.h"
 #include <arpa/inet.h>
@@ -12,27 +13,24 @@
 
 static struct openssl ssl;
 static const char *load_problem;
-static char load_text[256];
+static char load_text[768];
 static pthread_once_t load_once = PTHREAD_ONCE_INIT;
 
 static void load(void) {
-    // libssl brings the libcrypto that it belongs to.
-    void *library = dlopen("libssl.so.3", RTLD_NOW | RTLD_LOCAL);
-    void *crypto = library ? dlopen("libcrypto.so.3", RTLD_NOW | RTLD_LOCAL) : NULL;
-    if (!library || !crypto) {
-        snprintf(load_text, sizeof load_text, "%s", dlerror());
-        load_problem = load_text;
-        return;
+    char reason[512] = "", advice[128];
+    // The search for a function includes the libcrypto that libssl belongs to.
+    void *library = apus_load_library("ssl", 3, "openssl@3", reason, sizeof reason);
+#define APUS_LOAD(result, name, parameters) \
+    if (library && !(*(void **)&ssl.name = dlsym(library, #name))) { \
+        snprintf(reason, sizeof reason, "it lacks " #name); \
+        library = NULL; \
     }
-#define APUS_LOAD(from, name) \
-    if (!(*(void **)&ssl.name = dlsym(from, #name))) { \
-        load_problem = "libssl.so.3 lacks " #name; \
-        return; \
-    }
-#define APUS_LOAD_SSL(result, name, parameters) APUS_LOAD(library, name)
-#define APUS_LOAD_CRYPTO(result, name, parameters) APUS_LOAD(crypto, name)
-    SSL_FUNCTIONS(APUS_LOAD_SSL)
-    CRYPTO_FUNCTIONS(APUS_LOAD_CRYPTO)
+    SSL_FUNCTIONS(APUS_LOAD)
+    CRYPTO_FUNCTIONS(APUS_LOAD)
+    if (library) return;
+    apus_install_advice("libssl3", "openssl@3", advice, sizeof advice);
+    snprintf(load_text, sizeof load_text, "cannot load libssl (%s); %s", reason, advice);
+    load_problem = load_text;
 }
 
 const char *apus_tls_load(void) {

@@ -6,10 +6,17 @@
 
 #include "cconsolepage.h"
 
-#define TEXT(name, parts)                                                           \
-    __asm__(".pushsection .rodata\n.globl " #name "_text\n" #name "_text:\n" parts  \
-            ".byte 0\n.popsection");                                                \
-    extern const char name##_text[] __attribute__((visibility("hidden")));          \
+#ifdef __APPLE__
+#define READ_ONLY "__TEXT,__const"
+#else
+#define READ_ONLY ".rodata"
+#endif
+
+// The declaration names its symbol, because macOS would put an underscore before it.
+#define TEXT(name, parts)                                                                   \
+    __asm__(".pushsection " READ_ONLY "\n.globl " #name "_text\n" #name "_text:\n" parts    \
+            ".byte 0\n.popsection");                                                        \
+    extern const char name##_text[] __asm__(#name "_text") __attribute__((visibility("hidden"))); \
     const char *name(void) { return name##_text; }
 #define PART(file) ".incbin \"../../Console/Page/" file "\"\n"
 

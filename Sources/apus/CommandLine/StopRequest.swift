@@ -1,5 +1,4 @@
 internal import ApusPrimitives
-internal import Glibc
 internal import Synchronization
 
 /// The wish that a command which goes on for long come to its end in order: a signal, or a call.
@@ -25,7 +24,7 @@ final class StopRequest: Sendable {
             repeat {
                 signals.wait()
             } while PosixClock().monotonic().milliseconds(since: first) < 500
-            exit(130)
+            PosixProcess.exit(130)
         }
         return request
     }

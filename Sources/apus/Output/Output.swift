@@ -1,6 +1,5 @@
 internal import ApusJSONText
 internal import ApusPrimitives
-internal import Glibc
 
 /// Bytes on their way to a standard stream, sent in pieces of 64 KiB. Used by one thread.
 ///
@@ -39,7 +38,7 @@ final class Output {
 
     init(_ destination: Destination) {
         self.destination = destination
-        if case .stream(.output) = destination { isTerminal = isatty(STDOUT_FILENO) == 1 }
+        if case .stream(.output) = destination { isTerminal = PosixProcess.writesToTerminal }
     }
 
     var isOpen: Bool { failure == nil }

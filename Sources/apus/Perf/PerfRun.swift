@@ -1,6 +1,5 @@
 internal import ApusClient
 internal import ApusPrimitives
-internal import Glibc
 
 /// `apus perf`: measures a cluster.
 enum PerfCommands {
@@ -17,7 +16,7 @@ struct PerfRun {
 
     private let session: ClusterSession
     let began: MonotonicTime
-    private let processorTimeBefore = Glibc.clock()
+    private let processorTimeBefore = PosixProcess.processorMicroseconds
     private var nextProgress: MonotonicTime
     private var showsProgress = false
 
@@ -52,8 +51,7 @@ struct PerfRun {
     func report(records: Int, bytes: Int, latencies: [Double]) {
         let elapsed = session.cluster.clock.monotonic().nanoseconds - began.nanoseconds
         let seconds = Double(max(elapsed, 1)) / 1e9
-        // `clock` counts microseconds.
-        let processorTime = Double(Glibc.clock() - processorTimeBefore)
+        let processorTime = Double(PosixProcess.processorMicroseconds - processorTimeBefore)
         func decimal(_ head: String, _ field: StaticString, _ value: Double) -> Listing<Void>.Column
         {
             .init(head, field) { .decimal((value * 1000).rounded() / 1000) }

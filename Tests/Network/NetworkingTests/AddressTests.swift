@@ -47,7 +47,7 @@ internal import Testing
     @Test("an attempt fails if its loop ends while the name is being resolved")
     func endDuringLookup() throws {
         let fixture = try Fixture(onFrame: echo)
-        let loop = try #require(fixture.group.loops[0] as? EpollLoop)
+        let loop = try #require(fixture.group.loops[0] as? SocketLoop)
         let (events, gate, background) = (Inbox<String>(), WakeUp(), BackgroundThreads())
         defer { gate.wake() }
         loop.execute {
@@ -80,7 +80,7 @@ internal import Testing
         while unsafe poll(&waiting, 1, CInt(clamping: HangDeadline.milliseconds)) < 0 {}
 
         let alive = try SocketAddress.resolve(fixture.listener.endpoint, listening: false)
-        let loop = try #require(fixture.group.loops[0] as? EpollLoop)
+        let loop = try #require(fixture.group.loops[0] as? SocketLoop)
         let reached = Inbox<String>()
         let background = BackgroundThreads()
         loop.execute {

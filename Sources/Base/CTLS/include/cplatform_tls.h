@@ -5,7 +5,7 @@
 
 #include <stddef.h>
 
-// Loads OpenSSL, once. NULL when it is there, else why it is not.
+// Loads OpenSSL, once. NULL when it is there, else why it is not and what to install.
 const char *apus_tls_load(void);
 
 // Some bytes that the caller keeps.

@@ -1,9 +1,8 @@
 internal import CApusPlatform
-internal import Glibc
 
 /// A program that this process started. Used by the thread that started it.
 public final class ChildProcess {
-    private let id: pid_t
+    private let id: CInt
     /// As a shell tells it; nil while it runs.
     private var code: Int32?
 
@@ -23,50 +22,42 @@ public final class ChildProcess {
         attendant program: String, _ arguments: [String], output: String, errors: String
     ) throws(FileError) {
         let output = try Self.open(output)
-        defer { close(output) }
+        defer { apus_close(output) }
         let errors = try Self.open(errors)
-        defer { close(errors) }
+        defer { apus_close(errors) }
         try self.init(program, arguments, output: output, errors: errors, isAttendant: true)
     }
 
     private init(
         _ program: String, _ arguments: [String], output: CInt, errors: CInt, isAttendant: Bool
     ) throws(FileError) {
-        // Where children are ignored, the system forgets how they ended.
-        signal(SIGCHLD, SIG_DFL)
         // The copies live until the new process has its own.
         var words: [UnsafeMutablePointer<CChar>?] = unsafe ([program] + arguments).map {
-            unsafe strdup($0)
+            unsafe apus_copy_text($0)
         }
         unsafe words.append(nil)
-        defer { for index in unsafe words.indices { unsafe free(words[index]) } }
-        id = unsafe apus_start(program, words, output, errors, isAttendant ? 1 : 0)
-        guard id > 0 else { throw .last("start", program) }
+        defer { for index in unsafe words.indices { unsafe apus_free(words[index]) } }
+        id = try FileError.check(
+            unsafe apus_start(program, words, output, errors, isAttendant), "start", program)
     }
 
     private static func open(_ path: String) throws(FileError) -> CInt {
-        let descriptor = unsafe Glibc.open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
-        guard descriptor >= 0 else { throw .last("open", path) }
-        return descriptor
+        try FileError.check(unsafe apus_open(path, APUS_OPEN_OUTPUT), "open", path)
     }
 
     /// Its exit code, or 128 and the number of the signal that ended it; nil while it runs.
-    public func exitCode() -> Int32? { reap(WNOHANG) }
+    public func exitCode() -> Int32? { reap(waits: false) }
 
-    public func send(_ signal: Int32) { if code == nil { Glibc.kill(id, signal) } }
+    public func send(_ signal: Int32) { if code == nil { apus_signal_child(id, signal) } }
 
     /// Ends it at once, and returns when it is gone.
     public func kill() {
-        send(SIGKILL)
-        while reap(0) == nil {}
+        if code == nil { apus_kill_child(id) }
+        while reap(waits: true) == nil {}
     }
 
-    private func reap(_ flags: CInt) -> Int32? {
-        if let code { return code }
-        var status: CInt = 0
-        guard unsafe waitpid(id, &status, flags) == id else { return nil }
-        let signal = status & 0x7f
-        code = signal == 0 ? status >> 8 & 0xff : 128 + signal
+    private func reap(waits: Bool) -> Int32? {
+        if code == nil, case let found = apus_reap_child(id, waits), found >= 0 { code = found }
         return code
     }
 }
@@ -80,51 +71,32 @@ public struct ChildSignals: Sendable {
         case stop(signal: Int32, isFromTerminal: Bool)
     }
 
-    /// Blocks these signals in this thread and all that it starts later.
-    public init() {
-        var set = Self.set
-        unsafe pthread_sigmask(SIG_BLOCK, &set, nil)
-    }
+    /// Keeps these signals for `next`. Call it before there are other threads.
+    public init() { apus_catch_parent_signals() }
 
     /// The next event; nil if there is none for so long.
     public func next(atMost milliseconds: Int64) -> Event? {
-        var set = Self.set
-        var information = unsafe siginfo_t()
-        var time = timespec(
-            tv_sec: Int(milliseconds / 1000), tv_nsec: Int(milliseconds % 1000) * 1_000_000)
-        let signal = unsafe sigtimedwait(&set, &information, &time)
-        guard signal > 0 else { return nil }
-        if signal == SIGCHLD { return .child }
-        // SI_KERNEL, which Swift does not see.
-        return .stop(signal: signal, isFromTerminal: unsafe information.si_code == 0x80)
-    }
-
-    private static var set: sigset_t {
-        var set = sigset_t()
-        unsafe sigemptyset(&set)
-        for signal in [SIGCHLD, SIGINT, SIGTERM, SIGHUP, SIGQUIT] { unsafe sigaddset(&set, signal) }
-        return set
+        let signal = apus_next_signal(milliseconds)
+        if signal.number == 0 { return nil }
+        if signal.is_about_child { return .child }
+        return .stop(signal: signal.number, isFromTerminal: signal.is_from_terminal)
     }
 }
 
 extension PosixProcess {
     /// A variable of the environment; nil where it is not set.
     public static func variable(_ name: String) -> String? {
-        unsafe getenv(name).map { unsafe String(cString: $0) }
+        unsafe apus_variable(name).map { unsafe String(cString: $0) }
     }
 
     /// Sets a variable for this process and those that it starts. Called while it has one thread.
     public static func setVariable(_ name: String, to value: String) {
-        unsafe setenv(name, value, 1)
+        unsafe apus_set_variable(name, value)
     }
 
     /// The directory of this program's own file; nil where it cannot be told.
     public static func programDirectory() -> String? {
-        guard let path = unsafe apus_program_path(), let real = unsafe realpath(path, nil) else {
-            return nil
-        }
-        defer { unsafe free(real) }
-        let parts = unsafe String(cString: real).split(separator: "/").dropLast()
-        return "/" + parts.joined(separator: "/")
+        guard let path = unsafe String(taking: apus_program_path()) else { return nil }
+        return "/" + path.split(separator: "/").dropLast().joined(separator: "/")
     }
 }

@@ -1,9 +1,9 @@
-internal import Glibc
+internal import CApusPlatform
 
 /// The shell's patterns for names: `*`, `?` and `[a-z]`.
 package enum Glob {
     package static func matches(_ pattern: String, _ name: String) -> Bool {
-        // Safe: fnmatch does not keep the two strings.
-        unsafe fnmatch(pattern, name, 0) == 0
+        // Safe: the call does not keep the two strings.
+        unsafe apus_matches_glob(pattern, name)
     }
 }

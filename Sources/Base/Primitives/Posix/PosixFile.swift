@@ -1,5 +1,4 @@
 internal import CApusPlatform
-internal import Glibc
 
 /// A file of the machine. It has no state beside its descriptor, which is closed with the last
 /// reference.
@@ -12,28 +11,25 @@ final class PosixFile: File {
         self.openDescriptor = openDescriptor
     }
 
-    deinit { close(openDescriptor) }
+    deinit { apus_close(openDescriptor) }
 
     var descriptor: CInt? { openDescriptor }
 
     func size() throws(FileError) -> Int {
-        var status = stat()
-        guard unsafe fstat(openDescriptor, &status) == 0 else { throw .last("stat", path) }
-        return Int(status.st_size)
+        var status = apus_file_status()
+        try FileError.check(unsafe apus_descriptor_status(openDescriptor, &status), "stat", path)
+        return Int(status.size)
     }
 
     func read(into buffer: UnsafeMutableRawBufferPointer, at position: Int) throws(FileError) -> Int
     {
         var done = 0
         while done < buffer.count {
-            let got = unsafe pread(
+            let got = unsafe apus_read_at(
                 openDescriptor, buffer.baseAddress.map { unsafe $0 + done }, buffer.count - done,
-                off_t(position + done))
+                position + done)
             if got == 0 { break }
-            if got < 0 {
-                if errno == EINTR { continue }
-                throw .last("read \(buffer.count) bytes at \(position)", path)
-            }
+            if got < 0 { throw .failed(got, "read \(buffer.count) bytes at \(position)", path) }
             done += got
         }
         return done
@@ -59,26 +55,23 @@ final class PosixFile: File {
         var done = 0
         while done < chunk.count {
             let written = unsafe chunk.withUnsafeBytes { memory in
-                unsafe pwrite(
+                unsafe apus_write_at(
                     openDescriptor, memory.baseAddress.map { unsafe $0 + done },
-                    memory.count - done,
-                    off_t(position + done))
+                    memory.count - done, position + done)
             }
             if written < 0 {
-                if errno == EINTR { continue }
-                throw .last("write \(chunk.count) bytes at \(position)", path)
+                throw .failed(written, "write \(chunk.count) bytes at \(position)", path)
             }
             done += written
         }
     }
 
-    /// One `pwritev` of as many chunks as one call takes; returns what it wrote.
+    /// Writes as many chunks as one call takes; returns what it wrote.
     private func writeSome(
         _ chunks: ArraySlice<Bytes>, skipping offset: Int, at position: Int
     ) throws(FileError) -> Int {
-        var vectors: [iovec] = unsafe []
-        // IOV_MAX on Linux, a macro that Swift does not see.
-        let batch = chunks.prefix(1024)
+        var vectors: [apus_vector] = unsafe []
+        let batch = chunks.prefix(Int(APUS_MOST_VECTORS))
         unsafe vectors.reserveCapacity(batch.count)
         for (number, chunk) in batch.enumerated() {
             let skip = number == 0 ? offset : 0
@@ -86,45 +79,29 @@ final class PosixFile: File {
                 // The addresses outlive this closure: `chunks` holds the storage until the call
                 // below is done.
                 unsafe vectors.append(
-                    iovec(
-                        iov_base: UnsafeMutableRawPointer(
-                            mutating: memory.baseAddress.map { unsafe $0 + skip }),
-                        iov_len: memory.count - skip))
+                    apus_vector(
+                        start: memory.baseAddress.map { unsafe $0 + skip },
+                        count: memory.count - skip))
             }
         }
-        while true {
-            let written = unsafe pwritev(
-                openDescriptor, vectors, CInt(vectors.count), off_t(position))
-            if written >= 0 {
-                withExtendedLifetime(chunks) {}
-                return written
-            }
-            if errno == EINTR { continue }
-            throw .last("write \(batch.count) chunks at \(position)", path)
-        }
+        let written = unsafe apus_write_vectors_at(
+            openDescriptor, vectors, CInt(vectors.count), position)
+        withExtendedLifetime(chunks) {}
+        if written >= 0 { return written }
+        throw .failed(written, "write \(batch.count) chunks at \(position)", path)
     }
 
     func truncate(to size: Int) throws(FileError) {
-        guard retrying({ ftruncate(openDescriptor, off_t(size)) }) == 0 else {
-            throw .last("truncate to \(size)", path)
-        }
+        try FileError.check(apus_truncate(openDescriptor, size), "truncate to \(size)", path)
     }
 
     func reserve(_ range: Range<Int>) {
-        _ = apus_reserve(openDescriptor, Int64(range.lowerBound), Int64(range.count))
+        apus_reserve(openDescriptor, range.lowerBound, range.count)
     }
 
-    func releaseReserved() {
-        var status = stat()
-        guard unsafe fstat(openDescriptor, &status) == 0,
-            status.st_blocks * 512 - status.st_size > 64 << 10
-        else { return }
-        _ = retrying { ftruncate(openDescriptor, status.st_size) }
-        // Retention goes by this time where records have none.
-        unsafe futimens(openDescriptor, [status.st_atim, status.st_mtim])
-    }
+    func releaseReserved() { apus_release_reserved(openDescriptor) }
 
     func synchronize() throws(FileError) {
-        guard fdatasync(openDescriptor) == 0 else { throw .last("sync", path) }
+        try FileError.check(apus_sync_file(openDescriptor), "sync", path)
     }
 }

@@ -1,10 +1,18 @@
 internal import CApusPlatform
-internal import Glibc
 
 extension FileError {
-    /// The operation's failure as `errno` tells it.
-    static func last(_ operation: String, _ path: String) -> FileError {
-        FileError(operation: operation, path: path, code: errno)
+    /// The failure of a call of `CPlatform`, whose result is the negative of the error number.
+    static func failed(_ result: Int, _ operation: String, _ path: String) -> FileError {
+        FileError(operation: operation, path: path, code: CInt(truncatingIfNeeded: -result))
+    }
+
+    /// Returns the result of such a call, unless it failed.
+    @inline(__always) @discardableResult
+    static func check(
+        _ result: CInt, _ operation: @autoclosure () -> String, _ path: String
+    ) throws(FileError) -> CInt {
+        if result < 0 { throw failed(Int(result), operation(), path) }
+        return result
     }
 
     /// The code of a full disk.
@@ -29,7 +37,7 @@ extension FileError {
     public var description: String {
         if code == FileError.shortRead { return "\(path): cannot \(operation): file ends early" }
         if code == FileError.notText { return "\(path) is not text; save it as UTF-8" }
-        return unsafe "\(path): cannot \(operation): \(String(cString: strerror(code)))"
+        return unsafe "\(path): cannot \(operation): \(String(cString: apus_error_text(code)))"
     }
 }
 
@@ -38,107 +46,86 @@ public struct PosixFileSystem: FileSystem {
     public init() {}
 
     public func open(_ path: String, _ mode: OpenMode) throws(FileError) -> any File {
-        let flags =
+        let kind =
             switch mode {
-            case .read: O_RDONLY
-            case .readWrite: O_RDWR
-            case .create: O_RDWR | O_CREAT
-            case .replace: O_RDWR | O_CREAT | O_TRUNC
+            case .read: APUS_OPEN_READ
+            case .readWrite: APUS_OPEN_READ_WRITE
+            case .create: APUS_OPEN_CREATE
+            case .replace: APUS_OPEN_REPLACE
             }
-        let descriptor = retrying { unsafe Glibc.open(path, flags | O_CLOEXEC, 0o644) }
-        guard descriptor >= 0 else { throw .last("open", path) }
+        let descriptor = try FileError.check(unsafe apus_open(path, kind), "open", path)
         return PosixFile(path: path, openDescriptor: descriptor)
     }
 
     public func readToEnd(_ path: String, limit: Int) throws(FileError) -> Bytes {
-        let descriptor = retrying { unsafe Glibc.open(path, O_RDONLY | O_CLOEXEC) }
-        guard descriptor >= 0 else { throw .last("open", path) }
-        defer { close(descriptor) }
+        let descriptor = try FileError.check(unsafe apus_open(path, APUS_OPEN_READ), "open", path)
+        defer { apus_close(descriptor) }
         var content: [UInt8] = []
         var piece = [UInt8](repeating: 0, count: 4096)
         while content.count <= limit {
-            let count = retrying { unsafe CInt(read(descriptor, &piece, piece.count)) }
-            guard count >= 0 else { throw .last("read", path) }
+            let count = unsafe apus_read(descriptor, &piece, piece.count)
+            guard count >= 0 else { throw .failed(count, "read", path) }
             if count == 0 { return Bytes(content) }
-            content += piece.prefix(Int(count))
+            content += piece.prefix(count)
         }
         throw FileError(operation: "read more than \(limit) bytes", path: path, code: EFBIG)
     }
 
     public func createDirectory(_ path: String) throws(FileError) {
-        if unsafe mkdir(path, 0o755) == 0 { return }
-        if errno == ENOENT, let slash = path.lastIndex(of: "/"), slash > path.startIndex {
+        var result = unsafe apus_create_directory(path)
+        if result == -ENOENT, let slash = path.lastIndex(of: "/"), slash > path.startIndex {
             try createDirectory(String(path[..<slash]))
-            if unsafe mkdir(path, 0o755) == 0 { return }
+            result = unsafe apus_create_directory(path)
         }
-        let error = FileError.last("create directory", path)
-        guard error.code == EEXIST, try attributes(path)?.kind == .directory else { throw error }
+        if result == -EEXIST, try attributes(path)?.kind == .directory { return }
+        try FileError.check(result, "create directory", path)
     }
 
     public func list(_ path: String) throws(FileError) -> [String] {
-        guard let directory = unsafe opendir(path) else { throw .last("list", path) }
-        defer { unsafe closedir(directory) }
+        var listing: UnsafeMutableRawPointer?
+        try FileError.check(unsafe apus_open_listing(path, &listing), "list", path)
+        defer { unsafe apus_close_listing(listing) }
         var names: [String] = []
-        errno = 0
-        while let entry = unsafe readdir(directory) {
-            let name = unsafe withUnsafePointer(to: &entry.pointee.d_name) {
-                unsafe $0.withMemoryRebound(to: CChar.self, capacity: 256) {
-                    unsafe String(cString: $0)
-                }
-            }
+        while true {
+            var next: UnsafePointer<CChar>?
+            try FileError.check(unsafe apus_next_name(listing, &next), "list", path)
+            guard let next = unsafe next else { return names.sorted() }
+            let name = unsafe String(cString: next)
             if name != ".", name != ".." { names.append(name) }
-            errno = 0
         }
-        guard errno == 0 else { throw .last("list", path) }
-        return names.sorted()
     }
 
     public func attributes(_ path: String) throws(FileError) -> FileAttributes? {
-        var status = stat()
-        guard unsafe stat(path, &status) == 0 else {
-            if errno == ENOENT || errno == ENOTDIR { return nil }
-            throw .last("stat", path)
-        }
-        let kind: FileAttributes.Kind =
-            switch status.st_mode & S_IFMT {
-            case S_IFREG: .file
-            case S_IFDIR: .directory
-            default: .other
-            }
-        let modified =
-            Int64(status.st_mtim.tv_sec) * 1000 + Int64(status.st_mtim.tv_nsec) / 1_000_000
-        return FileAttributes(kind: kind, size: Int(status.st_size), modified: Timestamp(modified))
+        var status = apus_file_status()
+        let result = unsafe apus_path_status(path, &status)
+        if result == -ENOENT || result == -ENOTDIR { return nil }
+        try FileError.check(result, "stat", path)
+        return FileAttributes(
+            kind: status.is_file ? .file : status.is_directory ? .directory : .other,
+            size: Int(status.size), modified: Timestamp(status.modified))
     }
 
     public func rename(_ path: String, to target: String) throws(FileError) {
-        guard unsafe Glibc.rename(path, target) == 0 else {
-            throw .last("rename to \(target)", path)
-        }
+        try FileError.check(unsafe apus_rename(path, target), "rename to \(target)", path)
     }
 
     public func link(_ path: String, to target: String) throws(FileError) -> Bool {
-        if unsafe Glibc.link(path, target) == 0 { return true }
-        let error = FileError.last("link to \(target)", path)
-        if [EXDEV, EPERM, EMLINK, EOPNOTSUPP, ENOSYS].contains(error.code) { return false }
-        throw error
+        let result = unsafe apus_link(path, target)
+        if [EXDEV, EPERM, EMLINK, EOPNOTSUPP, ENOTSUP, ENOSYS].contains(-result) { return false }
+        try FileError.check(result, "link to \(target)", path)
+        return true
     }
 
     public func setModified(_ path: String, to time: Timestamp) throws(FileError) {
-        let moment = timespec(
-            tv_sec: Int(time.rawValue / 1000), tv_nsec: Int(time.rawValue % 1000) * 1_000_000)
-        // Last read, last changed.
-        let times = [moment, moment]
-        guard unsafe utimensat(AT_FDCWD, path, times, 0) == 0 else {
-            throw .last("set the time of", path)
-        }
+        try FileError.check(unsafe apus_set_modified(path, time.rawValue), "set the time of", path)
     }
 
     public func remove(_ path: String) throws(FileError) {
-        guard unsafe unlink(path) == 0 else { throw .last("remove", path) }
+        try FileError.check(unsafe apus_remove(path), "remove", path)
     }
 
     public func removeDirectory(_ path: String) throws(FileError) {
-        guard unsafe rmdir(path) == 0 else { throw .last("remove directory", path) }
+        try FileError.check(unsafe apus_remove_directory(path), "remove directory", path)
     }
 
     /// Removes a directory with all that is in it, as far as that goes. What a link points to stays.
@@ -152,46 +139,38 @@ public struct PosixFileSystem: FileSystem {
     }
 
     public func synchronizeDirectory(_ path: String) throws(FileError) {
-        let descriptor = retrying { unsafe Glibc.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC) }
-        guard descriptor >= 0 else { throw .last("open directory", path) }
-        defer { close(descriptor) }
-        guard fsync(descriptor) == 0 else { throw .last("sync directory", path) }
+        let descriptor = try FileError.check(
+            unsafe apus_open(path, APUS_OPEN_DIRECTORY), "open directory", path)
+        defer { apus_close(descriptor) }
+        try FileError.check(apus_sync_directory(descriptor), "sync directory", path)
     }
 
-    /// Takes two locks, for neither kind sees the other: that of `flock`, and one on the file's
-    /// content, as Kafka and other Java programs take it.
+    /// The lock also keeps out Kafka and other Java programs.
     public func lock(_ path: String) throws(FileError) -> (any FileLock)? {
-        let descriptor = retrying { unsafe Glibc.open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644) }
-        guard descriptor >= 0 else { throw .last("open lock file", path) }
-        if retrying({ flock(descriptor, LOCK_EX | LOCK_NB) }) == 0, lockContent(descriptor) {
-            return PosixLock(descriptor: descriptor)
-        }
-        let error = FileError.last("lock", path)
-        close(descriptor)
-        if error.code == EWOULDBLOCK || error.code == EACCES { return nil }
-        throw error
+        let descriptor = try FileError.check(
+            unsafe apus_open(path, APUS_OPEN_CREATE), "open lock file", path)
+        let result = apus_lock(descriptor)
+        if result >= 0 { return PosixLock(descriptor: descriptor) }
+        apus_close(descriptor)
+        if result == -EAGAIN || result == -EACCES { return nil }
+        throw .failed(Int(result), "lock", path)
     }
 
-    /// Locks the whole file, however long it becomes, for this open file: another one of the same
-    /// process does not let it go by being closed.
-    private func lockContent(_ descriptor: CInt) -> Bool { Self.setLock(F_WRLCK, descriptor) }
-
-    fileprivate static func setLock(_ kind: CInt, _ descriptor: CInt) -> Bool {
-        // F_OFD_SETLK of Linux, which Swift does not see.
-        let command: CInt = 37
-        var whole = Glibc.flock()
-        whole.l_type = Int16(kind)
-        whole.l_whence = Int16(SEEK_SET)
-        return retrying { unsafe fcntl(descriptor, command, &whole) } == 0
+    /// Whether somebody holds the lock. It only asks: taking the lock, however briefly, could keep a
+    /// broker from starting.
+    package static func isLocked(_ path: String) -> Bool {
+        let descriptor = unsafe apus_open(path, APUS_OPEN_READ)
+        guard descriptor >= 0 else { return false }
+        defer { apus_close(descriptor) }
+        return apus_is_locked(descriptor)
     }
 
     public func capacity(_ path: String) throws(FileError) -> (total: Int, free: Int) {
-        var status = statvfs()
-        guard unsafe statvfs(path, &status) == 0 else { throw .last("statvfs", path) }
-        let block = UInt64(status.f_frsize)
+        var found = apus_capacity()
+        try FileError.check(unsafe apus_volume_capacity(path, &found), "statvfs", path)
         return (
-            Self.bytes(blocks: UInt64(status.f_blocks), of: block),
-            Self.bytes(blocks: UInt64(status.f_bavail), of: block)
+            Self.bytes(blocks: found.blocks, of: found.block_bytes),
+            Self.bytes(blocks: found.free_blocks, of: found.block_bytes)
         )
     }
 
@@ -208,21 +187,9 @@ public struct PosixFileSystem: FileSystem {
     public var descriptorLimit: Int { PosixProcess.descriptorLimit }
 
     public var machineLife: String? {
-        let storage = ByteStorage(capacity: 64)
-        // What the kernel makes up has no size.
-        guard let file = try? open("/proc/sys/kernel/random/boot_id", .read),
-            let count = unsafe try? file.read(into: storage.unsafeMutable, at: 0)
-        else { return nil }
-        let text = storage.bytes(0..<count).text?.prefix { !$0.isWhitespace }
-        return text.flatMap { $0.isEmpty ? nil : String($0) }
-    }
-}
-
-/// Repeats a call that a signal interrupted.
-func retrying(_ call: () -> CInt) -> CInt {
-    while true {
-        let result = call()
-        if result >= 0 || errno != EINTR { return result }
+        let text = String(filledUpTo: 64) { unsafe apus_boot_id($0, $1) }
+        let id = text.prefix { !$0.isWhitespace }
+        return id.isEmpty ? nil : String(id)
     }
 }
 
@@ -231,10 +198,9 @@ private final class PosixLock: FileLock {
     init(descriptor: CInt) { self.descriptor = descriptor }
 
     deinit {
-        // Both locks live as long as any copy of the descriptor, and a process that is just being started by
+        // The lock lives as long as any copy of the descriptor, and a process that is just being started by
         // another thread has one for a moment.
-        _ = PosixFileSystem.setLock(F_UNLCK, descriptor)
-        flock(descriptor, LOCK_UN)
-        close(descriptor)
+        apus_unlock(descriptor)
+        apus_close(descriptor)
     }
 }

@@ -1,29 +1,18 @@
 internal import CApusPlatform
-internal import Glibc
 
 extension PosixProcess {
     /// Bytes of memory that this process may take: what the machine has, or less where its control group
     /// (a container's, a service's) or the limit of its addresses (`ulimit -v`) allows less.
     public static func memoryLimit() -> Int {
-        let machine = sysconf(CInt(_SC_PHYS_PAGES)).multipliedReportingOverflow(
-            by: sysconf(CInt(_SC_PAGESIZE)))
-        let own = machine.overflow || machine.partialValue <= 0 ? Int.max : machine.partialValue
-        return min(own, addressLimit ?? .max, ControlGroup.memoryLimit(PosixFileSystem()) ?? .max)
-    }
-
-    /// Bytes of addresses that this process may have; nil where there is no limit.
-    private static var addressLimit: Int? {
-        var limit = rlimit()
-        let resource = __rlimit_resource_t(RLIMIT_AS.rawValue)
-        guard unsafe getrlimit(resource, &limit) == 0 else { return nil }
-        return Int(exactly: limit.rlim_cur)
+        let own = Int(min(apus_machine_memory(), apus_address_limit()))
+        return min(own, ControlGroup.memoryLimit(PosixFileSystem()) ?? .max)
     }
 
     /// Keeps malloc to a few arenas. Each takes 64 MiB of addresses, which may be short. With only one,
     /// event loops wait for background threads.
     /// Once, before there are other threads.
     public static func boundArenas() {
-        let affordable = max((addressLimit ?? .max) / (160 << 20), 1)
+        let affordable = max(Int(apus_address_limit()) / (160 << 20), 1)
         apus_bound_arenas(CInt(clamping: min(processorCount + 2, affordable)))
     }
 

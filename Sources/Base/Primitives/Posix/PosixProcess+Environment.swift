@@ -1,11 +1,11 @@
-internal import Glibc
+internal import CApusPlatform
 
 extension PosixProcess {
     /// The environment variables. Call it before there are other threads.
     package static func variables() -> [String: String] {
         var variables: [String: String] = [:]
         // Safe: the list ends with a null pointer, and the process has no other thread yet.
-        var place = unsafe environ
+        guard var place = unsafe apus_environment() else { return variables }
         while let entry = unsafe place.pointee {
             let text = unsafe String(cString: entry).utf8
             let name = text.prefix { $0 != UInt8(ascii: "=") }
@@ -21,18 +21,18 @@ extension PosixProcess {
     package static func eraseArgument(_ index: Int, keeping kept: Int) {
         // Safe: it writes within the argument's own bytes.
         guard let text = unsafe CommandLine.unsafeArgv[index] else { return }
-        let count = unsafe strlen(text) - kept
+        let count = (0...).prefix { unsafe text[$0] != 0 }.count - kept
         if count > 0 { unsafe (text + kept).update(repeating: 0, count: count) }
     }
 
     /// Whether the file or directory exists, and this process may not read and write it.
     package static func isDenied(_ path: String) -> Bool {
-        unsafe access(path, R_OK | W_OK) != 0 && errno == EACCES
+        unsafe apus_check_access(path) == -EACCES
     }
 
     /// The effective user and group, as `chown` takes them.
-    package static var userAndGroup: String { "\(geteuid()):\(getegid())" }
+    package static var userAndGroup: String { "\(apus_user()):\(apus_group())" }
 
     /// Ends the process without running exit handlers, which other threads could trip over.
-    package static func exitImmediately(_ code: Int32) -> Never { _exit(code) }
+    package static func exitImmediately(_ code: Int32) -> Never { apus_exit_immediately(code) }
 }

@@ -1,5 +1,4 @@
 internal import CApusPlatform
-internal import Glibc
 
 /// A thread of this process. Signals to stop are left to the process' other threads.
 ///
@@ -13,7 +12,7 @@ public struct PosixThread: Sendable {
         init(_ run: @escaping @Sendable () -> Void) { self.run = run }
     }
 
-    private let thread: pthread_t
+    private let thread: UInt
 
     /// Starts a thread that runs `body` and ends.
     ///
@@ -22,46 +21,34 @@ public struct PosixThread: Sendable {
         name: String, _ body: @escaping @Sendable () -> Void
     ) throws(Refused) {
         let body = Body {
-            Self.blockSignals()
+            apus_block_signals_in_thread()
             unsafe apus_name_thread(name)
             body()
         }
-        var thread = pthread_t()
+        var thread: UInt = 0
         // Balanced by the thread's `takeRetainedValue`, or below if there is no thread.
         let retained = unsafe Unmanaged.passRetained(body)
-        let code = unsafe pthread_create(
-            &thread, nil,
+        let result = unsafe apus_start_thread(
             { argument in
                 guard let argument = unsafe argument else { return nil }
                 unsafe Unmanaged<Body>.fromOpaque(argument).takeRetainedValue().run()
                 return nil
-            }, unsafe retained.toOpaque())
-        guard code == 0 else {
+            }, unsafe retained.toOpaque(), &thread)
+        guard result == 0 else {
             unsafe retained.release()
-            throw Refused(reason: unsafe String(cString: strerror(code)))
+            throw Refused(reason: unsafe String(cString: apus_error_text(-result)))
         }
         self.thread = thread
     }
 
     /// Waits for the thread's end.
-    public func join() { pthread_join(thread, nil) }
+    public func join() { apus_join_thread(thread) }
 
     /// Lets the thread end by itself.
-    public func detach() { pthread_detach(thread) }
+    public func detach() { apus_detach_thread(thread) }
 
     /// Lets threads that have more to lose run before the calling one.
     static func yieldToOthers(by niceness: Int) {
         if niceness > 0 { apus_lower_priority(CInt(clamping: niceness)) }
-    }
-
-    /// `sendfile` has no flag against SIGPIPE as `sendmsg` has; a blocked one stays pending and
-    /// does nothing.
-    private static func blockSignals() {
-        var signals = sigset_t()
-        unsafe sigemptyset(&signals)
-        for signal in [SIGPIPE, SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGUSR2] {
-            unsafe sigaddset(&signals, signal)
-        }
-        unsafe pthread_sigmask(SIG_BLOCK, &signals, nil)
     }
 }

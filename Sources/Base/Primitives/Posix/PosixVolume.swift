@@ -1,5 +1,4 @@
 internal import CApusPlatform
-internal import Glibc
 
 /// A file system of the machine, held by a descriptor on one of its directories.
 ///
@@ -9,18 +8,18 @@ final class PosixVolume: Volume {
     private let path: String
     private let descriptor: CInt
 
-    /// nil where one call for the whole file system says too little (see `apus_can_syncfs`).
+    /// nil if one call for the whole file system says too little (see `apus_can_sync_volume`).
     init?(holding path: String) throws(FileError) {
-        let opened = retrying { unsafe Glibc.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC) }
-        guard opened >= 0 else { throw .last("open directory", path) }
+        let opened = try FileError.check(
+            unsafe apus_open(path, APUS_OPEN_DIRECTORY), "open directory", path)
         self.path = path
         descriptor = opened
-        if apus_can_syncfs(opened) == 0 { return nil }
+        if !apus_can_sync_volume(opened) { return nil }
     }
 
-    deinit { close(descriptor) }
+    deinit { apus_close(descriptor) }
 
     func synchronize() throws(FileError) {
-        guard apus_syncfs(descriptor) == 0 else { throw .last("sync file system", path) }
+        try FileError.check(apus_sync_volume(descriptor), "sync file system", path)
     }
 }

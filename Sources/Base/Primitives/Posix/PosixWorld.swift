@@ -1,28 +1,16 @@
 internal import CApusPlatform
-internal import Glibc
 
 public struct PosixClock: Clock {
     public init() {}
 
     public func monotonic() -> MonotonicTime {
-        var time = timespec()
-        unsafe clock_gettime(CLOCK_MONOTONIC, &time)
-        return MonotonicTime(nanoseconds: Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec))
+        MonotonicTime(nanoseconds: apus_monotonic_nanoseconds())
     }
 
-    public func wall() -> Timestamp {
-        var time = timespec()
-        unsafe clock_gettime(CLOCK_REALTIME, &time)
-        return Timestamp(Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec) / 1_000_000)
-    }
+    public func wall() -> Timestamp { Timestamp(apus_wall_milliseconds()) }
 
     public func pause(milliseconds: Int64) {
-        guard milliseconds > 0 else { return }
-        var wanted = timespec(
-            tv_sec: Int(milliseconds / 1000), tv_nsec: Int(milliseconds % 1000) * 1_000_000)
-        var rest = timespec()
-        // A signal ends the sleep early.
-        while unsafe nanosleep(&wanted, &rest) != 0, errno == EINTR { wanted = rest }
+        if milliseconds > 0 { apus_sleep(milliseconds) }
     }
 }
 
@@ -44,7 +32,7 @@ public struct StandardErrorLog: LogSink {
 
     public init(minimum: LogLevel) {
         self.minimum = minimum
-        isWatched = isatty(STDERR_FILENO) == 1
+        isWatched = apus_is_terminal(APUS_STANDARD_ERROR)
     }
 
     public func showProgress(_ line: String) {
@@ -56,13 +44,7 @@ public struct StandardErrorLog: LogSink {
     func progressText(_ line: String) -> String { Self.clear + line.printable }
 
     func text(_ level: LogLevel, _ line: String) -> String {
-        var seconds = time(nil)
-        var parts = unsafe tm()
-        unsafe gmtime_r(&seconds, &parts)
-        func two(_ number: CInt) -> String { number < 10 ? "0\(number)" : String(number) }
-        let date = unsafe "\(parts.tm_year + 1900)-\(two(parts.tm_mon + 1))-\(two(parts.tm_mday))"
-        let hour = unsafe "\(two(parts.tm_hour)):\(two(parts.tm_min)):\(two(parts.tm_sec))"
-        let stamp = "\(date)T\(hour)Z"
+        let stamp = String(filledUpTo: 32) { unsafe apus_time_stamp($0, $1) }
         return "\(isWatched ? Self.clear : "")\(stamp) \(level) \(line.printable)\n"
     }
 
@@ -70,7 +52,7 @@ public struct StandardErrorLog: LogSink {
         var text = text
         text.withUTF8 { utf8 in
             // A line that cannot be written has nowhere to be reported.
-            _ = unsafe Glibc.write(STDERR_FILENO, utf8.baseAddress, utf8.count)
+            _ = unsafe apus_write(APUS_STANDARD_ERROR, utf8.baseAddress, utf8.count)
         }
     }
 }

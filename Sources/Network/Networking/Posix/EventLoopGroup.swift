@@ -5,7 +5,7 @@ internal import Synchronization
 ///
 /// Callable from any thread. `shutdown` must be called before the last reference goes.
 package final class EventLoopGroup: Network {
-    private let epollLoops: [EpollLoop]
+    private let epollLoops: [SocketLoop]
     private let threads: Mutex<[PosixThread]>
     private let listeners = Mutex<[SocketListener]>([])
     private let nextConnectionID = Atomic<UInt64>(1)
@@ -30,11 +30,11 @@ package final class EventLoopGroup: Network {
         self.limits = limits
         frameMemory = FrameMemory(limit: memory.frames)
         peerLog = RateLimitedLog(world.log)
-        var loops: [EpollLoop] = []
+        var loops: [SocketLoop] = []
         var threads: [PosixThread] = []
         do throws(NetworkError) {
             for number in 0..<count {
-                let loop = try EpollLoop(
+                let loop = try SocketLoop(
                     name: "\(name.prefix(12))-\(number)", world: world, peerLog: peerLog,
                     keptBytes: memory.kept / count, turnMilliseconds: turnMilliseconds ?? 2)
                 threads.append(try Self.start(loop))
@@ -50,7 +50,7 @@ package final class EventLoopGroup: Network {
         self.threads = Mutex(threads)
     }
 
-    private static func start(_ loop: EpollLoop) throws(NetworkError) -> PosixThread {
+    private static func start(_ loop: SocketLoop) throws(NetworkError) -> PosixThread {
         do throws(PosixThread.Refused) {
             return try PosixThread(name: loop.name) { loop.run() }
         } catch {

@@ -1,6 +1,5 @@
 internal import ApusPrimitives
 internal import CApusPlatform
-internal import Glibc
 
 /// One attempt to open a connection: resolves the name, and tries its addresses in their order until
 /// one answers or the time is over.
@@ -46,7 +45,7 @@ final class OutboundAttempt: @unchecked Sendable {
 
     private let id: UInt64
     private let endpoint: Endpoint
-    private let home: EpollLoop
+    private let home: SocketLoop
     private let options: ConnectionOptions
     private let makeHandler: HandlerFactory
     private let failed: @Sendable (NetworkError) -> Void
@@ -62,7 +61,7 @@ final class OutboundAttempt: @unchecked Sendable {
     private var lookup: UInt64?
 
     init(
-        id: UInt64, endpoint: Endpoint, loop: EpollLoop, options: ConnectionOptions,
+        id: UInt64, endpoint: Endpoint, loop: SocketLoop, options: ConnectionOptions,
         makeHandler: @escaping HandlerFactory, failed: @escaping @Sendable (NetworkError) -> Void
     ) {
         self.id = id
@@ -130,13 +129,13 @@ final class OutboundAttempt: @unchecked Sendable {
     /// Starts with one address; nil when it is under way or done, else why not.
     private func begin(_ address: SocketAddress) -> CInt? {
         let descriptor: CInt
-        switch System.streamSocket(family: address.family) {
+        switch System.streamSocket(for: address) {
         case .done(let opened): descriptor = CInt(opened)
         case .failed(let code): return code
         case .wouldBlock: return EAGAIN
         }
         if options.receiveBufferBytes > 0 {
-            System.setOption(descriptor, level: SOL_SOCKET, SO_RCVBUF, options.receiveBufferBytes)
+            System.set(.receiveBuffer, of: descriptor, to: options.receiveBufferBytes)
         }
         switch System.connect(descriptor, to: address) {
         case .done:
@@ -174,7 +173,7 @@ final class OutboundAttempt: @unchecked Sendable {
     }
 
     private func close(_ candidate: Candidate) {
-        home.unregister(candidate.registration)
+        home.unregister(candidate.registration, closing: candidate.descriptor)
         System.close(candidate.descriptor)
     }
 

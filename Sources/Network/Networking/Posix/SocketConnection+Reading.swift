@@ -107,7 +107,7 @@ extension SocketConnection {
         guard let result = unsafe receive(into: body, then: next) else { return 1 }
         switch result {
         case .wouldBlock:
-            mayRead = false
+            waitForInput()
             return 0
         case .failed(let code):
             end("cannot receive: \(System.text(code))")
@@ -120,7 +120,7 @@ extension SocketConnection {
             // A call that brings less than asked for has emptied the socket, and what comes later
             // is told again. The end of the peer's sending, once told, is not: it is read to the
             // end. TLS gives a record at a time, whatever the socket has.
-            if tls == nil, count < body.count + next.count, !peerEnded { mayRead = false }
+            if tls == nil, count < body.count + next.count, !peerEnded { waitForInput() }
             let ofBody = min(count, body.count)
             let chunk = count > ofBody ? home.readStorage.claim(count - ofBody) : nil
             if ofBody > 0, let frame = frames.received(ofBody) {
@@ -133,12 +133,21 @@ extension SocketConnection {
         }
     }
 
+    private func waitForInput() {
+        mayRead = false
+        // A closed descriptor may already belong to another connection.
+        if isClosed { return }
+        home.watchAgain(descriptor, for: tls?.readingAwaitsWriting == true ? .writable : .readable)
+    }
+
     /// Returns nil where something came that is nothing for the handler.
     private func receive(
         into body: UnsafeMutableRawBufferPointer, then next: UnsafeMutableRawBufferPointer
     ) -> IOResult? {
         guard let tls else { return unsafe System.receive(descriptor, into: body, then: next) }
         let wasEstablished = tls.isEstablished
+        // This read may take what a write waits for, before the poller has seen it.
+        if !mayWrite, tls.writingAwaitsReading { home.watchAgain(descriptor, for: .writable) }
         switch unsafe tls.receive(into: body.isEmpty ? next : body) {
         case .done(let count): return .done(count)
         case .wouldBlock: return .wouldBlock

@@ -1,6 +1,5 @@
 internal import ApusPrimitives
 internal import CApusPlatform
-internal import Glibc
 internal import Synchronization
 
 extension SocketConnection {
@@ -89,7 +88,7 @@ extension SocketConnection {
     private func cork(_ isOn: Bool) {
         // A closed descriptor may already belong to another connection.
         if isClosed { return }
-        System.setOption(descriptor, level: CInt(IPPROTO_TCP), TCP_CORK, isOn ? 1 : 0)
+        System.cork(descriptor, isOn)
     }
 
     /// One system call's worth; returns how many bytes went.
@@ -101,7 +100,9 @@ extension SocketConnection {
             result = unsafe System.send(descriptor, home.vectors, count: vectors, more: more)
         case .file(let region):
             // What is encrypted has to pass through this process.
-            guard tls == nil, let file = region.file.descriptor else { return load(region) }
+            guard tls == nil, System.canSendFiles, let file = region.file.descriptor else {
+                return load(region)
+            }
             result = System.sendFile(
                 descriptor, file: file, position: region.position, count: region.count)
             if case .done(0) = result {
@@ -119,7 +120,7 @@ extension SocketConnection {
             lastActivity = home.now
             return count
         case .wouldBlock:
-            mayWrite = false
+            waitForRoomInSocket()
         case .failed(let code):
             end("cannot send: \(System.text(code))")
         }
@@ -132,10 +133,15 @@ extension SocketConnection {
             output.consume(count)
             lastActivity = home.now
             return count
-        case .wouldBlock, .goesOn: mayWrite = false
+        case .wouldBlock, .goesOn: waitForRoomInSocket()
         case .failed: end("TLS failed: \(tls.problem)")
         }
         return 0
+    }
+
+    private func waitForRoomInSocket() {
+        mayWrite = false
+        home.watchAgain(descriptor, for: tls?.writingAwaitsReading == true ? .readable : .writable)
     }
 
     /// Whether an error of `sendfile` is about the file, not the connection.

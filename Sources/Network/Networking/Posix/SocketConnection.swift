@@ -1,6 +1,4 @@
 internal import ApusPrimitives
-internal import CApusPlatform
-internal import Glibc
 
 /// A connection over a stream socket. Reading is in `SocketConnection+Reading.swift`, sending in
 /// `+Writing.swift`.
@@ -25,7 +23,7 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
     let peer: String
     let peerAddress: String
     let listenerName: String
-    let home: EpollLoop
+    let home: SocketLoop
     let options: ConnectionOptions
     let descriptor: CInt
     /// The server that a client wanted to reach; empty for an accepted connection.
@@ -94,7 +92,7 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
     ///   - frameMemory: nil for a connection of the cluster's own.
     ///   - host: the server that a client wanted to reach.
     init(
-        id: UInt64, descriptor: CInt, peer: Endpoint, listenerName: String, loop: EpollLoop,
+        id: UInt64, descriptor: CInt, peer: Endpoint, listenerName: String, loop: SocketLoop,
         options: ConnectionOptions, limits: ConnectionLimits?, frameMemory: FrameMemory?,
         places: NodePlaces? = nil, host: String = ""
     ) {
@@ -144,11 +142,11 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
     /// Begins to receive. On the loop, once.
     func start(_ makeHandler: HandlerFactory) {
         home.requireCurrent()
-        System.setOption(descriptor, level: CInt(IPPROTO_TCP), TCP_NODELAY, 1)
-        System.setOption(descriptor, level: SOL_SOCKET, SO_KEEPALIVE, 1)
+        System.set(.noDelay, of: descriptor, to: 1)
+        System.set(.keepAlive, of: descriptor, to: 1)
         if options.resetsAtClose { System.resetAtClose(descriptor) }
         if options.sendBufferBytes > 0 {
-            System.setOption(descriptor, level: SOL_SOCKET, SO_SNDBUF, options.sendBufferBytes)
+            System.set(.sendBuffer, of: descriptor, to: options.sendBufferBytes)
         }
         if let context = options.tls {
             tls = context.open(descriptor, host: host)
@@ -267,7 +265,7 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
             if let timer { home.cancel(timer) }
         }
         giveUpStanding()
-        home.unregister(registration)
+        home.unregister(registration, closing: descriptor)
         tls.take()?.close()
         System.close(descriptor)
         limits?.release(peerAddress, on: listenerName)

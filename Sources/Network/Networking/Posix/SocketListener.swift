@@ -1,6 +1,5 @@
 internal import ApusPrimitives
 internal import CApusPlatform
-internal import Glibc
 internal import Synchronization
 
 /// A listening socket on one loop. Connections within the limits are passed on; others are closed,
@@ -29,7 +28,7 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
     let name: String
     let endpoint: Endpoint
     private let descriptor: CInt
-    private let home: EpollLoop
+    private let home: SocketLoop
     private let limits: ConnectionLimits
     private let isUnlimited: Bool
     private let places: NodePlaces?
@@ -50,7 +49,7 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
     ///   - makeRoom: closes some idle connections of this listener.
     ///   - accepted: takes over a connected socket that is counted in `limits`. One that is on trial comes with the reason.
     init(
-        name: String, endpoint: Endpoint, descriptor: CInt, loop: EpollLoop,
+        name: String, endpoint: Endpoint, descriptor: CInt, loop: SocketLoop,
         limits: ConnectionLimits, options: ListenerOptions, descriptors: DescriptorBudget,
         places: NodePlaces?,
         makeRoom: @escaping @Sendable () -> Void,
@@ -105,27 +104,26 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
         -> Result<CInt, RegistrationRefused>
     {
         let descriptor: CInt
-        switch System.streamSocket(family: address.family) {
+        switch System.streamSocket(for: address) {
         case .done(let opened): descriptor = CInt(opened)
         case .failed(let code): return .failure(RegistrationRefused(code: code))
         case .wouldBlock: return .failure(RegistrationRefused(code: EAGAIN))
         }
         if address.isIPv6 {
-            System.setOption(descriptor, level: CInt(IPPROTO_IPV6), IPV6_V6ONLY, 0)
+            System.set(.onlyIPv6, of: descriptor, to: 0)
         }
         // Before `listen`, as the window offered in the handshake follows from it; accepted sockets
         // inherit it.
         if options.connection.receiveBufferBytes > 0 {
-            System.setOption(
-                descriptor, level: SOL_SOCKET, SO_RCVBUF, options.connection.receiveBufferBytes)
+            System.set(.receiveBuffer, of: descriptor, to: options.connection.receiveBufferBytes)
         }
         var result = System.bind(descriptor, to: address)
         // Sockets with SO_REUSEADDR share a port until one listens. So it is only set while binding
         // needs it, to get past the closed connections of an earlier process.
         if case .failed(EADDRINUSE) = result {
-            System.setOption(descriptor, level: SOL_SOCKET, SO_REUSEADDR, 1)
+            System.set(.reuseAddress, of: descriptor, to: 1)
             result = System.bind(descriptor, to: address)
-            System.setOption(descriptor, level: SOL_SOCKET, SO_REUSEADDR, 0)
+            System.set(.reuseAddress, of: descriptor, to: 0)
         }
         guard case .failed(let code) = result else { return .success(descriptor) }
         System.close(descriptor)
@@ -137,7 +135,7 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
         pendingBacklog.withLock { pending in
             guard let backlog = pending.take() else { return }
             // Accepted sockets inherit it, which lets the next process bind the port.
-            System.setOption(descriptor, level: SOL_SOCKET, SO_REUSEADDR, 1)
+            System.set(.reuseAddress, of: descriptor, to: 1)
             guard case .failed(let code) = System.listen(descriptor, backlog: backlog) else {
                 return
             }
@@ -260,9 +258,9 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
         held.keys.sorted().forEach(release)
         switch state {
         case .bound: break
-        case .accepting(let registration): home.unregister(registration)
+        case .accepting(let registration): home.unregister(registration, closing: descriptor)
         case .pausing(let registration, let timer):
-            home.unregister(registration)
+            home.unregister(registration, closing: descriptor)
             home.cancel(timer)
         case .closed: return
         }

@@ -46,7 +46,7 @@ package final class TLSContext: Sendable {
     init(_ settings: TLSSettings) throws(TLSUnavailable) {
         if let problem = unsafe apus_tls_load() {
             throw TLSUnavailable(
-                "TLS needs OpenSSL 3 (Debian: libssl3): "
+                "TLS needs OpenSSL 3: "
                     + (unsafe String(cString: problem)))
         }
         checksHost = settings.checksHost

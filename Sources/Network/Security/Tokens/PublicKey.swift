@@ -14,7 +14,7 @@ internal import CApusTLS
     static func loadOpenSSL() throws(LoginRefused) {
         guard let problem = unsafe apus_tls_load() else { return }
         throw LoginRefused(
-            "OAUTHBEARER needs OpenSSL 3 (Debian: libssl3): " + (unsafe String(cString: problem)))
+            "OAUTHBEARER needs OpenSSL 3: " + (unsafe String(cString: problem)))
     }
 
     /// Returns nil for a key that is malformed, too weak, or of another type.

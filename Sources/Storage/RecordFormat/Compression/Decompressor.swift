@@ -1,6 +1,5 @@
 internal import ApusPrimitives
-internal import CApusLZ4
-internal import CApusZstd
+internal import CApusCodecs
 internal import Synchronization
 
 /// Opens compressed batches one after another, and bounds what they expand to together.
@@ -65,12 +64,12 @@ package final class DecompressionPool: Sendable {
     /// The memory of the last content.
     private var memory: ByteStorage?
     /// nil until the first frame of their kind.
-    var lz4: OpaquePointer?
-    var zstd: OpaquePointer?
+    var lz4: UnsafeMutableRawPointer?
+    var zstd: UnsafeMutableRawPointer?
 
     deinit {
-        unsafe LZ4F_freeDecompressionContext(lz4)
-        unsafe ZSTD_freeDCtx(zstd)
+        unsafe apus_lz4_free_context(lz4)
+        unsafe apus_zstd_free_context(zstd)
     }
 
     var memoryBytes: Int { memory?.capacity ?? 0 }

@@ -47,7 +47,8 @@ struct HuffmanDecoder {
         static let plain = Alphabet(meanings: (0..<288).map { Entry(base: $0) }, tableBits: 7)
     }
 
-    private typealias ByLength = InlineArray<16, Int32>
+    /// A vector holds them without an allocation. `InlineArray` would need macOS 26.
+    private typealias ByLength = SIMD16<Int32>
 
     private static let longest = 15
 

@@ -1,5 +1,5 @@
 internal import ApusPrimitives
-internal import CApusLZ4
+internal import CApusCodecs
 
 /// The LZ4 frame format by the system's liblz4.
 enum LZ4 {
@@ -20,35 +20,34 @@ enum LZ4 {
 
     private static func context(
         of tools: DecompressionTools
-    ) throws(CompressionError) -> OpaquePointer {
+    ) throws(CompressionError) -> UnsafeMutableRawPointer {
         if let context = unsafe tools.lz4 {
             // The last use may have ended in the middle of a frame.
-            unsafe LZ4F_resetDecompressionContext(context)
+            unsafe apus_lz4_reset_context(context)
             return unsafe context
         }
-        let made = unsafe LZ4F_createDecompressionContext(&tools.lz4, UInt32(LZ4F_VERSION))
-        guard LZ4F_isError(made) == 0, let context = unsafe tools.lz4 else {
+        try requireLibrary()
+        unsafe tools.lz4 = apus_lz4_create_context()
+        guard let context = unsafe tools.lz4 else {
             throw .library(.lz4, "no decompression context")
         }
         return unsafe context
     }
 
     private static func decompress(
-        _ source: UnsafeRawBufferPointer, with context: OpaquePointer,
+        _ source: UnsafeRawBufferPointer, with context: UnsafeMutableRawPointer,
         into output: inout CappedOutput
     ) throws(CompressionError) {
         var position = 0
         while true {
             var taken = source.count - position
             var written = output.capacity - output.count
-            let hint = unsafe LZ4F_decompress(
+            let hint = unsafe apus_lz4_decompress(
                 context,
                 UnsafeMutableRawBufferPointer(rebasing: output.memory[output.count...]).baseAddress,
                 &written,
-                UnsafeRawBufferPointer(rebasing: source[position...]).baseAddress, &taken, nil)
-            guard LZ4F_isError(hint) == 0 else {
-                throw .corrupt(.lz4, unsafe String(cString: LZ4F_getErrorName(hint)))
-            }
+                UnsafeRawBufferPointer(rebasing: source[position...]).baseAddress, &taken)
+            guard hint >= 0 else { throw .corrupt(.lz4, name(hint)) }
             position += taken
             output.count += written
             // Zero says that a frame is complete; another may follow.
@@ -65,21 +64,25 @@ enum LZ4 {
     /// - Parameter level: 9, Kafka's default, means the fast form, the others the thorough one
     ///   (KIP-390).
     static func compress(_ bytes: Bytes, level: Int?) throws(CompressionError) -> Bytes {
-        var preferences = LZ4F_preferences_t()
-        preferences.frameInfo.blockSizeID = LZ4F_max64KB
-        preferences.frameInfo.blockMode = LZ4F_blockIndependent
-        let level = level ?? 9
-        preferences.compressionLevel = level == 9 ? 0 : CInt(min(max(level, 3), 12))
-        let storage = unsafe ByteStorage(
-            capacity: LZ4F_compressFrameBound(bytes.count, &preferences))
+        try requireLibrary()
+        let asked = level ?? 9
+        let level = asked == 9 ? 0 : CInt(min(max(asked, 3), 12))
+        let storage = ByteStorage(capacity: apus_lz4_bound(bytes.count, level))
         let size = unsafe bytes.withUnsafeBytes { source in
             let target = unsafe storage.unsafeMutable
-            return unsafe LZ4F_compressFrame(
-                target.baseAddress, target.count, source.baseAddress, source.count, &preferences)
+            return unsafe apus_lz4_compress(
+                target.baseAddress, target.count, source.baseAddress, source.count, level)
         }
-        guard LZ4F_isError(size) == 0 else {
-            throw .library(.lz4, unsafe String(cString: LZ4F_getErrorName(size)))
-        }
+        guard size >= 0 else { throw .library(.lz4, name(size)) }
         return storage.bytes(0..<size)
+    }
+
+    private static func requireLibrary() throws(CompressionError) {
+        guard let problem = unsafe apus_lz4_load() else { return }
+        throw .library(.lz4, unsafe String(cString: problem))
+    }
+
+    private static func name(_ error: Int) -> String {
+        unsafe String(cString: apus_lz4_error_name(error))
     }
 }

@@ -1,5 +1,5 @@
 internal import ApusPrimitives
-internal import CApusZstd
+internal import CApusCodecs
 
 /// Zstandard (KIP-110) by the system's libzstd.
 enum Zstd {
@@ -18,7 +18,10 @@ enum Zstd {
     static func decompress(
         _ bytes: Bytes, limit: Int, with tools: DecompressionTools
     ) throws(CompressionError) -> Bytes {
-        if unsafe tools.zstd == nil { unsafe tools.zstd = ZSTD_createDCtx() }
+        if unsafe tools.zstd == nil {
+            try requireLibrary()
+            unsafe tools.zstd = apus_zstd_create_context()
+        }
         guard let context = unsafe tools.zstd else {
             throw .library(.zstd, "no decompression context")
         }
@@ -28,11 +31,11 @@ enum Zstd {
         var output = CappedOutput(codec: .zstd, expecting: expected, limit: limit, with: tools)
         while true {
             let result = unsafe bytes.withUnsafeBytes { source in
-                unsafe ZSTD_decompressDCtx(
+                unsafe apus_zstd_decompress(
                     context, output.memory.baseAddress, output.capacity, source.baseAddress,
                     source.count)
             }
-            if ZSTD_isError(result) == 0 {
+            if result >= 0 {
                 guard !bytes.isEmpty else { throw .truncated(.zstd) }
                 output.count = result
                 return output.finish()
@@ -51,7 +54,7 @@ enum Zstd {
     private static func firstCapacity(
         _ source: UnsafeRawBufferPointer, limit: Int
     ) throws(CompressionError) -> Int {
-        switch unsafe ZSTD_getFrameContentSize(source.baseAddress, source.count) {
+        switch unsafe apus_zstd_content_size(source.baseAddress, source.count) {
         case UInt64.max: return min(limit, max(65536, source.count * 8))
         case UInt64.max - 1: throw .corrupt(.zstd, "no zstd frame")
         case let size:
@@ -61,23 +64,26 @@ enum Zstd {
         }
     }
 
+    private static func requireLibrary() throws(CompressionError) {
+        guard let problem = unsafe apus_zstd_load() else { return }
+        throw .library(.zstd, unsafe String(cString: problem))
+    }
+
     private static func name(_ error: Int) -> String {
-        unsafe String(cString: ZSTD_getErrorName(error))
+        unsafe String(cString: apus_zstd_error_name(error))
     }
 
     /// One frame that tells its content's size.
     static func compress(_ bytes: Bytes, level: Int?) throws(CompressionError) -> Bytes {
-        let storage = ByteStorage(capacity: ZSTD_compressBound(bytes.count))
-        let levels = Int(ZSTD_minCLevel())...Int(ZSTD_maxCLevel())
-        let level = min(max(level ?? defaultLevel, levels.lowerBound), levels.upperBound)
+        try requireLibrary()
+        let storage = ByteStorage(capacity: apus_zstd_bound(bytes.count))
+        let level = CInt(clamping: level ?? defaultLevel)
         let size = unsafe bytes.withUnsafeBytes { source in
             let target = unsafe storage.unsafeMutable
-            return unsafe ZSTD_compress(
-                target.baseAddress, target.count, source.baseAddress, source.count, CInt(level))
+            return unsafe apus_zstd_compress(
+                target.baseAddress, target.count, source.baseAddress, source.count, level)
         }
-        guard ZSTD_isError(size) == 0 else {
-            throw .library(.zstd, name(size))
-        }
+        guard size >= 0 else { throw .library(.zstd, name(size)) }
         return storage.bytes(0..<size)
     }
 }

@@ -1,12 +1,11 @@
 internal import CApusPlatform
-internal import Glibc
 
 /// Operations on memory that the C library or the processor does fastest.
 enum PosixBytes {
     /// Below, at or above 0 as the `count` bytes at `left` sort before, with or after those at `right`.
     @inline(__always)
     static func compare(_ left: UnsafeRawPointer, _ right: UnsafeRawPointer, count: Int) -> CInt {
-        unsafe memcmp(left, right, count)
+        unsafe apus_compare_bytes(left, right, count)
     }
 
     /// Whether the processor has the instructions that `crc32c` needs.

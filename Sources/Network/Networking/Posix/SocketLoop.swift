@@ -1,9 +1,8 @@
 internal import ApusPrimitives
 internal import CApusPlatform
-internal import Glibc
 internal import Synchronization
 
-/// Something with a descriptor that an `EpollLoop` watches. Called on the loop.
+/// Something with a descriptor that a `SocketLoop` watches. Called on the loop.
 protocol ReadinessSource: AnyObject {
     func ready(_ readiness: Readiness)
     /// The loop is about to end: finish what is owed, start nothing.
@@ -12,7 +11,7 @@ protocol ReadinessSource: AnyObject {
     func abandon(_ reason: String)
 }
 
-/// An event loop on a thread of its own, over epoll.
+/// An event loop on a thread of its own, over a `Poller`.
 ///
 /// A turn: wait; connections that had more to read than their share of the last one; events of
 /// descriptors; the line; jobs from elsewhere; timers that were due when it began, as many as there is
@@ -27,7 +26,7 @@ protocol ReadinessSource: AnyObject {
 ///
 /// `@unchecked Sendable`: what is not constant, atomic or guarded by `inbox` is touched by the
 /// loop's thread only; the calls that are for the loop alone check that.
-@safe final class EpollLoop: EventLoop, @unchecked Sendable {
+@safe final class SocketLoop: EventLoop, @unchecked Sendable {
     /// How often a loop that ends runs what its last jobs have added.
     private static let lastRounds = 16
     /// Longer than a follower or a consumer pauses between two requests.
@@ -78,7 +77,7 @@ protocol ReadinessSource: AnyObject {
     private var reliefTimer: TimerToken?
     /// Connections whose next request waits until the loop is no longer crowded, and since when.
     private var awaitingRoom: [(connection: SocketConnection, since: MonotonicTime)] = []
-    let vectors = UnsafeMutableBufferPointer<iovec>.allocate(capacity: vectorsACall)
+    let vectors = UnsafeMutableBufferPointer<WriteVector>.allocate(capacity: vectorsACall)
     /// Holds small pieces of files for the length of one system call.
     let sendScratch = UnsafeMutableRawBufferPointer.allocate(byteCount: 128 << 10, alignment: 16)
 
@@ -121,7 +120,7 @@ protocol ReadinessSource: AnyObject {
         return lastLook
     }
 
-    var isCurrent: Bool { thread.load(ordering: .relaxed) == UInt(pthread_self()) }
+    var isCurrent: Bool { thread.load(ordering: .relaxed) == apus_current_thread() }
 
     func execute(_ job: @escaping @Sendable () -> Void) {
         if isCurrent {
@@ -180,8 +179,19 @@ protocol ReadinessSource: AnyObject {
         preconditionFailure("cannot change what is watched: \(System.text(code))")
     }
 
-    /// Forgets a descriptor that is closed next. Events of it that are fetched already find nobody.
+    /// Reports the next change again, after a read has emptied the socket or a write has filled it.
+    func watchAgain(_ descriptor: CInt, for readiness: Readiness) {
+        poller.watchAgain(descriptor, for: readiness)
+    }
+
+    /// Forgets a source without a descriptor.
     func unregister(_ registration: UInt64) { sources.remove(registration) }
+
+    /// Forgets a descriptor that is closed next. Events of it that are fetched already find nobody.
+    func unregister(_ registration: UInt64, closing descriptor: CInt) {
+        sources.remove(registration)
+        poller.willClose(descriptor)
+    }
 
     /// Forgets a descriptor that stays open.
     func unregister(_ registration: UInt64, keeping descriptor: CInt) {
@@ -280,7 +290,7 @@ protocol ReadinessSource: AnyObject {
 
     /// The loop, from its thread's start to its end.
     func run() {
-        thread.store(UInt(pthread_self()), ordering: .relaxed)
+        thread.store(apus_current_thread(), ordering: .relaxed)
         while true {
             let count = poller.wait(milliseconds: timeToWait())
             turnBegan = look()

@@ -1,0 +1,178 @@
+// What only Linux can do, or does faster. portable.c and portable_children.c have the same functions.
+#include "system.h"
+#ifndef APUS_PORTABLE
+#include <fcntl.h>
+#include <link.h>
+#include <malloc.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <pthread.h>
+#include <sched.h>
+#include <stdio.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/sendfile.h>
+#include <sys/stat.h>
+#include <sys/utsname.h>
+#include <sys/vfs.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+// MARK: Files
+
+long apus_write_vectors_at(int descriptor, const struct apus_vector *vectors, int count, long position) {
+    return RETRIED(pwritev(descriptor, (const struct iovec *)vectors, count, position));
+}
+
+void apus_reserve(int descriptor, long position, long count) {
+    (void)fallocate(descriptor, FALLOC_FL_KEEP_SIZE, position, count);
+}
+
+void apus_release_reserved(int descriptor) {
+    struct stat status;
+    if (fstat(descriptor, &status) != 0 || status.st_blocks * 512 - status.st_size <= 64 << 10) return;
+    apus_truncate(descriptor, status.st_size);
+    // Retention uses this time for records that have none.
+    futimens(descriptor, (const struct timespec[]){status.st_atim, status.st_mtim});
+}
+
+// cachestat is one call instead of three. It fails before Linux 6.5, and on an overlay file system the pages belong
+// to another file and are not counted.
+_Bool apus_counts_as_cached(int descriptor, long position, long bytes, long pages) {
+    // Older headers have neither the number, which x86-64 and Arm share, nor the two structures.
+    enum { cachestat = 451 };
+    uint64_t range[2] = {(uint64_t)position, (uint64_t)bytes};
+    struct { uint64_t cached, others[4]; } counts;
+    return syscall(cachestat, descriptor, range, &counts, 0) == 0 && counts.cached == (uint64_t)pages;
+}
+
+// syncfs reports failures from Linux 5.8 on. Network and user-space file systems return before their server has synced.
+_Bool apus_can_sync_volume(int descriptor) {
+    struct utsname system;
+    int major = 0, minor = 0;
+    if (uname(&system) != 0 || sscanf(system.release, "%d.%d", &major, &minor) != 2) return 0;
+    if (major < 5 || (major == 5 && minor < 8)) return 0;
+    struct statfs status;
+    if (fstatfs(descriptor, &status) != 0) return 0;
+    switch ((uint32_t)status.f_type) {
+    case 0xEF53:     // ext4
+    case 0x58465342: // XFS
+    case 0x9123683E: // btrfs
+    case 0x01021994: // tmpfs: nothing to sync
+        return 1;
+    default:
+        return 0;
+    }
+}
+
+int apus_sync_volume(int descriptor) { return CHECKED(syncfs(descriptor)); }
+
+// MARK: Sockets
+
+int apus_open_socket(const struct apus_address *address) {
+    return CHECKED(socket(apus_is_ipv6(address) ? AF_INET6 : AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+}
+
+int apus_accept(int listener, struct apus_address *peer) {
+    peer->length = sizeof peer->storage;
+    return RETRIED(accept4(listener, (struct sockaddr *)peer->storage, &peer->length, SOCK_NONBLOCK | SOCK_CLOEXEC));
+}
+
+void apus_cork(int socket, _Bool is_on) { setsockopt(socket, IPPROTO_TCP, TCP_CORK, &(int){is_on}, sizeof(int)); }
+
+long apus_send(int socket, const struct apus_vector *vectors, int count, _Bool more) {
+    struct msghdr message = {.msg_iov = (struct iovec *)vectors, .msg_iovlen = (size_t)count};
+    return RETRIED(sendmsg(socket, &message, MSG_NOSIGNAL | (more ? MSG_MORE : 0)));
+}
+
+_Bool apus_can_send_files(void) { return 1; }
+
+long apus_send_file(int socket, int file, long position, size_t count) {
+    return RETRIED(sendfile(socket, file, &(off_t){position}, count));
+}
+
+// MARK: Threads
+
+const size_t apus_thread_stack_bytes = 0;
+
+// On Linux a priority belongs to a thread, and 0 is the calling one.
+void apus_lower_priority(int steps) { setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + steps); }
+
+int apus_allowed_processors(void) {
+    cpu_set_t allowed[8]; // 8192 processors, the most that Linux is built for
+    if (sched_getaffinity(0, sizeof allowed, allowed) != 0) return (int)sysconf(_SC_NPROCESSORS_ONLN);
+    return CPU_COUNT_S(sizeof allowed, allowed);
+}
+
+// MARK: Memory
+
+void apus_bound_arenas(int count) { mallopt(M_ARENA_MAX, count); }
+
+void apus_map_large_blocks(int bytes) {
+    mallopt(M_MMAP_THRESHOLD, bytes);
+    mallopt(M_TRIM_THRESHOLD, 4 * bytes);
+}
+
+void apus_prefer_huge_pages(void *start, size_t bytes) { madvise(start, bytes, MADV_HUGEPAGE); }
+
+static int release_read_only(struct dl_phdr_info *program, size_t size, void *unused) {
+    (void)size, (void)unused;
+    uintptr_t page = (uintptr_t)sysconf(_SC_PAGESIZE);
+    for (int i = 0; i < program->dlpi_phnum; i++) {
+        const ElfW(Phdr) *segment = &program->dlpi_phdr[i];
+        if (segment->p_type != PT_LOAD || segment->p_flags != PF_R) continue;
+        uintptr_t start = program->dlpi_addr + segment->p_vaddr, first = start / page * page;
+        madvise((void *)first, start + segment->p_memsz - first, MADV_DONTNEED);
+    }
+    return 1; // The program itself comes first; its libraries are shared with others.
+}
+
+void apus_release_start_data(void) {
+    dl_iterate_phdr(release_read_only, NULL);
+    malloc_trim(0);
+}
+
+// MARK: Children
+
+void apus_catch_parent_signals(void) {
+    sigset_t set = apus_signal_set(apus_parent_signals);
+    pthread_sigmask(SIG_BLOCK, &set, NULL);
+}
+
+struct apus_signal apus_next_signal(int64_t milliseconds) {
+    sigset_t set = apus_signal_set(apus_parent_signals);
+    struct timespec time = {.tv_sec = milliseconds / 1000, .tv_nsec = milliseconds % 1000 * 1000000};
+    siginfo_t information;
+    int number = sigtimedwait(&set, &information, &time);
+    if (number <= 0) return (struct apus_signal){0};
+    return (struct apus_signal){number, number == SIGCHLD, information.si_code == SI_KERNEL};
+}
+
+int apus_start(const char *program, char *const arguments[], int output, int errors, _Bool is_attendant) {
+    apus_keep_exit_codes();
+    // The child has this process's memory until it becomes the program, so it can leave its errno here.
+    volatile int failure = 0;
+    pid_t child = vfork();
+    if (child == 0) {
+        sigset_t none;
+        sigemptyset(&none);
+        signal(SIGPIPE, SIG_DFL);
+        if (is_attendant) {
+            setpgid(0, 0);
+            prctl(PR_SET_PDEATHSIG, SIGKILL);
+        }
+        if (output >= 0) dup2(output, STDOUT_FILENO);
+        if (errors >= 0) dup2(errors, STDERR_FILENO);
+        sigprocmask(SIG_SETMASK, &none, NULL);
+        execvp(program, arguments);
+        failure = errno;
+        _exit(127);
+    }
+    if (child < 0) return -errno;
+    if (failure == 0) return child;
+    waitpid(child, NULL, 0);
+    return -failure;
+}
+
+#endif

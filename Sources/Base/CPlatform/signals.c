@@ -1,0 +1,61 @@
+// The calls about signals and children that are the same on every system.
+#include "system.h"
+#include <pthread.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+const int apus_parent_signals[] = {SIGCHLD, SIGINT, SIGTERM, SIGHUP, SIGQUIT, 0};
+
+sigset_t apus_signal_set(const int *numbers) {
+    sigset_t set;
+    sigemptyset(&set);
+    for (; *numbers; numbers++) sigaddset(&set, *numbers);
+    return set;
+}
+
+_Bool apus_is_ignored(int number) {
+    struct sigaction action;
+    return sigaction(number, NULL, &action) == 0 && action.sa_handler == SIG_IGN;
+}
+
+void apus_ignore_closed_pipes(void) { signal(SIGPIPE, SIG_IGN); }
+
+// Linux's sendfile has no flag against SIGPIPE. A blocked one stays pending and does nothing.
+void apus_block_signals_in_thread(void) {
+    sigset_t set = apus_signal_set((const int[]){SIGPIPE, SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGUSR2, 0});
+    pthread_sigmask(SIG_BLOCK, &set, NULL);
+}
+
+// MARK: Stopping
+
+static sigset_t stop_signals(void) {
+    return apus_signal_set((const int[]){SIGTERM, SIGINT, apus_is_ignored(SIGHUP) ? 0 : SIGHUP, 0});
+}
+
+void apus_catch_stop_signals(void) {
+    sigset_t set = stop_signals();
+    pthread_sigmask(SIG_BLOCK, &set, NULL);
+}
+
+void apus_wait_for_stop(void) {
+    sigset_t set = stop_signals();
+    int number = 0;
+    while (sigwait(&set, &number) != 0 || number == 0) {}
+}
+
+void apus_request_stop(void) { kill(getpid(), SIGTERM); }
+
+// MARK: Children
+
+void apus_keep_exit_codes(void) {
+    if (apus_is_ignored(SIGCHLD)) signal(SIGCHLD, SIG_DFL);
+}
+
+void apus_signal_child(int child, int number) { kill(child, number); }
+void apus_kill_child(int child) { kill(child, SIGKILL); }
+
+int apus_reap_child(int child, _Bool waits) {
+    int status;
+    if (waitpid(child, &status, waits ? 0 : WNOHANG) != child) return -1;
+    return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
+}
