@@ -3,6 +3,7 @@ import PackageDescription
 
 let package = Package(
     name: "Nodes",
+    platforms: [.macOS(.v15)],
     dependencies: [.package(name: "apus", path: "../..")],
     targets: [
         .executableTarget(
