@@ -6,8 +6,8 @@ package import ApusPrimitives
 /// An object is written under a temporary name, synced and renamed, so a crash never leaves a part of
 /// it. A listing removes the temporary files that have been left for a day.
 ///
-/// A volume that ignores case cannot hold two keys that differ only in case. There `put` refuses the second
-/// spelling, `delete` leaves the first alone, and `get` finds the object under both.
+/// A volume that ignores case or Unicode normal forms cannot hold two keys that differ only in those. There `put`
+/// refuses the second spelling, `delete` leaves the first alone, and `get` finds the object under both.
 public final class DirectoryObjectStore: ObjectStore {
     private let root: String
     private let world: World
@@ -39,8 +39,8 @@ public final class DirectoryObjectStore: ObjectStore {
         let finish: Completion<String?> = { [location] result in
             guard case .success(let other?) = result else { return then(result.map { _ in }) }
             let reason =
-                "cannot write \(key.printable) in \(location): the volume ignores case, and has "
-                + "\(other.printable) already"
+                "cannot write \(key.printable) in \(location): the volume ignores case or Unicode "
+                + "normal forms, and has \(other.printable) already"
             then(.failure(ObjectStoreError(.refused, reason)))
         }
         run("write", key, finish) { () throws(FileError) -> String? in
@@ -134,22 +134,12 @@ public final class DirectoryObjectStore: ObjectStore {
     }
 
     /// The stored key or folder that the volume takes for this key or one of its folders, although it is spelt
-    /// differently. A volume that respects case has none, and costs one look at each part.
+    /// differently.
     private func otherSpelling(of key: String) throws(FileError) -> String? {
         let (files, parts) = (world.files, key.keyParts)
         for (index, name) in parts.enumerated() {
             let directory = ([root] + parts[..<index]).joined(separator: "/")
-            let lower = name.lowercased()
-            let changed = name == lower ? name.uppercased() : lower
-            guard changed != name, (try? files.attributes(directory + "/" + changed)) != nil,
-                try files.attributes(directory + "/" + name) != nil
-            else { continue }
-            let names: [String]
-            do throws(FileError) { names = try files.list(directory) } catch {
-                if error.isMissing { return nil }
-                throw error
-            }
-            if !names.contains(name), let other = names.first(where: { $0.lowercased() == lower }) {
+            if let other = try files.otherSpelling(of: name, in: directory) {
                 return (parts[..<index] + [other]).joined(separator: "/")
             }
         }

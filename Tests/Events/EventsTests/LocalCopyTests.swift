@@ -1,5 +1,6 @@
 import ApusEventsNode
 import ApusPrimitives
+import ApusTestDoubles
 import ApusTestSupport
 import Foundation
 import Testing
@@ -34,6 +35,24 @@ import Testing
         #expect(try files.attributes(living.path + "/partition-0-0/segment") != nil)
         for one in [living, next] { one.remove() }
         #expect(try files.list(site.root) == ["apus-state-mine", "apus-state-new"])
+    }
+}
+
+@Suite("Copies on a volume that ignores case") struct CopySpellingTests {
+    @Test("a job does not get the directory of one whose name differs only in case")
+    func otherSpelling() async throws {
+        let (site, machine) = (Site(), EventRuntime.system.world)
+        defer { withExtendedLifetime(site) {} }
+        let world = World(
+            clock: machine.clock, random: machine.random,
+            files: FaultyFileSystem(CaseIgnoringFiles()), background: machine.background,
+            log: machine.log)
+        let runtime = EventRuntime(world: world, executor: nil) { _ in }
+        for _ in 0..<2 { try await CopyStore("totals", in: site.root, runtime).close() }
+        let error = #expect(throws: EventLogError.self) {
+            _ = try CopyStore("Totals", in: site.root, runtime)
+        }
+        #expect(error?.message.contains("the state of totals") == true)
     }
 }
 

@@ -28,12 +28,12 @@ struct CopyStore: Sendable {
         guard log.stateDirectory != "" else {
             throw EventLogError(.invalidArgument, "stateDirectory must be a path, or nil")
         }
-        let (path, runtime) = (log.stateDirectory.map { "\($0)/\(name)" }, log.backend.runtime)
+        let (parent, runtime) = (log.stateDirectory, log.backend.runtime)
         do {
             self =
                 runtime.executor == nil
-                ? try await DiskQueue(width: 1).run { try CopyStore(at: path, runtime) }
-                : try CopyStore(at: path, runtime)
+                ? try await DiskQueue(width: 1).run { try CopyStore(name, in: parent, runtime) }
+                : try CopyStore(name, in: parent, runtime)
         } catch let error as FileError {
             throw EventLogError.wrapping(
                 error.isNoSpace
@@ -48,10 +48,12 @@ struct CopyStore: Sendable {
         }
     }
 
-    /// - Parameter path: nil for a temporary directory.
-    private init(at path: String?, _ runtime: EventRuntime) throws {
+    /// Blocks.
+    ///
+    /// - Parameter parent: nil for a temporary directory.
+    init(_ name: String, in parent: String?, _ runtime: EventRuntime) throws {
         self.runtime = runtime
-        guard let path else {
+        guard let parent else {
             let directory = try TemporaryState(in: TemporaryState.parent(in: runtime), runtime)
             do { store = try Self.open(directory.path, runtime) } catch {
                 directory.remove()
@@ -59,6 +61,14 @@ struct CopyStore: Sendable {
             }
             temporary = directory
             return
+        }
+        let path = "\(parent)/\(name)"
+        // The two jobs would discard each other's copies.
+        if let other = try runtime.world.files.otherSpelling(of: name, in: parent) {
+            throw EventLogError(
+                .invalidArgument,
+                "\(path) cannot be used: the volume ignores case, so it would replace the state of "
+                    + "\(other); give the job another name or another stateDirectory")
         }
         temporary = nil
         do { store = try Self.open(path, runtime) } catch let error as LogStoreError {

@@ -7,6 +7,8 @@ extension LogDirectory {
     /// Creates an empty copy for the caller to fill.
     package func createCopy(_ new: NewLog) throws(LogError) -> Log {
         try context.requireOnline()
+        // `adopt` would refuse it, but only after all the copying.
+        try requireNoOtherSpelling(of: new.partition)
         let name = PartitionDirectoryName.copyName(
             of: new.partition, unique: .random(context.world.random))
         let directory = path + "/" + name
@@ -27,7 +29,7 @@ extension LogDirectory {
     /// on disk when this returns.
     ///
     /// - Parameter source: the original log. It must not change meanwhile.
-    /// - Throws: `logExists` if the directory has a log of that partition.
+    /// - Throws: `logExists` if the directory has a log of that partition; `differsOnlyInCase`.
     package func adopt(_ copy: Log, of source: Log) throws(LogError) -> Log {
         let (start, epochs, archive) = try source.withContents { (contents, _) throws(LogError) in
             (contents.startOffset, contents.epochs, contents.archive?.stored)
@@ -47,6 +49,7 @@ extension LogDirectory {
         let partition = copy.topicPartition
         return try changes.withLock { (_) throws(LogError) in
             guard isLocked else { throw .closed(partition) }
+            try requireNoOtherSpelling(of: partition)
             let directory = path + "/\(partition)"
             let isTaken = try context.reading { () throws(FileError) in
                 try context.files.attributes(directory) != nil

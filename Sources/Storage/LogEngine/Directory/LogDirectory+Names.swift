@@ -45,6 +45,13 @@ extension LogDirectory {
         }
     }
 
+    /// Throws `differsOnlyInCase` if the volume takes the partition's name for that of another log.
+    func requireNoOtherSpelling(of partition: TopicPartition) throws(LogError) {
+        if let other = try logsByFoldedName()?[partition.folded], other != partition {
+            throw .differsOnlyInCase(partition, from: other)
+        }
+    }
+
     /// nil unless the volume ignores case.
     private func logsByFoldedName() throws(LogError) -> [TopicPartition: TopicPartition]? {
         guard try ignoresCase else { return nil }

@@ -1,3 +1,4 @@
+import ApusLogEngine
 import ApusMetadata
 import ApusObjectStorage
 import ApusPrimitives
@@ -66,6 +67,27 @@ final class IgnoredCaseTests {
         #expect(try fixture.connect().allValues("orders") == ["kept"])
     }
 
+    @Test("a log does not move to a directory that has the other name")
+    func move() throws {
+        let world = self.world()
+        let origin = try LogDirectory.open(directory + "/origin", world: world)
+        let target = try LogDirectory.open(directory + "/target", world: world)
+        func new(_ topic: String) -> LogDirectory.NewLog {
+            LogDirectory.NewLog(
+                partition: TopicPartition(topic: topic, partition: PartitionIndex(0)),
+                topicID: .random(world.random), configuration: LogConfiguration())
+        }
+        let moving = new("Orders")
+        let source = try origin.createLogs([moving])[0]
+        let copy = try target.createCopy(moving)
+        _ = try target.createLogs([new("orders")])
+        let reason = "ignores case, so it would replace log orders-0"
+        #expect(refusal { _ = try target.adopt(copy, of: source) }.contains(reason))
+        #expect(refusal { _ = try target.createCopy(moving) }.contains(reason))
+        target.discard(copy, of: source)
+        for one in [origin, target] { try one.close() }
+    }
+
     @Test("a store refuses the second name, until the first topic is deleted")
     func store() throws {
         var store = try LogStore.open(directory, world: world())
@@ -98,7 +120,7 @@ final class IgnoredCaseTests {
 
     @Test(
         "a bucket refuses the second key, and deleting that leaves the first",
-        arguments: ["shop/Orders", "Shop/orders"])
+        arguments: ["caf\u{E9}/Orders", "CAF\u{C9}/orders", "cafe\u{301}/orders"])
     func bucket(other: String) async throws {
         let bucket = DirectoryObjectStore(directory, world: world())
         func put(_ key: String, _ byte: UInt8) async -> Result<Void, ObjectStoreError> {
@@ -106,13 +128,14 @@ final class IgnoredCaseTests {
                 bucket.put(key, ObjectData([byte])) { done.resume(returning: $0) }
             }
         }
-        for byte: UInt8 in [0, 1] { try await put("shop/orders", byte).get() }
+        let first = "caf\u{E9}/orders"
+        for byte: UInt8 in [0, 1] { try await put(first, byte).get() }
         let second = await put(other, 2)
         let error = #expect(throws: ObjectStoreError.self) { try second.get() }
         #expect(error?.kind == .refused)
         try await withCheckedThrowingContinuation { done in
             bucket.delete(other) { done.resume(with: $0) }
         }
-        #expect(try PosixFileSystem().readAll(directory + "/shop/orders", limit: 1).array == [1])
+        #expect(try PosixFileSystem().readAll(directory + "/" + first, limit: 1).array == [1])
     }
 }

@@ -1,15 +1,14 @@
-import ApusPrimitives
-import ApusTestDoubles
-import Synchronization
+package import ApusPrimitives
+package import Synchronization
 
-/// The machine's files, as on a volume of macOS or Windows that is mounted two levels below the root: case is
-/// ignored, and a name keeps the spelling with which it was created.
-final class CaseIgnoringFiles: FileFaults {
+/// The machine's files, as on a volume of macOS or Windows that is mounted two levels below the root: case and
+/// Unicode normal forms are ignored, and a name keeps the spelling with which it was created.
+package final class CaseIgnoringFiles: FileFaults {
     /// Case is ignored only in paths that contain this; nowhere if it is nil.
-    let mountPoint: Mutex<String?>
+    package let mountPoint: Mutex<String?>
     private let inner = PosixFileSystem()
 
-    init(volume: String? = "/") { mountPoint = Mutex(volume) }
+    package init(volume: String? = "/") { mountPoint = Mutex(volume) }
 
     private func stored(_ path: String) -> String {
         guard let volume = mountPoint.withLock({ $0 }), path.contains(volume) else { return path }
@@ -20,5 +19,7 @@ final class CaseIgnoringFiles: FileFaults {
         }
     }
 
-    func locate(_ path: String) -> (disk: any FileSystem, path: String) { (inner, stored(path)) }
+    package func locate(_ path: String) -> (disk: any FileSystem, path: String) {
+        (inner, stored(path))
+    }
 }
