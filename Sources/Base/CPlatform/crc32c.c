@@ -9,8 +9,7 @@ static inline uint64_t load(const uint8_t *p) {
 
 #if defined(__x86_64__)
 #include <cpuid.h>
-#include <nmmintrin.h>
-#include <wmmintrin.h>
+#include <immintrin.h>
 
 int apus_crc32c_is_available(void) {
     unsigned a, b, c, d;

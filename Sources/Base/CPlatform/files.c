@@ -84,7 +84,7 @@ _Bool apus_is_cached(int descriptor, long position, long count) {
     long page = getpagesize(), first = position - position % page, bytes = position + count - first;
     if (bytes > 0 && apus_counts_as_cached(descriptor, first, bytes, (bytes + page - 1) / page)) return 1;
     // The mapping is only asked about, and never accessed.
-    void *start = mmap(NULL, (size_t)bytes, PROT_READ, MAP_SHARED, descriptor, first);
+    void *start = mmap(NULL, (size_t)bytes, PROT_NONE, MAP_SHARED, descriptor, first);
     if (start == MAP_FAILED) return 0;
     _Bool is_cached = is_mapping_cached(start, bytes, page);
     munmap(start, (size_t)bytes);

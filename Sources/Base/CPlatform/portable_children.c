@@ -57,7 +57,8 @@ struct apus_signal apus_next_signal(int64_t milliseconds) {
 enum { OWN_GROUP = -1 };
 
 // Starts a program with these standard streams; -1 keeps one. Its group is `group`, or a new one for 0.
-static int spawn(const char *program, char *const arguments[], const int streams[3], pid_t group) {
+static int spawn(
+    const char *program, char *const arguments[], char *const environment[], const int streams[3], pid_t group) {
     posix_spawnattr_t attributes;
     posix_spawn_file_actions_t actions;
     int code = posix_spawnattr_init(&attributes);
@@ -75,7 +76,7 @@ static int spawn(const char *program, char *const arguments[], const int streams
     for (int stream = 0; stream < 3 && !code; stream++)
         if (streams[stream] >= 0) code = posix_spawn_file_actions_adddup2(&actions, streams[stream], stream);
     pid_t child;
-    if (!code) code = posix_spawnp(&child, program, &actions, &attributes, arguments, apus_environment());
+    if (!code) code = posix_spawnp(&child, program, &actions, &attributes, arguments, environment);
     posix_spawn_file_actions_destroy(&actions);
     posix_spawnattr_destroy(&attributes);
     return code ? -code : child;
@@ -90,7 +91,8 @@ static int start_guard(void) {
     if (result == 0) {
         // A stopped member of a group that loses its parent gets the whole group a SIGHUP.
         char *const arguments[] = {"sh", "-c", "trap '' HUP; read -r line; kill -s KILL 0", NULL};
-        result = spawn("/bin/sh", arguments, (const int[]){lifeline[0], nowhere, nowhere}, 0);
+        // It gets no environment, because TMOUT would end its wait.
+        result = spawn("/bin/sh", arguments, (char *const[]){NULL}, (const int[]){lifeline[0], nowhere, nowhere}, 0);
         close(lifeline[0]);
         if (result < 0) close(lifeline[1]);
     }
@@ -111,9 +113,9 @@ static int group_of_attendants(void) {
 int apus_start(const char *program, char *const arguments[], int output, int errors, _Bool is_attendant) {
     apus_keep_exit_codes();
     const int streams[] = {-1, output, errors};
-    if (!is_attendant) return spawn(program, arguments, streams, OWN_GROUP);
+    if (!is_attendant) return spawn(program, arguments, apus_environment(), streams, OWN_GROUP);
     int group = group_of_attendants();
-    return group < 0 ? group : spawn(program, arguments, streams, group);
+    return group < 0 ? group : spawn(program, arguments, apus_environment(), streams, group);
 }
 
 #endif

@@ -3,8 +3,9 @@
 // poll reports a socket for as long as it is ready. For APUS_CHANGES_ONLY, a direction is muted once it is reported,
 // until apus_poller_watch_again.
 //
-// A hang-up or an error is reported as every direction that is watched, and the next read or write finds out which
-// it was. macOS sets POLLHUP when the peer merely stops sending, even if bytes are unread and responses are owed.
+// A connection that was reset must be reported as broken, because its unread requests are no longer wanted. poll's flags
+// cannot tell: macOS sets POLLHUP also when the peer merely stops sending, and sets nothing for a muted socket. So
+// the poller asks whether the socket still has a peer: after a hang-up, and at each wait while reading is muted.
 //
 // Invariants: `polled[i]` and `watches[i]` describe one descriptor, and `place_of` leads from it to i. Place 0 is the
 // wake-up pipe. A descriptor whose directions are all muted is negative in `polled`, so that poll ignores it.
@@ -19,9 +20,12 @@
 // OPEN_MAX of macOS, whose poll takes no more. Its setrlimit may refuse more, too.
 const long apus_most_descriptors = 10240;
 
+// The longest wait while a connection's reading is muted.
+enum { RESET_CHECK_MILLISECONDS = 100 };
+
 struct watch {
     int descriptor;
-    _Bool is_for_changes;
+    _Bool is_for_changes, is_for_reading;
     uint64_t tag;
 };
 
@@ -47,7 +51,7 @@ static void set_directions(struct apus_poller *poller, int place, short wanted) 
 }
 
 static void set_watch(struct apus_poller *poller, int place, int descriptor, uint32_t readiness, uint64_t tag) {
-    poller->watches[place] = (struct watch){descriptor, (readiness & APUS_CHANGES_ONLY) != 0, tag};
+    poller->watches[place] = (struct watch){descriptor, readiness & APUS_CHANGES_ONLY, readiness & APUS_READABLE, tag};
     set_directions(poller, place, directions(readiness));
 }
 
@@ -134,25 +138,45 @@ void apus_poller_will_close(struct apus_poller *poller, int socket) { apus_polle
 
 // MARK: Waiting
 
-static struct apus_event take_event(struct apus_poller *poller, int place) {
+static _Bool is_reading_muted(const struct apus_poller *poller, int place) {
+    return poller->watches[place].is_for_reading && !(poller->polled[place].events & POLLIN);
+}
+
+static _Bool has_peer(int socket) {
+    struct sockaddr_storage peer;
+    if (getpeername(socket, (struct sockaddr *)&peer, &(socklen_t){sizeof peer}) == 0) return 1;
+    // macOS gives EINVAL when both directions are closed.
+    return errno != ENOTCONN && errno != EINVAL;
+}
+
+// What the socket is ready for, if anything. After a hang-up that is every watched direction, so that the next read or
+// write finds out more.
+static uint32_t take_readiness(struct apus_poller *poller, int place) {
     struct pollfd polled = poller->polled[place];
-    short ready = polled.revents & (POLLHUP | POLLERR | POLLNVAL) ? polled.events : polled.revents & polled.events;
-    if (poller->watches[place].is_for_changes) set_directions(poller, place, polled.events & ~ready);
+    _Bool has_hung_up = polled.revents & (POLLHUP | POLLERR | POLLNVAL);
+    short ready = has_hung_up ? polled.events : polled.revents & polled.events;
     uint32_t readiness = (ready & POLLIN ? APUS_READABLE : 0) | (ready & POLLOUT ? APUS_WRITABLE : 0);
-    return (struct apus_event){poller->watches[place].tag, readiness};
+    if (!poller->watches[place].is_for_changes) return readiness;
+    if ((has_hung_up || is_reading_muted(poller, place)) && !has_peer(poller->watches[place].descriptor))
+        readiness |= APUS_BROKEN;
+    set_directions(poller, place, polled.events & ~ready);
+    return readiness;
 }
 
 int apus_poller_wait(struct apus_poller *poller, int milliseconds) {
-    int ready = CHECKED(poll(poller->polled, (nfds_t)poller->count, milliseconds));
+    for (int place = 1; place < poller->count && (milliseconds < 0 || milliseconds > RESET_CHECK_MILLISECONDS); place++)
+        if (is_reading_muted(poller, place)) milliseconds = RESET_CHECK_MILLISECONDS;
+    int result = CHECKED(poll(poller->polled, (nfds_t)poller->count, milliseconds));
     // EAGAIN and ENOMEM say that the kernel is short of memory for the moment.
-    if (ready <= 0) return ready == -EINTR || ready == -EAGAIN || ready == -ENOMEM ? 0 : ready;
+    if (result < 0) return result == -EINTR || result == -EAGAIN || result == -ENOMEM ? 0 : result;
     // Bytes that are left wake the next wait.
     char wakeups[64];
     if (poller->polled[0].revents) apus_read(poller->wakeup[0], wakeups, sizeof wakeups);
     int count = 0, place = poller->first;
     for (int step = 0; step < poller->count && count < EVENTS_AT_ONCE; step++, place++) {
         if (place >= poller->count) place = 0;
-        if (poller->polled[place].revents) poller->events[count++] = take_event(poller, place);
+        uint32_t readiness = take_readiness(poller, place);
+        if (readiness) poller->events[count++] = (struct apus_event){poller->watches[place].tag, readiness};
     }
     poller->first = place;
     return count;

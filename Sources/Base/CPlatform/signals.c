@@ -35,6 +35,9 @@ static sigset_t stop_signals(void) {
 void apus_catch_stop_signals(void) {
     sigset_t set = stop_signals();
     pthread_sigmask(SIG_BLOCK, &set, NULL);
+    // macOS discards an ignored signal even while it is blocked, and a script's background job ignores SIGINT.
+    if (apus_is_ignored(SIGINT)) signal(SIGINT, SIG_DFL);
+    if (apus_is_ignored(SIGTERM)) signal(SIGTERM, SIG_DFL);
 }
 
 void apus_wait_for_stop(void) {

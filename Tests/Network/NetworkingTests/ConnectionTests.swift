@@ -232,6 +232,41 @@ struct ConnectionTests {
         #expect(client.sawReset() == isAsked)
     }
 
+    @Test("the unread requests of a connection that was reset are dropped")
+    func resetWithUnreadRequest() throws {
+        let (frames, gate) = (Inbox<[UInt8]>(), WakeUp())
+        let fixture = try Fixture(onFrame: { frame, _ in
+            frames.add(frame.array)
+            if frame.array == [1] { gate.sleep() }
+        })
+        let client = try fixture.connect()
+        try client.write(framed([1]))
+        #expect(try frames.next() == [1])
+        try client.write(framed([2]))
+        client.reset()
+        gate.wake()
+        #expect(fixture.ends.tally.wait())
+        frames.add([])
+        #expect(try frames.next() == [])
+    }
+
+    @Test("a muted connection is closed when its peer resets it")
+    func resetWhileMuted() throws {
+        let muted = Tally()
+        let fixture = try Fixture(onFrame: { _, connection in
+            connection.mute()
+            muted.add()
+        })
+        let client = try fixture.connect()
+        try client.write(framed([1]))
+        #expect(muted.wait())
+        try client.write(framed([2]))
+        fixture.settle()
+        client.reset()
+        #expect(fixture.ends.tally.wait())
+        #expect(fixture.ends.reasons == ["connection failed: Connection reset by peer"])
+    }
+
     @Test("an idle connection is closed, one that is owed a reply is not")
     func idle() throws {
         let fixture = try Fixture(

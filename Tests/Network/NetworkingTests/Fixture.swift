@@ -189,6 +189,13 @@ final class RawClient {
         descriptor = -1
     }
 
+    func reset() {
+        var none = linger(l_onoff: 1, l_linger: 0)
+        unsafe setsockopt(
+            descriptor, SOL_SOCKET, SO_LINGER, &none, socklen_t(MemoryLayout<linger>.size))
+        close()
+    }
+
     func endSending() { shutdown(descriptor, CInt(SHUT_WR)) }
 
     func write(_ bytes: [UInt8]) throws {

@@ -5,7 +5,7 @@ internal import Synchronization
 ///
 /// Callable from any thread. `shutdown` must be called before the last reference goes.
 package final class EventLoopGroup: Network {
-    private let epollLoops: [SocketLoop]
+    private let socketLoops: [SocketLoop]
     private let threads: Mutex<[PosixThread]>
     private let listeners = Mutex<[SocketListener]>([])
     private let nextConnectionID = Atomic<UInt64>(1)
@@ -46,7 +46,7 @@ package final class EventLoopGroup: Network {
             for thread in threads { thread.join() }
             throw error
         }
-        epollLoops = loops
+        socketLoops = loops
         self.threads = Mutex(threads)
     }
 
@@ -58,19 +58,19 @@ package final class EventLoopGroup: Network {
         }
     }
 
-    package var loops: [any EventLoop] { epollLoops }
+    package var loops: [any EventLoop] { socketLoops }
 
     /// Accepted connections that are open.
     package var connectionCount: Int { limits.count }
 
     /// How often the loops have woken in all.
-    package var turnCount: Int { epollLoops.reduce(0) { $0 + $1.turnCount } }
+    package var turnCount: Int { socketLoops.reduce(0) { $0 + $1.turnCount } }
 
     package func bind(
         to endpoint: Endpoint, name: String, options: ListenerOptions
     ) throws(NetworkError) -> any Listener {
         let (descriptor, address) = try Self.bindSocket(to: endpoint, options)
-        let home = listeners.withLock { epollLoops[$0.count % epollLoops.count] }
+        let home = listeners.withLock { socketLoops[$0.count % socketLoops.count] }
         let descriptors = DescriptorBudget(
             limit: world.files.descriptorLimit, isForNodes: options.isForNodes)
         let places =
@@ -80,8 +80,8 @@ package final class EventLoopGroup: Network {
             name: name, endpoint: Endpoint(host: endpoint.host, port: address.endpoint.port),
             descriptor: descriptor, loop: home, limits: limits, options: options,
             descriptors: descriptors, places: places,
-            makeRoom: { [epollLoops] in
-                for loop in epollLoops { loop.execute { loop.closeIdlest(of: name) } }
+            makeRoom: { [socketLoops] in
+                for loop in socketLoops { loop.execute { loop.closeIdlest(of: name) } }
             },
             accepted: { [weak self] descriptor, peer, trial, makeHandler in
                 self?.adopt(descriptor, peer, name, options, places, trial, makeHandler)
@@ -109,7 +109,7 @@ package final class EventLoopGroup: Network {
         _ places: NodePlaces?, _ trial: String?, _ makeHandler: @escaping HandlerFactory
     ) {
         let id = nextConnectionID.add(1, ordering: .relaxed).oldValue
-        let loop = epollLoops[Int(id % UInt64(epollLoops.count))]
+        let loop = socketLoops[Int(id % UInt64(socketLoops.count))]
         let (limits, memory) = (limits, options.isUnlimited ? nil : frameMemory)
         loop.execute {
             let connection = SocketConnection(
@@ -125,7 +125,7 @@ package final class EventLoopGroup: Network {
         timeoutMilliseconds: Int64, makeHandler: @escaping HandlerFactory,
         failed: @escaping @Sendable (NetworkError) -> Void
     ) {
-        guard let home = epollLoops.first(where: { $0 === loop }) else {
+        guard let home = socketLoops.first(where: { $0 === loop }) else {
             preconditionFailure("a connection on a loop of another network")
         }
         let id = nextConnectionID.add(1, ordering: .relaxed).oldValue
@@ -138,7 +138,7 @@ package final class EventLoopGroup: Network {
     }
 
     package func closeConnections(of listeners: Set<String>, _ reason: String) {
-        for loop in epollLoops {
+        for loop in socketLoops {
             loop.execute {
                 for connection in loop.connections where listeners.contains(connection.listenerName)
                 {
@@ -149,10 +149,10 @@ package final class EventLoopGroup: Network {
     }
 
     package func shutdown(drainMilliseconds: Int64) {
-        precondition(!epollLoops.contains { $0.isCurrent }, "a loop cannot wait for its own end")
+        precondition(!socketLoops.contains { $0.isCurrent }, "a loop cannot wait for its own end")
         for listener in listeners.withLock({ $0 }) { listener.close() }
         let deadline = world.clock.monotonic().adding(milliseconds: drainMilliseconds)
-        for loop in epollLoops { loop.execute { loop.drain(until: deadline) } }
+        for loop in socketLoops { loop.execute { loop.drain(until: deadline) } }
         let threads = threads.withLock { threads in
             defer { threads = [] }
             return threads
@@ -165,7 +165,7 @@ package final class EventLoopGroup: Network {
     }
 
     package func wait(for begin: (@escaping @Sendable () -> Void) -> Void) -> Bool {
-        precondition(!epollLoops.contains { $0.isCurrent }, "a loop cannot wait")
+        precondition(!socketLoops.contains { $0.isCurrent }, "a loop cannot wait")
         let wakeUp = WakeUp()
         begin { wakeUp.wake() }
         wakeUp.sleep()

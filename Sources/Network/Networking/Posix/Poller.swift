@@ -9,7 +9,7 @@ struct Readiness: OptionSet {
     /// The peer sends no more. A poller that does not say so reports `readable` again instead.
     static let peerEnded = Readiness(rawValue: APUS_PEER_ENDED)
     static let writable = Readiness(rawValue: APUS_WRITABLE)
-    /// The connection is over in both directions. A poller may leave that to the next read or write.
+    /// The connection is over in both directions.
     static let broken = Readiness(rawValue: APUS_BROKEN)
     /// Reports changes only. Whoever asks for it reads or writes until that would block, and then calls
     /// `Poller.watchAgain`.

@@ -156,6 +156,7 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
             }
         }
         handler = makeHandler(self)
+        if isClosed { return }
         switch home.register(self, descriptor, [.readable, .writable, .changesOnly]) {
         case .success(let registration):
             self.registration = registration

@@ -4,8 +4,8 @@ internal import Synchronization
 
 /// A listening socket on one loop. Connections within the limits are passed on; others are closed,
 /// or passed on for a trial (`NodePlaces`).
-/// Before `listen` the system refuses connections. From then until `accept` it keeps as many as its
-/// backlog holds.
+/// Before `listen` Linux refuses connections, and macOS ignores them. From then until `accept` the system
+/// keeps as many as its backlog holds.
 ///
 /// `@unchecked Sendable`: variables are touched on `home`'s thread only; the rest is constant or
 /// behind a lock.
