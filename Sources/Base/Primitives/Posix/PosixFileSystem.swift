@@ -42,6 +42,9 @@ extension FileError {
 }
 
 /// The machine's own files.
+///
+/// A Mac's Finder leaves `.DS_Store` in any directory that it shows, also in one that a container has mounted. That
+/// file is not listed, and does not keep an otherwise empty directory from being removed.
 public struct PosixFileSystem: FileSystem {
     public init() {}
 
@@ -91,7 +94,7 @@ public struct PosixFileSystem: FileSystem {
             try FileError.check(unsafe apus_next_name(listing, &next), "list", path)
             guard let next = unsafe next else { return names.sorted() }
             let name = unsafe String(cString: next)
-            if name != ".", name != ".." { names.append(name) }
+            if name != ".", name != "..", name != ".DS_Store" { names.append(name) }
         }
     }
 
@@ -125,7 +128,13 @@ public struct PosixFileSystem: FileSystem {
     }
 
     public func removeDirectory(_ path: String) throws(FileError) {
-        try FileError.check(unsafe apus_remove_directory(path), "remove directory", path)
+        var result = unsafe apus_remove_directory(path)
+        if result == -ENOTEMPTY, (try? list(path)) == [],
+            unsafe apus_remove(path + "/.DS_Store") == 0
+        {
+            result = unsafe apus_remove_directory(path)
+        }
+        try FileError.check(result, "remove directory", path)
     }
 
     /// Removes a directory with all that is in it, as far as that goes. What a link points to stays.
