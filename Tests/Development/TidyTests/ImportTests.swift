@@ -16,7 +16,8 @@ struct ImportTests {
 
     @Test("Package.swift names what each module imports, and nothing else")
     func declared() {
-        for module in graph.modules {
+        // The modules in C have no imports to compare.
+        for module in graph.modules where SourceTree.modules.contains(module.name) {
             let imported = imports(of: module.name).subtracting(
                 Self.toolchain.union(["Foundation"]))
             #expect(imported == module.imports, "the imports of \(module.folder)")

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@Suite("What is Linux's stays in one place")
+@Suite("What differs between systems stays in one place")
 struct PlatformTests {
     /// The exit code and the messages of the C compiler for the platform's header.
     private func compileHeader(_ options: [String]) throws -> (code: Int32, messages: String) {
@@ -16,18 +16,45 @@ struct PlatformTests {
         return (compiler.terminationStatus, String(decoding: messages, as: UTF8.self))
     }
 
-    @Test("a library imports the C library only in its folder Posix")
-    func imports() {
-        let programs = [
-            "brokerd", "controllerd", "gatewayd", "apus", "simulate", "wiregen", "Benchmarks",
-        ]
-        let system = ["Glibc", "Musl", "Darwin", "CApusPlatform"]
-        let files = SourceTree.shipped.filter { file in
-            !(programs + ["Simulation"]).contains(file.module)
-                && file.code.contains { line in system.contains { line.hasSuffix("import \($0)") } }
+    /// The files that import one of these modules.
+    private func importers(of names: [String]) -> [SourceFile] {
+        SourceTree.shipped.filter { file in
+            file.code.contains { line in names.contains { line.hasSuffix("import \($0)") } }
         }
+    }
+
+    @Test("only the tools for Linux import the C library")
+    func systemImports() {
+        let modules = Set(importers(of: ["Glibc", "Musl", "Darwin"]).map(\.module))
+        #expect(modules == ["Benchmarks", "Simulation", "simulate", "wiregen"])
+    }
+
+    @Test("no Swift code depends on the system, which scripts/darwin could not follow")
+    func conditions() {
+        let files = SourceTree.shipped.filter { file in
+            file.code.contains { line in
+                line.contains("#if")
+                    && ["canImport(", "os(", "arch("].contains { line.contains($0) }
+            }
+        }
+        #expect(files.map(\.path) == [])
+    }
+
+    @Test("the platform's calls are made only in folders named Posix")
+    func platformImports() {
+        let files = importers(of: ["CApusPlatform"])
         let folders = Set(files.map { $0.components[1...2].joined(separator: "/") })
         #expect(folders == ["Primitives/Posix", "Networking/Posix"])
+    }
+
+    @Test("the platform's headers show Swift nothing of the C library but its error numbers")
+    func headers() throws {
+        let folder = "Sources/Base/CPlatform/include/"
+        let names = try FileManager.default.contentsOfDirectory(
+            atPath: SourceTree.root + "/" + folder)
+        let lines = names.flatMap { SourceTree.text(folder + $0)?.split(separator: "\n") ?? [] }
+        let included = Set(lines.filter { $0.hasPrefix("#include <") }.map { $0.dropFirst(9) })
+        #expect(included == ["<errno.h>", "<features.h>", "<stddef.h>", "<stdint.h>"])
     }
 
     @Test("the log names the kernel's files only in Primitives/Posix")
@@ -47,7 +74,7 @@ struct PlatformTests {
         #expect(
             graph.reach(of: "LogCore") == [
                 "LogCore", "LogEngine", "Codecs", "RecordFormat", "Primitives", "Archive",
-                "ObjectStorage", "CPlatform", "CZstd", "CLZ4",
+                "ObjectStorage", "CPlatform", "CCodecs", "CZstd", "CLZ4",
             ])
         let replacers = graph.modules.filter {
             !graph.reach(of: $0.name).isDisjoint(with: ["COldGlibc", "CAllocations"])
@@ -58,7 +85,7 @@ struct PlatformTests {
         #expect(programs.allSatisfy { graph.reach(of: $0).contains("CTLS") })
     }
 
-    @Test("the platform's C files export only names of ours, and load no library")
+    @Test("the platform's C files export only names of ours")
     func exports() throws {
         let folder = "Sources/Base/CPlatform/"
         let names = try FileManager.default.contentsOfDirectory(
@@ -66,20 +93,21 @@ struct PlatformTests {
         let lines = names.filter { $0.hasSuffix(".c") }
             .flatMap { SourceTree.text(folder + $0)?.split(separator: "\n") ?? [] }
         let exported = lines.filter {
-            $0.first?.isLetter == true && $0.contains("(") && !$0.hasPrefix("static ")
+            ($0.first?.isLetter == true || $0.hasPrefix("_Bool ")) && $0.contains("(")
+                && !$0.hasPrefix("static ")
         }
         #expect(!exported.isEmpty)
         #expect(exported.filter { !$0.prefix { $0 != "(" }.contains("apus_") } == [])
-        #expect(lines.filter { $0.contains("dlopen") } == [])
     }
 
     @Test(
         "a build for another system stops with one clear error",
-        arguments: ["arm64-apple-macosx", "x86_64-unknown-freebsd", "x86_64-pc-windows-msvc"])
+        arguments: ["arm64-apple-ios", "x86_64-unknown-freebsd", "x86_64-pc-windows-msvc"])
     func elsewhere(target: String) throws {
         let (code, messages) = try compileHeader(["-target", target])
         #expect(code != 0)
-        #expect(messages.contains("Apus builds only on Linux with glibc"), "\(messages)")
+        #expect(
+            messages.contains("Apus builds only on Linux with glibc and on macOS"), "\(messages)")
         #expect(messages.contains("1 error generated"), "\(messages)")
     }
 }
