@@ -99,6 +99,8 @@ final class NodeThread: Sendable {
         _ settings: [String: String], _ log: MessageLog, started: (Identity) -> Void
     ) throws(NodeError) -> Bool {
         let configuration = try Self.load(settings, log)
+        // A Mac starts a program with 256, which is too few for several nodes.
+        if PosixFileSystem().descriptorLimit <= 256 { PosixProcess.raiseDescriptorLimit() }
         let node: any RunningNode
         do throws(StartError) {
             node = try NodeLauncher(configuration).start(
