@@ -18,19 +18,17 @@ from programs import DEADLINE, Broker, Place, apus, main, wait_until
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
 
 
-def waits_with_epoll(broker: Broker) -> bool:
-    descriptors = Path(f"/proc/{broker.process.pid}/fd")
-    return any("eventpoll" in os.path.realpath(link) for link in descriptors.iterdir())
-
-
 class BothPaths(unittest.TestCase):
+    def test_only_linux_programs_use_epoll(self) -> None:
+        uses = [b"epoll_create1" in (folder / "brokerd").read_bytes() for folder in (LINUX, Place.programs)]
+        self.assertEqual(uses, [True, False])
+
     def test_each_opens_what_the_other_left(self) -> None:
         data, values = Place.work / "shared", []
         # Each path finds the other's data once after a kill, and once after a clean stop.
         for turn, end in enumerate([Broker.kill, Broker.kill, Broker.stop, Broker.stop, Broker.stop]):
             is_linux = turn % 2 == 0
             broker = Broker(data, programs=LINUX if is_linux else Place.programs)
-            self.assertEqual(waits_with_epoll(broker), is_linux)
             if turn == 0:
                 broker.succeeds("topic", "create", "orders", "--config", "flush.messages=1")
             self.assertEqual(broker.read("orders"), values)

@@ -54,6 +54,7 @@ static _Bool is_taken(in_addr_t host, in_port_t port) {
         .sin_len = sizeof address, .sin_family = AF_INET, .sin_port = port, .sin_addr = {htonl(host)}};
     int probe = socket(AF_INET, SOCK_STREAM, 0);
     if (probe < 0) return 0;
+    fcntl(probe, F_SETFD, FD_CLOEXEC);
     apus_set_option(probe, APUS_OPTION_REUSE_ADDRESS, 1);
     int result = CHECKED(bind(probe, (struct sockaddr *)&address, sizeof address));
     close(probe);

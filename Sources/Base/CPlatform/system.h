@@ -57,7 +57,7 @@ _Bool apus_counts_as_cached(int descriptor, long position, long bytes, long page
 // Keeps writes to the socket from raising SIGPIPE, where MSG_NOSIGNAL cannot be relied on for that.
 int apus_silence_socket(int socket);
 
-// Whether binding the address would succeed, although another socket has its port and would get the same clients.
+// Whether binding the address would succeed, although another socket has its port and would get the same IPv4 clients.
 _Bool apus_would_share_port(const struct apus_address *address);
 
 // MARK: From signals.c
