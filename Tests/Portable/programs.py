@@ -2,7 +2,6 @@
 
 import os
 import re
-import resource
 import socket
 import struct
 import subprocess
@@ -69,17 +68,14 @@ class Broker:
         self, data: Path, hidden: bool = False, cleans: bool = True, programs: Path | None = None,
         descriptors: int | None = None,
     ) -> None:
-        def limit() -> None:
-            if descriptors:
-                resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))
-
+        limit = ["prlimit", f"--nofile={descriptors}"] if descriptors else []
         settings = SETTINGS | {"log.dirs": str(data), "log.cleaner.enable": str(cleans).lower()}
         overrides = [part for pair in settings.items() for part in ("--override", "=".join(pair))]
         self.log_file = data.with_suffix(".stderr")
         with self.log_file.open("wb") as log:
             self.process = subprocess.Popen(
-                [(programs or Place.programs) / "brokerd", *overrides], cwd=Place.work, text=True,
-                env=environment(hidden), stdout=subprocess.PIPE, stderr=log, preexec_fn=limit)
+                [*limit, (programs or Place.programs) / "brokerd", *overrides], cwd=Place.work, text=True,
+                env=environment(hidden), stdout=subprocess.PIPE, stderr=log)
         unittest.addModuleCleanup(self.kill)
         assert self.process.stdout
         with self.process.stdout as output:

@@ -23,7 +23,7 @@ import unittest
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import NamedTuple
+from typing import ClassVar, NamedTuple
 
 DEADLINE = 60  # Seconds; it only catches hangs.
 # Dispatch looks its threads up in /proc, and traps if that belongs to another pid namespace.
@@ -39,7 +39,7 @@ class Volume:
     """
 
     WRITE_BYTES = 1 << 17
-    WITHOUT_REPLY = {2, 36, 42}  # FORGET, INTERRUPT, BATCH_FORGET
+    WITHOUT_REPLY: ClassVar = {2, 36, 42}  # FORGET, INTERRUPT, BATCH_FORGET
 
     def __init__(self, folder: Path) -> None:
         # These stay open, so that no inode number is used twice.
@@ -174,7 +174,7 @@ def mounted(folder: Path, point: Path) -> Iterator[None]:
                 limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
                 resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
                 Volume(folder).serve(device.fileno())
-            except Exception:
+            except Exception:  # noqa: BLE001 (the child must never return into the tests)
                 traceback.print_exc()
             finally:
                 os._exit(1)
