@@ -7,6 +7,14 @@ extension Kafka {
     static func reading(
         _ cluster: Cluster, committed: Bool, _ body: (Kafka) async throws -> ExitCode
     ) async throws -> ExitCode {
+        do { return try await body(reader(cluster, committed: committed)) } catch let error
+            as KafkaError
+        {
+            throw error.underlying
+        }
+    }
+
+    static func reader(_ cluster: Cluster, committed: Bool) -> Kafka {
         let timeout = Duration.milliseconds(
             cluster.deadline.milliseconds(since: cluster.clock.monotonic()))
         var settings = KafkaSettings("")
@@ -16,11 +24,7 @@ extension Kafka {
         settings.consumer.failsOnMissingTopic = true
         settings.consumer.fetchMaxWait = .milliseconds(250)
         settings.consumer.maxDecompressedBytes = 1 << 30
-        do { return try await body(Kafka(cluster, settings: settings)) } catch let error
-            as KafkaError
-        {
-            throw error.underlying
-        }
+        return Kafka(cluster, settings: settings)
     }
 }
 

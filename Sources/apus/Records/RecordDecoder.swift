@@ -66,16 +66,9 @@ final class RecordDecoder {
         guard let bytes, let frame = SchemaFrame(bytes, header: header) else {
             return (bytes, .untouched)
         }
-        switch try await registry.schema(frame.identifier) {
+        switch try await registry.json(of: frame, unions: unions) {
+        case .success(let decoded): return (Bytes(decoded.json), .decoded(frame.identifier))
         case .failure(let error): return (bytes, .failed("\(error)"))
-        case .success(let schema):
-            var budget = SchemaBudget()
-            do {
-                let json = try schema.decode(frame, unions: unions, budget: &budget)
-                return (Bytes(json), .decoded(frame.identifier))
-            } catch {
-                return (bytes, .failed("it does not fit \(frame.identifier): \(error)"))
-            }
         }
     }
 }

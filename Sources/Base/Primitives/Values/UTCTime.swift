@@ -6,8 +6,9 @@ package enum UTCTime {
         let (days, inDay) = time.rawValue.floorDivided(by: millisecondsInDay)
         let (year, month, day) = date(days)
         func padded(_ number: Int64, _ width: Int) -> String {
-            let digits = String(number)
-            return String(repeating: "0", count: max(width - digits.count, 0)) + digits
+            let digits = String(number.magnitude)
+            return (number < 0 ? "-" : "")
+                + String(repeating: "0", count: max(width - digits.count, 0)) + digits
         }
         return "\(padded(year, 4))-\(padded(month, 2))-\(padded(day, 2))T"
             + "\(padded(inDay / 3_600_000, 2)):\(padded(inDay / 60_000 % 60, 2)):"
@@ -68,7 +69,8 @@ package enum UTCTime {
     private static let daysInCycle: Int64 = 146_097
     private static let daysBefore1970: Int64 = 719_468
 
-    private static func days(_ year: Int64, _ month: Int64, _ day: Int64) -> Int64 {
+    /// Days since 1970.
+    package static func days(_ year: Int64, _ month: Int64, _ day: Int64) -> Int64 {
         let year = month <= 2 ? year - 1 : year
         let (cycle, inCycle) = year.floorDivided(by: 400)
         let dayOfYear = (153 * ((month + 9) % 12) + 2) / 5 + day - 1
@@ -76,7 +78,7 @@ package enum UTCTime {
         return cycle * daysInCycle + dayOfCycle - daysBefore1970
     }
 
-    private static func date(_ days: Int64) -> (year: Int64, month: Int64, day: Int64) {
+    package static func date(_ days: Int64) -> (year: Int64, month: Int64, day: Int64) {
         let (cycle, dayOfCycle) = (days + daysBefore1970).floorDivided(by: daysInCycle)
         let inCycle =
             (dayOfCycle - dayOfCycle / 1460 + dayOfCycle / 36_524 - dayOfCycle / 146_096) / 365
@@ -90,7 +92,7 @@ package enum UTCTime {
 
 extension Int64 {
     /// Quotient and remainder with the remainder never below zero.
-    fileprivate func floorDivided(by divisor: Int64) -> (quotient: Int64, remainder: Int64) {
+    package func floorDivided(by divisor: Int64) -> (quotient: Int64, remainder: Int64) {
         let (quotient, remainder) = quotientAndRemainder(dividingBy: divisor)
         return remainder < 0 ? (quotient - 1, remainder + divisor) : (quotient, remainder)
     }

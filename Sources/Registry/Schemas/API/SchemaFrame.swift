@@ -23,7 +23,7 @@ package enum SchemaIdentifier: Sendable, Hashable, CustomStringConvertible {
 }
 
 /// A key or value that seems to name a schema. A small integer also starts with byte 0, so only a
-/// successful `ParsedSchema.decode(_:unions:budget:)` shows that it does.
+/// successful `ParsedSchema.decode(_:unions:isForQueries:budget:)` shows that it does.
 ///
 /// The identifier comes before the data, or in a header. Protobuf's message path follows it.
 package struct SchemaFrame: Sendable {
@@ -101,10 +101,12 @@ extension ParsedSchema {
 
     /// The data of a frame that names this schema, as compact JSON in UTF-8.
     package func decode(
-        _ frame: SchemaFrame, unions: UnionStyle = .bare, budget: inout SchemaBudget
+        _ frame: SchemaFrame, unions: UnionStyle = .bare, isForQueries: Bool = false,
+        budget: inout SchemaBudget
     ) throws(SchemaError) -> [UInt8] {
         let (message, data) = try frame.contents(for: type)
-        let options = DataOptions(message: message, unions: unions)
+        var options = DataOptions(message: message, unions: unions)
+        options.isForQueries = isForQueries
         return try decode(data, options: options, budget: &budget)
     }
 }

@@ -59,7 +59,7 @@ package struct AvroSchema: SchemaFormat {
         let value = try reader.whole { reader throws(SchemaError) in
             try reader.value(of: root, depth: 0)
         }
-        var output = AvroToJSON(self, options.unions, limit: budget.limits.outputBytes)
+        var output = AvroToJSON(self, options, limit: budget.limits.outputBytes)
         try output.write(value, of: root)
         return output.finish()
     }

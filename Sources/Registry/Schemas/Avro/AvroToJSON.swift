@@ -37,13 +37,15 @@ enum JSONSort {
 struct AvroToJSON: ~Copyable {
     private let schema: AvroSchema
     private let style: UnionStyle
+    private let isForQueries: Bool
     private let limit: Int
     private var output = JSONWriter()
     /// For each union that has been met, how many of its branches are of each sort.
     private var sorts: [ObjectIdentifier: [JSONSort: Int]] = [:]
 
-    init(_ schema: AvroSchema, _ style: UnionStyle, limit: Int) {
-        (self.schema, self.style, self.limit) = (schema, style, limit)
+    init(_ schema: AvroSchema, _ options: DataOptions, limit: Int) {
+        (self.schema, self.limit) = (schema, limit)
+        (style, isForQueries) = (options.unions, options.isForQueries)
     }
 
     consuming func finish() -> [UInt8] { output.finish().array }
@@ -70,7 +72,9 @@ struct AvroToJSON: ~Copyable {
                 try write(values[position], of: type.parts.fields[position].type)
             }
             output.endObject()
-        default: output.write(scalar(value, of: type))
+        default:
+            output.write(
+                (isForQueries ? Self.computable(value, of: type) : nil) ?? scalar(value, of: type))
         }
         if isWrapped { output.endObject() }
         guard output.count <= limit else {
@@ -93,7 +97,7 @@ struct AvroToJSON: ~Copyable {
     private mutating func needsLabel(_ value: AvroValue, of branch: AvroType, in union: AvroType)
         -> Bool
     {
-        if branch.kind == .null { return false }
+        if branch.kind == .null || isForQueries { return false }
         if style == .wrapped { return true }
         let id = ObjectIdentifier(union)
         let counts =
@@ -110,6 +114,28 @@ struct AvroToJSON: ~Copyable {
         case .float, .double, .bytes:
             return counts[.string] != nil && JSONSort(scalar(value, of: branch)) != JSONSort(branch)
         default: return false
+        }
+    }
+
+    /// nil for a value that a query takes as it is.
+    private static func computable(_ value: AvroValue, of type: AvroType) -> JSONValue? {
+        func inexact(_ text: String) -> JSONValue {
+            .number(text.contains { $0.isLetter } ? text : text + "e0")
+        }
+        func time(_ number: Int64, digits: Int) -> Substring {
+            let unit: Int64 = digits == 3 ? 1 : digits == 6 ? 1000 : 1_000_000
+            return UTCTime.text(Timestamp(number.floorDivided(by: unit).quotient)).dropLast()
+        }
+        switch (value, type.logical) {
+        case (.float(let number), _): return inexact(number.description)
+        case (.double(let number), _): return inexact(number.description)
+        case (.integer(let days), .date?):
+            return .string(String(time(Int64(days) &* 86_400_000, digits: 3).prefix { $0 != "T" }))
+        case (.integer(let number), .time(let digits)?):
+            return .string(String(time(Int64(number), digits: digits).suffix(12)))
+        case (.integer(let number), .timestamp(let digits, _)?):
+            return .string(String(time(Int64(number), digits: digits)))
+        default: return nil
         }
     }
 

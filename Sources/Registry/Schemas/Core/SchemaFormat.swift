@@ -14,6 +14,10 @@ package struct DataOptions: Sendable {
     /// The path of a Protobuf message in its file. Other formats ignore it.
     package var message: [Int32]
     package var unions: UnionStyle
+    /// Whether the JSON is to compute with, and need not be read back. Protobuf's fields then have their declared names
+    /// and their defaults, and 64-bit integers are numbers. Avro's unions have no labels, its times are ISO 8601, and
+    /// only its decimals have a point without an exponent. NaN and the infinities are bare words.
+    package var isForQueries = false
     /// Called for a value that is valid, but probably not what its author meant.
     package var warn: (@Sendable (String) -> Void)?
 

@@ -11,14 +11,18 @@ struct ProtobufDecoder: ~Copyable {
     static let unknownMember = "@unknown"
 
     private let types: ProtobufTypes
+    /// See `DataOptions`.
+    private let isForQueries: Bool
     private var budget: SchemaBudget
     private var output: JSONWriter
 
     static func json(
-        _ data: Bytes, as type: MessageLayout, _ types: ProtobufTypes, _ budget: inout SchemaBudget
+        _ data: Bytes, as type: MessageLayout, _ types: ProtobufTypes, isForQueries: Bool = false,
+        _ budget: inout SchemaBudget
     ) throws(SchemaError) -> [UInt8] {
         var decoder = ProtobufDecoder(
-            types: types, budget: budget, output: JSONWriter(limit: budget.limits.outputBytes))
+            types: types, isForQueries: isForQueries, budget: budget,
+            output: JSONWriter(limit: budget.limits.outputBytes))
         do {
             defer { budget = decoder.budget }
             try decoder.message([data], as: type, depth: 0)
@@ -47,6 +51,7 @@ struct ProtobufDecoder: ~Copyable {
     private mutating func members(_ contents: MessageContents, of type: MessageLayout, depth: Int)
         throws(SchemaError)
     {
+        if isForQueries { return try declaredMembers(contents, of: type, depth: depth) }
         for (field, values) in contents.fields {
             if field.omitsZero, values[0].bits == 0, values[0].bytes.isEmpty { continue }
             output.name(type.memberName(of: field))
@@ -57,6 +62,29 @@ struct ProtobufDecoder: ~Copyable {
         if contents.unknown.isEmpty { return }
         output.name(Self.unknownMember)
         output.write(base64: Bytes(contents.unknown))
+    }
+
+    /// Each field that the message declares. One that can be absent is null if it is.
+    private mutating func declaredMembers(
+        _ contents: MessageContents, of type: MessageLayout, depth: Int
+    )
+        throws(SchemaError)
+    {
+        let present = Dictionary(contents.fields.map { ($0.0.number, $0.1) }) { first, _ in first }
+        for field in type.fields {
+            try checkSize()
+            output.name(field.name)
+            guard
+                let values = present[field.number]
+                    ?? (field.omitsZero || field.isRepeated ? [] : nil)
+            else {
+                output.writeNull()
+                continue
+            }
+            do { try write(values, of: field, depth: depth) } catch {
+                throw error.within(field.name)
+            }
+        }
     }
 
     /// A whole field. Without values that is its default.
@@ -145,6 +173,12 @@ struct ProtobufDecoder: ~Copyable {
         case .string: guard output.write(utf8: wire?.bytes ?? .empty) else { throw Self.notText }
         case .bytes: output.write(base64: wire?.bytes ?? .empty)
         case .bool: output.write((wire?.bits ?? 0) != 0)
+        case _ where isForQueries:
+            let word = scalar.word(for: wire?.bits ?? 0)
+            let isInexact = scalar == .float || scalar == .double
+            output.write(
+                number: isInexact && !word.contains { $0 == "." || $0.isLetter }
+                    ? word + ".0" : word)
         // JavaScript would round these if they were numbers.
         case .int64, .uint64, .sint64, .fixed64, .sfixed64:
             output.write(scalar.word(for: wire?.bits ?? 0))

@@ -165,6 +165,8 @@ package final class ProtobufSchema: SchemaFormat {
     package func decode(_ data: Bytes, options: DataOptions, budget: inout SchemaBudget) throws
         -> [UInt8]
     {
-        try ProtobufDecoder.json(data, as: try message(at: options.message), types, &budget)
+        try ProtobufDecoder.json(
+            data, as: try message(at: options.message), types, isForQueries: options.isForQueries,
+            &budget)
     }
 }
