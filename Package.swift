@@ -227,6 +227,9 @@ let sources: [Target] = [
         "Events/EventsNode",
         ["Client", "Events", "EventsClient", "Metrics", "Primitives", "Server"]),
 
+    module("Query/SQL", ["JSONText", "Primitives"]),
+    module("Query/EventsSQL", ["Codecs", "Events", "LogCore", "Primitives", "SQL"]),
+
     program("brokerd", ["Daemon", "Primitives"]),
     program("controllerd", ["Daemon", "Primitives"]),
     program("gatewayd", ["Gateway", "Primitives"]),
@@ -234,8 +237,10 @@ let sources: [Target] = [
         "apus",
         [
             "Administration", "Arguments", "Balancing", "Client", "ClusterBackup", "Health",
-            "JSONText", "LogEngine", "LogInspection", "Metadata", "Networking", "ObjectStorage",
-            "Primitives", "RecordFormat", "S3", "SchemaClient", "Schemas", "Security", "Settings",
+            "JSONText", "LogCore", "LogEngine", "LogInspection", "Metadata", "Networking",
+            "ObjectStorage",
+            "Primitives", "RecordFormat", "S3", "SQL", "SchemaClient", "Schemas", "Security",
+            "Settings",
             "WireProtocol", "ZooKeeper",
         ]),
 
@@ -252,7 +257,7 @@ let sources: [Target] = [
         [
             "Archive", "Arguments", "Daemon", "Gateway", "HTTP", "JSONText", "LogCore", "LogEngine",
             "Metadata", "Networking", "ObjectStorage", "Primitives", "RecordFormat", "S3",
-            "Schemas", "Security", "Server", "Settings", "Simulation", "WireProtocol",
+            "SQL", "Schemas", "Security", "Server", "Settings", "Simulation", "WireProtocol",
         ]),
     tool("Development/wiregen", ["Arguments"]),
 ]
@@ -296,6 +301,7 @@ let testTargets: [Target] = [
     tests("Registry/GatewayHTTPTests", ["BrokerHarness", "Gateway"]),
     tests("Registry/GatewayTests", ["BrokerHarness", "Gateway"]),
     tests("Events/EventsTests", ["EventsNode", "LogShapes"]),
+    tests("Query/SQLTests", ["EventsSQL"]),
     tests("ApusTests", ["BrokerHarness", "LogShapes", "apus"]),
     tests(
         "Development/SimulationTests", ["LogInspection", "Simulation"],
@@ -341,6 +347,7 @@ let package = Package(
         .library(name: "ApusEvents", targets: ["ApusEvents"]),
         .library(name: "ApusEventsClient", targets: ["ApusEventsClient"]),
         .library(name: "ApusEventsNode", targets: ["ApusEventsNode"]),
+        .library(name: "ApusEventsSQL", targets: ["ApusEventsSQL"]),
         .executable(name: "brokerd", targets: ["brokerd"]),
         .executable(name: "controllerd", targets: ["controllerd"]),
         .executable(name: "gatewayd", targets: ["gatewayd"]),

@@ -20,6 +20,7 @@ enum Apus {
         let endsInOrder =
             ConsumeCommand.joinsGroup(arguments) || KafkaScripts.joinsGroup(arguments)
             || arguments.starts(with: ["broker", "decommission"])
+            || PosixProcess.readsFromTerminal && SQLCommand.prompts(arguments)
         let stop = endsInOrder ? StopRequest.bySignal() : StopRequest()
         Task.detached {
             var shell = Shell.ofProcess(stop)
@@ -47,7 +48,7 @@ enum Apus {
             ("cluster", ClusterStatus.self), ("produce", ProduceCommand.self),
             ("consume", ConsumeCommand.self), ("copy", CopyCommand.self),
             ("backup", BackupCommand.self), ("restore", RestoreCommand.self),
-            ("prune", PruneCommand.self),
+            ("prune", PruneCommand.self), ("sql", SQLCommand.self),
         ]
     }
 
@@ -122,6 +123,7 @@ enum Apus {
         Records, of Apus or of any Kafka
           produce TOPIC                    lines of standard input become records
           consume TOPIC...                 prints records, alone or in a group
+          sql [QUERY]                      asks topics a question, also of a store
           copy TOPIC [TARGET]              copies records, also to another cluster
           perf produce|consume TOPIC       measures rate and latency
         Topics and their clients

@@ -18,6 +18,8 @@ extension Shell {
         shell.output.usesEscapes =
             PosixProcess.writesToTerminal && variable("NO_COLOR") == nil
             && variable("TERM") != "dumb"
+        shell.showsProgress =
+            StandardErrorLog(minimum: .info).isWatched && variable("TERM") != "dumb"
         if PosixProcess.readsFromTerminal { shell.ask = PosixProcess.askTerminal }
         return shell
     }

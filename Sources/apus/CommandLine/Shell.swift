@@ -22,6 +22,8 @@ struct Shell {
     var profile: String?
     /// Asks the person at the terminal for one line; nil if standard input is no terminal.
     var ask: ((_ question: String, _ hidesAnswer: Bool) -> String?)?
+    /// Whether standard error is a terminal that can rewrite a line.
+    var showsProgress = false
     /// Whether a process holds a lock on a file.
     var isLocked: (_ path: String) -> Bool = { _ in false }
 

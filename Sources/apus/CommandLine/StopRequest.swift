@@ -5,10 +5,19 @@ internal import Synchronization
 /// From any thread.
 final class StopRequest: Sendable {
     private let made = Mutex(false)
+    private let isIdle = Atomic(false)
 
     var isMade: Bool { made.withLock { $0 } }
 
     func make() { made.withLock { $0 = true } }
+
+    /// For a prompt. An earlier request is forgotten, and a signal during `wait` ends the process.
+    func whileIdle<Value>(_ wait: () -> Value) -> Value {
+        made.withLock { $0 = false }
+        isIdle.store(true, ordering: .sequentiallyConsistent)
+        defer { isIdle.store(false, ordering: .sequentiallyConsistent) }
+        return wait()
+    }
 
     /// Made by SIGINT or SIGTERM. Called while the process has one thread. Another signal ends the
     /// process at once, as the first one would without this; but not within half a second, for `timeout` and
@@ -18,13 +27,17 @@ final class StopRequest: Sendable {
         let request = StopRequest()
         let waiter = BackgroundThreads()
         _ = waiter.submit(to: .maintenance) {
-            signals.wait()
-            request.make()
-            let first = PosixClock().monotonic()
-            repeat {
+            var first = PosixClock().monotonic()
+            while true {
                 signals.wait()
-            } while PosixClock().monotonic().milliseconds(since: first) < 500
-            PosixProcess.exit(130)
+                if request.isIdle.load(ordering: .sequentiallyConsistent) { PosixProcess.exit(130) }
+                if !request.isMade {
+                    first = PosixClock().monotonic()
+                    request.make()
+                } else if PosixClock().monotonic().milliseconds(since: first) >= 500 {
+                    PosixProcess.exit(130)
+                }
+            }
         }
         return request
     }

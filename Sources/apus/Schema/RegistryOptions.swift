@@ -29,6 +29,22 @@ struct RegistryOptions {
     }
 
     func connect(_ shell: Shell) throws(UsageError) -> SchemaRegistry {
+        guard let (url, _, properties) = try find(shell) else {
+            throw UsageError(
+                reason: "which schema registry? Add --registry URL, or set \(Self.setting)")
+        }
+        return try connect(to: url, properties)
+    }
+
+    /// For a command that may need no registry. One that nobody has named is not waited for.
+    func connectIfAny(_ shell: Shell) throws(UsageError) -> (SchemaRegistry, isNamed: Bool)? {
+        guard let (url, isNamed, properties) = try find(shell) else { return nil }
+        return (try connect(to: url, properties, timeout: isNamed ? nil : 1000), isNamed)
+    }
+
+    private func find(_ shell: Shell) throws(UsageError) -> (
+        url: String, isNamed: Bool, [String: String]
+    )? {
         let given = try ClientFile(file, shell)
         var (properties, cluster) = (given.settings, servers ?? given.servers)
         if cluster == nil, let text = shell.bootstrapServers {
@@ -45,11 +61,8 @@ struct RegistryOptions {
             if applies { (properties, cluster) = (profile.settings, cluster ?? own) }
         }
         let isLocal = BootstrapServers.local.includes(cluster ?? .local)
-        guard let url = named ?? properties[Self.setting] ?? (isLocal ? Self.local : nil) else {
-            throw UsageError(
-                reason: "which schema registry? Add --registry URL, or set \(Self.setting)")
-        }
-        return try connect(to: url, properties)
+        if let url = named ?? properties[Self.setting] { return (url, true, properties) }
+        return isLocal ? (Self.local, false, properties) : nil
     }
 
     /// The second registry of a command. It gets no login of the first.
@@ -58,13 +71,14 @@ struct RegistryOptions {
         try connect(to: url, ClientFile(file, shell).settings)
     }
 
-    private func connect(to url: String, _ properties: [String: String]) throws(UsageError)
+    private func connect(to url: String, _ properties: [String: String], timeout: Int64? = nil)
+        throws(UsageError)
         -> SchemaRegistry
     {
         do {
             var settings = try SchemaRegistrySettings(
                 properties: properties.merging([Self.setting: url]) { $1 })
-            settings.timeout = .milliseconds(timeout ?? 60_000)
+            settings.timeout = .milliseconds(timeout ?? self.timeout ?? 60_000)
             return try SchemaRegistry(settings)
         } catch {
             throw UsageError(reason: "\(error)")

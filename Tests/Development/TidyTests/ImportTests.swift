@@ -72,6 +72,8 @@ struct ImportTests {
             ("Client", ["LogEngine", "Metadata"]),
             ("Events", ["Client", "Server"]),
             ("EventsClient", ["Server"]),
+            ("EventsSQL", ["Client", "Networking"]),
+            ("brokerd", ["SQL"]),
             ("gatewayd", ["LogEngine", "Metadata"]),
             ("apus", ["Coordination", "Replication", "GroupsAndTransactions"]),
             ("Server", ["Client", "Daemon", "Arguments"]),

@@ -79,6 +79,7 @@ struct TidyTests {
                 && !["SchemaClient", "Administration", "ClusterBackup"].contains(file.module)
                 && file.path != "Sources/Base/Codecs/CodecPreparation.swift"
                 && file.path != "Sources/Base/Codecs/CodecError.swift"
+                && file.path != "Sources/Query/SQL/Running/SQLSession.swift"
                 // The gateway is a program on the client's API.
                 && (file.module != "Gateway" || file.components.contains("Machine"))
                 && !file.components.contains("Embedded")

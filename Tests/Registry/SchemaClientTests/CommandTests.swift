@@ -211,6 +211,30 @@ private final class Desk {
         await desk.close()
     }
 
+    @Test("a query sees Protobuf's defaults and numbers, and Avro's decimals and dates")
+    func queries() async throws {
+        let desk = try Desk()
+        _ = try await desk.addRegistry()
+        let proto =
+            "syntax = \"proto3\"; message M { int64 amount_cents = 1; optional bool paid = 2; }"
+        let avro = record(
+            "A", "amount {'type':'bytes','logicalType':'decimal','precision':30,'scale':2}",
+            "day {'type':'int','logicalType':'date'}")
+        await desk.expect([
+            ("schema register p \(try desk.file("p.proto", proto))", "0"),
+            ("schema register a \(try desk.file("a.avsc", avro))", "0"),
+        ])
+        _ = await desk.run(
+            "produce p --schema p", input: "{'amountCents':900}\n{'amountCents':10000}\n{}")
+        _ = await desk.run(
+            "produce a --schema a", input: "{'amount':0.10,'day':1}\n{'amount':0.20,'day':31}")
+        let script =
+            "SELECT MAX(amount_cents) a, MIN(amount_cents) b, COUNT(paid) c FROM p; SELECT SUM(amount) d, MAX(day) e FROM a"
+        #expect(
+            await desk.run("sql --csv", input: script) == "0 a,b,c 10000,0,0 d,e 0.30,1970-02-01")
+        await desk.close()
+    }
+
     @Test("records go in as JSON and come out as JSON, and those that do not fit are left alone")
     func records() async throws {
         let desk = try Desk()

@@ -20,5 +20,6 @@ struct FuzzTarget: Sendable {
     static let all: [FuzzTarget] =
         RecordTargets.all + MessageTargets.all + LogTargets.all + SecurityTargets.all
         + TextTargets.all + BucketTargets.all + RegistryTargets.all
-        + AvroTargets.all + SchemaLanguageTargets.all + ArchiveTargets.all + BrokerTargets.all
+        + AvroTargets.all + SchemaLanguageTargets.all + ArchiveTargets.all + SQLTargets.all
+        + BrokerTargets.all
 }

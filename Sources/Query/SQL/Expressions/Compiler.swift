@@ -1,0 +1,264 @@
+internal import ApusPrimitives
+
+/// Turns an expression into a tree of closures.
+///
+/// It knows operators and functions. What a column or an aggregate means depends on the clause, so `lookUp` is asked
+/// about each node first.
+struct Compiler {
+    let surroundings: Surroundings
+    /// Returns nil for a node that it leaves to the compiler.
+    let lookUp: (Expression) throws(SQLError) -> Evaluate?
+    /// Whether an expression is a record's or a window's time, which may be compared with a date in quotes.
+    let isRecordTime: (Expression) -> Bool
+    let innerMember: (Name, TextPlace) -> InnerMember
+
+    func compile(_ expression: Expression) throws(SQLError) -> Evaluate {
+        if let found = try lookUp(expression) { return found }
+        var operands: [Evaluate] = []
+        for operand in try withTimesAsNumbers(expression) { operands.append(try compile(operand)) }
+        return try combine(expression, operands)
+    }
+
+    private func withTimesAsNumbers(_ expression: Expression) throws(SQLError) -> [Expression] {
+        switch expression.kind {
+        case .comparison, .between, .isIn:
+            guard expression.operands.contains(where: isRecordTime) else {
+                return expression.operands
+            }
+            return try expression.operands.map { operand throws(SQLError) in
+                try Self.milliseconds(in: operand).map {
+                    Expression(literal: .integer($0), at: operand.place)
+                }
+                    ?? operand
+            }
+        default: return expression.operands
+        }
+    }
+
+    /// The time in a literal such as `'2024-05-01'` or `TIMESTAMP '2024-05-01'`; nil for another expression.
+    static func milliseconds(in expression: Expression) throws(SQLError) -> Int64? {
+        let isTyped = expression.kind == .cast(.timestamp) || expression.kind == .cast(.date)
+        guard let value = (isTyped ? expression.operands[0] : expression).literal,
+            value.double == nil, !value.isNull
+        else { return nil }
+        do throws(Failure) {
+            return try (expression.kind == .cast(.date) ? SQLType.date.cast(value) : value)
+                .instant()
+        } catch {
+            throw SQLError(error.reason, at: expression.place)
+        }
+    }
+
+    private func combine(_ expression: Expression, _ operands: [Evaluate]) throws(SQLError)
+        -> Evaluate
+    {
+        switch expression.kind {
+        case .literal(let value): return { _ in value }
+        case .column: throw SQLError("a column is not allowed here", at: expression.place)
+        case .and: return Self.decidedBy(false, operands)
+        case .or: return Self.decidedBy(true, operands)
+        case .negate: return Self.unary(operands) { value throws(Failure) in try value.negated() }
+        case .not:
+            return Self.unary(operands) { value throws(Failure) in
+                value.isNull ? .null : .boolean(try !value.isTrue())
+            }
+        case .isNull: return Self.unary(operands) { .boolean($0.isNull) }
+        case .cast(let type): return Self.unary(operands, type.cast)
+        case .member(let name):
+            return Self.unary(operands, innerMember(name, expression.place).value)
+        case .element:
+            return Self.binary(operands) { whole, index throws(Failure) in try whole.element(index)
+            }
+        case .isDistinct:
+            return Self.binary(operands) { left, right throws(Failure) in
+                .boolean(left.isNull || right.isNull ? left != right : try left.compare(right) != 0)
+            }
+        case .arithmetic(let arithmetic): return Self.binary(operands, arithmetic.apply)
+        case .comparison(let comparison):
+            let (left, right) = (operands[0], operands[1])
+            return { row throws(Failure) in .boolean(try comparison.holds(left(row), right(row))) }
+        case .between: return Self.between(operands)
+        case .isIn: return Self.isIn(operands)
+        case .like: return try Self.like(expression, operands)
+        case .choice(let hasSubject): return Self.choice(operands, hasSubject: hasSubject)
+        case .concatenate:
+            return Self.all(operands) { values throws(Failure) in
+                try Function.joined(values[...], separator: "")
+            }
+        case .array: return Self.all(operands) { .array($0) }
+        case .map: return Self.all(operands, Self.map)
+        case .call(let name): return try call(name, expression, operands)
+        }
+    }
+
+    // MARK: Shapes
+
+    private static func unary(
+        _ operands: [Evaluate], _ body: @escaping (SQLValue) throws(Failure) -> SQLValue
+    ) -> Evaluate {
+        let operand = operands[0]
+        return { row throws(Failure) in try body(operand(row)) }
+    }
+
+    private static func binary(
+        _ operands: [Evaluate], _ body: @escaping (SQLValue, SQLValue) throws(Failure) -> SQLValue
+    ) -> Evaluate {
+        let (left, right) = (operands[0], operands[1])
+        return { row throws(Failure) in try body(left(row), right(row)) }
+    }
+
+    private static func all(_ operands: [Evaluate], _ body: @escaping Function.Body) -> Evaluate {
+        { row throws(Failure) in
+            var (values, bytes) = ([SQLValue](), 0)
+            values.reserveCapacity(operands.count)
+            for operand in operands {
+                values.append(try operand(row))
+                bytes += values[values.count - 1].weight
+                if bytes > 2 * SQLValue.longestText {
+                    throw Failure("the operands have more than 32 MiB")
+                }
+            }
+            return try body(values)
+        }
+    }
+
+    // MARK: Operators
+
+    /// AND and OR, which stop at the first operand that decides. Null counts as false.
+    private static func decidedBy(_ decisive: Bool, _ operands: [Evaluate]) -> Evaluate {
+        { row throws(Failure) in
+            for operand in operands where try operand(row).isTrue() == decisive {
+                return .boolean(decisive)
+            }
+            return .boolean(!decisive)
+        }
+    }
+
+    private static func between(_ operands: [Evaluate]) -> Evaluate {
+        { row throws(Failure) in
+            let value = try operands[0](row)
+            guard try Expression.Comparison.atLeast.holds(value, operands[1](row)) else {
+                return false
+            }
+            return .boolean(try Expression.Comparison.atMost.holds(value, operands[2](row)))
+        }
+    }
+
+    private static func isIn(_ operands: [Evaluate]) -> Evaluate {
+        { row throws(Failure) in
+            let value = try operands[0](row)
+            for other in operands.dropFirst()
+            where try Expression.Comparison.equal.holds(value, other(row)) {
+                return true
+            }
+            return false
+        }
+    }
+
+    private static func like(_ expression: Expression, _ operands: [Evaluate]) throws(SQLError)
+        -> Evaluate
+    {
+        let written = expression.operands.dropFirst(2).first
+        let escape = written?.literal?.string?.unicodeScalars
+        if let written, escape?.count != 1 {
+            throw SQLError("ESCAPE takes one character in quotes", at: written.place)
+        }
+        let patterns = LastResult { text throws(Failure) in
+            try LikePattern(text, escape: escape?.first)
+        }
+        return binary(operands) { value, pattern throws(Failure) in
+            if value.isNull || pattern.isNull { return .null }
+            let text = try value.text()
+            try SQLValue.requireShortSearch(text.utf8.count, pattern.text().utf8.count)
+            return .boolean(try patterns.value(for: pattern).matches(text))
+        }
+    }
+
+    private static func choice(_ operands: [Evaluate], hasSubject: Bool) -> Evaluate {
+        { row throws(Failure) in
+            let subject = hasSubject ? try operands[0](row) : .null
+            for index in stride(from: hasSubject ? 1 : 0, to: operands.count - 1, by: 2) {
+                let condition = try operands[index](row)
+                let holds =
+                    hasSubject
+                    ? try Expression.Comparison.equal.holds(subject, condition)
+                    : try condition.isTrue()
+                if holds { return try operands[index + 1](row) }
+            }
+            return try operands[operands.count - 1](row)
+        }
+    }
+
+    private static func map(_ values: [SQLValue]) throws(Failure) -> SQLValue {
+        var members: [SQLMember] = []
+        for index in stride(from: 0, to: values.count, by: 2) {
+            let name = try values[index].text()
+            members.removeAll { $0.name.exact == name.exact }
+            members.append(SQLMember(name, values[index + 1]))
+        }
+        return .object(members)
+    }
+
+    // MARK: Calls
+
+    private func call(_ name: String, _ expression: Expression, _ operands: [Evaluate])
+        throws(SQLError) -> Evaluate
+    {
+        if name == "COALESCE" || name == "IFNULL" {
+            try Self.require(name == "IFNULL" ? 1...2 : 1...Int.max, name, expression)
+            return { row throws(Failure) in
+                for operand in operands {
+                    if case let value = try operand(row), !value.isNull { return value }
+                }
+                return .null
+            }
+        }
+        guard let function = Function.all[name] else {
+            throw Self.unknown(name, at: expression.place)
+        }
+        try Self.require(function.arity, name, expression)
+        let body: Function.Body
+        do throws(Failure) {
+            body = try function.prepare(expression.operands.map(\.literal), surroundings)
+        } catch {
+            throw SQLError(error.reason, at: expression.place)
+        }
+        return Self.all(operands) { values throws(Failure) in
+            !function.takesNulls && values.contains(where: \.isNull) ? .null : try body(values)
+        }
+    }
+
+    static func require(_ arity: ClosedRange<Int>, _ name: String, _ call: Expression)
+        throws(SQLError)
+    {
+        if arity.contains(call.operands.count) { return }
+        let (least, most) = (arity.lowerBound, arity.upperBound)
+        let wanted =
+            most == .max
+            ? "at least \(least.counted("argument"))"
+            : (least == most ? "" : "\(least) to ") + most.counted("argument")
+        throw SQLError("\(name) takes \(wanted), and has \(call.operands.count)", at: call.place)
+    }
+
+    private static func unknown(_ name: String, at place: TextPlace) -> SQLError {
+        if Aggregate(rawValue: name) != nil {
+            return SQLError(
+                "\(name) is allowed only in SELECT, HAVING and ORDER BY, and not within another aggregate",
+                at: place)
+        }
+        if name == "EXPLODE" {
+            return SQLError(
+                "EXPLODE is allowed only in the SELECT of a query without aggregates", at: place)
+        }
+        let names =
+            Function.all.keys.sorted() + Aggregate.allCases.map(\.rawValue) + [
+                "COALESCE", "IFNULL", "EXPLODE",
+            ]
+        let hint =
+            [
+                "NOW": "; use UNIX_TIMESTAMP()", "SUBSTR": "; use SUBSTRING",
+                "DATE_TRUNC": "; use WINDOW TUMBLING, or FORMAT_TIMESTAMP",
+            ][name] ?? name.hint(among: names)
+        return SQLError("there is no function \(name)\(hint)", at: place, .unsupported)
+    }
+}

@@ -1,0 +1,146 @@
+internal import ApusPrimitives
+
+/// Something that a query reads of each record, and the slot of the row that gets it.
+struct Field {
+    enum Kind: Hashable {
+        case member(Name)
+        case key, value, time, partition, offset
+        /// The key and all members, as a struct.
+        case all
+    }
+
+    let kind: Kind
+    let slot: Int
+}
+
+/// Gives each column that a query names a slot in its rows.
+///
+/// A topic declares nothing, so any name may be a column. In a join, a name without a qualifier is looked for in the
+/// records of each source.
+final class Columns {
+    /// A member that the query names, and the slots that would have it.
+    struct Mention {
+        let name: Name
+        let place: TextPlace
+        let slots: [Int]
+    }
+
+    private static let builtIn: KeyValuePairs<String, Field.Kind> = [
+        "ROWKEY": .key, "ROWVALUE": .value, "ROWTIME": .time, "ROWPARTITION": .partition,
+        "ROWOFFSET": .offset,
+    ]
+    /// Each record is searched for each of them.
+    private static let mostSlots = 2000
+
+    /// By source: its alias, or its topic.
+    let names: [String]
+    private(set) var fields: [[Field]]
+    private(set) var mentions: [Mention] = []
+    private(set) var innerMembers: [InnerMember] = []
+    private(set) var slotCount = 0
+
+    init(_ sources: [Select.Source]) throws(SQLError) {
+        names = sources.map { ($0.alias ?? $0.topic).text.text }
+        fields = sources.map { _ in [] }
+        for (index, name) in names.enumerated() where names[..<index].contains(exactly: name) {
+            throw SQLError(
+                "two sources are called \(name); give one an alias", at: sources[index].place)
+        }
+    }
+
+    func newSlot(at place: TextPlace) throws(SQLError) -> Int {
+        guard slotCount < Self.mostSlots else {
+            throw SQLError("a query may read at most \(Self.mostSlots) columns", at: place)
+        }
+        slotCount += 1
+        return slotCount - 1
+    }
+
+    func slot(of kind: Field.Kind, in source: Int, at place: TextPlace) throws(SQLError) -> Int {
+        if let known = fields[source].first(where: { $0.kind == kind }) { return known.slot }
+        fields[source].append(Field(kind: kind, slot: try newSlot(at: place)))
+        return slotCount - 1
+    }
+
+    private static func kind(of name: Name) -> Field.Kind {
+        builtIn.first { name.resembles($0.key) }?.value ?? .member(name)
+    }
+
+    /// What a column reads, and from which source. The source is nil for a member that any of them may have. For
+    /// `a.b`, where `a` names no source, it is the column `a`.
+    func target(of column: Expression) -> (source: Int?, kind: Field.Kind, inner: Name?)? {
+        guard case .column(let qualifier, let name) = column.kind else { return nil }
+        if let source = qualifier?.index(in: names) { return (source, Self.kind(of: name), nil) }
+        let kind = Self.kind(of: qualifier ?? name)
+        let isAnywhere = if case .member = kind { names.count > 1 } else { false }
+        return (isAnywhere ? nil : 0, kind, qualifier == nil ? nil : name)
+    }
+
+    /// nil for an expression that is not a column.
+    func lookUp(_ column: Expression) throws(SQLError) -> Evaluate? {
+        guard let (source, kind, inner) = target(of: column) else { return nil }
+        if names.isEmpty { throw SQLError("a column needs a topic; add FROM", at: column.place) }
+        let slots = try (source.map { [$0] } ?? Array(names.indices)).map {
+            source throws(SQLError) in
+            try slot(of: kind, in: source, at: column.place)
+        }
+        var read: Evaluate = { [slot = slots[0]] row in row[slot] }
+        if case .member(let name) = kind {
+            if !mentions.contains(where: { $0.slots == slots }) {
+                mentions.append(Mention(name: name, place: column.place, slots: slots))
+            }
+            if slots.count > 1 { read = only(name, among: slots) }
+        }
+        guard let inner else { return read }
+        return { [read, member = innerMember(inner, at: column.place)] row throws(Failure) in
+            try member.value(in: read(row))
+        }
+    }
+
+    func innerMember(_ name: Name, at place: TextPlace) -> InnerMember {
+        innerMembers.append(InnerMember(name, at: place))
+        return innerMembers[innerMembers.count - 1]
+    }
+
+    private func only(_ name: Name, among slots: [Int]) -> Evaluate {
+        { [names] row throws(Failure) in
+            var found = SQLValue.null
+            for slot in slots where !row[slot].isNull {
+                guard found.isNull || found == row[slot] else {
+                    let choices = names.map { "\($0).\(name.text)" }.joined(separator: " or ")
+                    throw Failure(
+                        "several sources have \(name.text); write \(choices)", endsQuery: true)
+                }
+                found = row[slot]
+            }
+            return found
+        }
+    }
+
+    /// Whether the two are written alike, apart from qualifiers that change nothing and, maybe, the case of names.
+    func areSame(_ left: Expression, _ right: Expression, ignoringCase: Bool) -> Bool {
+        func same(_ left: Name?, _ right: Name?) -> Bool {
+            guard let left, let right else { return left == right }
+            return left == right
+                || ignoringCase
+                    && (left.resembles(right.text.text) || right.resembles(left.text.text))
+        }
+        if let left = target(of: left), let right = target(of: right) {
+            guard left.source == right.source,
+                same(left.inner, right.inner)
+            else { return false }
+            guard case .member(let first) = left.kind, case .member(let second) = right.kind else {
+                return left.kind == right.kind
+            }
+            return same(first, second)
+        }
+        if case .member(let first) = left.kind, case .member(let second) = right.kind {
+            guard same(first, second) else { return false }
+        } else if left.kind != right.kind || left.literal?.sample != right.literal?.sample {
+            return false
+        }
+        return left.operands.elementsEqual(right.operands) {
+            areSame($0, $1, ignoringCase: ignoringCase)
+        }
+    }
+}

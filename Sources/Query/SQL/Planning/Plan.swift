@@ -1,0 +1,87 @@
+/// A compiled expression, and where it was written.
+struct Clause {
+    let evaluate: Evaluate
+    let place: TextPlace
+}
+
+/// What a query reads of one topic. A reader may deliver more, because the query's filter is applied all the same.
+package struct SQLScan: Sendable {
+    package var topic: String
+    package var partitions = Int64.min...Int64.max
+    /// The first offset that is wanted in each partition, and the last.
+    package var firstOffset: Int64 = 0
+    package var lastOffset = Int64.max
+    /// No record with an earlier timestamp is wanted.
+    package var firstTime: Int64?
+    /// Whether it goes on beyond the ends that the topic has at the start.
+    package var follows = false
+    /// Whether it wants only what is appended from now on.
+    package var startsAtEnd = false
+    /// Whether the keys and the values are looked at, and so have to be decoded.
+    package var needsKeys = false
+    package var needsValues = false
+}
+
+/// A query that is ready to run. Records pass its stages in the order of these properties.
+struct Plan {
+    struct Source {
+        let written: Select.Source
+        let fields: [Field]
+        var scan: SQLScan
+    }
+
+    /// The source at the same index plus one is held in memory by its keys.
+    struct Join {
+        let isLeft: Bool
+        /// Of the sources before it, and of its own.
+        let probes: [Clause], keys: [Clause]
+        let conditions: [Clause]
+    }
+
+    /// Turns rows into rows of the keys, the window's start and end, and the results of the calls.
+    struct Grouping {
+        struct Call {
+            let aggregate: Aggregate
+            let argument: Clause
+            let mostEntries: Int
+        }
+
+        let keys: [Clause]
+        /// With the slot of the record's time.
+        let window: (shape: Select.Window, time: Int)?
+        let calls: [Call]
+        let having: Clause?
+    }
+
+    enum Output {
+        case column(String, Clause)
+        /// The members of the struct in a slot.
+        case all(slot: Int, prefix: String)
+    }
+
+    let place: TextPlace
+    var sources: [Source] = []
+    var slotCount = 0
+    var mentions: [Columns.Mention] = []
+    var innerMembers: [InnerMember] = []
+    /// Whether the first source's records without a value are left out.
+    var dropsTombstones = false
+    var joins: [Join] = []
+    var filter: Clause?
+    /// Each slot gets the elements of its array in turn.
+    var explosions: [(slot: Int, array: Clause)] = []
+    var grouping: Grouping?
+    var outputs: [Output] = []
+    var aliases: [String] = []
+    var isDistinct = false
+    var orderings: [(written: Select.Ordering, key: Clause)] = []
+    var limit = Int.max
+    var follows = false
+    /// Whether the filter says from which time or offset on it wants records.
+    var hasStart = false
+
+    /// Without those of `*`.
+    var columnNames: [String] {
+        outputs.compactMap { if case .column(let name, _) = $0 { name } else { nil } }
+    }
+}

@@ -1,0 +1,315 @@
+internal import ApusPrimitives
+
+/// Checks a query and compiles it. `Planner+Sources.swift` has the joins, and what narrows a read.
+final class Planner {
+    let select: Select
+    let columns: Columns
+    let surroundings: Surroundings
+    var plan: Plan
+
+    /// The items that are expressions, and each one's alias.
+    private let items: [(expression: Expression, alias: String?)]
+    /// Compiled, at the same indexes.
+    private var itemClauses: [Clause] = []
+    private var groups: [Expression] = []
+    private var calls: [(written: Expression, call: Plan.Grouping.Call)] = []
+
+    static func plan(_ select: Select, _ surroundings: Surroundings) throws(SQLError) -> Plan {
+        let planner = try Planner(select, surroundings)
+        try planner.checkFollowing()
+        try planner.planJoins()
+        planner.plan.filter = try select.filter.map(planner.ofRows)
+        if planner.isGrouped { try planner.planGroups() } else { try planner.planRows() }
+        try planner.planSources()
+        return planner.plan
+    }
+
+    private init(_ select: Select, _ surroundings: Surroundings) throws(SQLError) {
+        (self.select, self.surroundings) = (select, surroundings)
+        columns = try Columns((select.source.map { [$0] } ?? []) + select.joins.map(\.source))
+        items = select.items.compactMap {
+            if case .expression(let expression, let alias) = $0 { (expression, alias) } else { nil }
+        }
+        plan = Plan(place: select.place)
+        (plan.isDistinct, plan.follows) = (select.isDistinct, select.emitPlace != nil)
+        plan.aliases = items.compactMap(\.alias)
+        plan.limit = select.limit ?? .max
+    }
+
+    private static func aggregate(of expression: Expression) -> Aggregate? {
+        if case .call(let name) = expression.kind { Aggregate(rawValue: name) } else { nil }
+    }
+
+    private static func hasAggregate(_ expression: Expression) -> Bool {
+        expression.first { aggregate(of: $0) != nil } != nil
+    }
+
+    private var isGrouped: Bool {
+        !select.groups.isEmpty || select.having != nil || select.window != nil
+            || (items.map(\.expression) + select.orderings.map(\.expression)).contains(
+                where: Self.hasAggregate)
+    }
+
+    private func checkFollowing() throws(SQLError) {
+        guard let place = select.emitPlace else { return }
+        guard let source = select.source else {
+            throw SQLError("EMIT CHANGES needs FROM", at: place)
+        }
+        let refused: KeyValuePairs = [
+            "ORDER BY": !select.orderings.isEmpty, "DISTINCT": select.isDistinct,
+            "a join": !select.joins.isEmpty, "TABLE(…)": source.isTable,
+            "a window's GRACE PERIOD or RETENTION": select.window?.lifetimePlace != nil,
+        ]
+        if let feature = refused.first(where: \.value)?.key {
+            throw .unsupported("EMIT CHANGES with \(feature)", at: place, "leave one of them out")
+        }
+    }
+
+    // MARK: Compiling
+
+    func clause(
+        _ expression: Expression, lookUp: @escaping (Expression) throws(SQLError) -> Evaluate?
+    )
+        throws(SQLError) -> Clause
+    {
+        let compiler = Compiler(
+            surroundings: surroundings, lookUp: lookUp,
+            isRecordTime: { [self] in
+                columns.target(of: $0)?.kind == .time || windowBound($0) != nil
+            },
+            innerMember: columns.innerMember)
+        return Clause(evaluate: try compiler.compile(expression), place: expression.place)
+    }
+
+    /// Compiles an expression of the columns of records.
+    func ofRows(_ expression: Expression) throws(SQLError) -> Clause {
+        try clause(expression) { [self] node throws(SQLError) in
+            guard windowBound(node) == nil else {
+                throw SQLError(
+                    "a window's bounds are known only in SELECT, HAVING and ORDER BY",
+                    at: node.place)
+            }
+            return try columns.lookUp(node)
+        }
+    }
+
+    /// 0 for WINDOWSTART and 1 for WINDOWEND, in a query with windows.
+    private func windowBound(_ expression: Expression) -> Int? {
+        select.window == nil ? nil : expression.bareName?.index(in: ["WINDOWSTART", "WINDOWEND"])
+    }
+
+    /// The index of the item whose alias, or whose inner member, has this bare name.
+    private func item(calledBy expression: Expression) -> Int? {
+        expression.bareName?.index(
+            in: items.lazy.map { item in
+                if case .member(let name) = item.expression.kind {
+                    item.alias ?? name.text.text
+                } else {
+                    item.alias ?? ""
+                }
+            })
+    }
+
+    /// The same, unless a column of that name is known to exist, which is then what is meant.
+    private func item(standingFor expression: Expression) -> Int? {
+        guard case .member? = columns.target(of: expression)?.kind else { return nil }
+        return item(calledBy: expression).flatMap { index in
+            items[index].expression.first { columns.areSame($0, expression, ignoringCase: true) }
+                == nil ? index : nil
+        }
+    }
+
+    /// The index of the item that a number such as the 2 of `ORDER BY 2` stands for.
+    private func item(numberedBy expression: Expression) throws(SQLError) -> Int? {
+        guard case .integer(let number)? = expression.literal, !expression.isParameter else {
+            return nil
+        }
+        guard items.count == select.items.count else {
+            throw SQLError("columns have no numbers beside *; use a name", at: expression.place)
+        }
+        guard (1...Int64(items.count)).contains(number) else {
+            throw SQLError(
+                "there is no column \(number); they go from 1 to \(items.count)",
+                at: expression.place)
+        }
+        return Int(number) - 1
+    }
+
+    private func planOrderings(lookUp: @escaping (Expression) throws(SQLError) -> Evaluate?)
+        throws(SQLError)
+    {
+        for ordering in select.orderings {
+            let index =
+                try item(numberedBy: ordering.expression) ?? item(calledBy: ordering.expression)
+            let isSelected =
+                index != nil || items.count < select.items.count
+                || items.contains {
+                    columns.areSame($0.expression, ordering.expression, ignoringCase: true)
+                }
+            guard isSelected || !select.isDistinct else {
+                throw SQLError(
+                    "with DISTINCT, ORDER BY takes only what SELECT has",
+                    at: ordering.expression.place)
+            }
+            let key =
+                if let index { itemClauses[index] } else {
+                    try clause(ordering.expression, lookUp: lookUp)
+                }
+            plan.orderings.append((ordering, key))
+        }
+    }
+
+    // MARK: Without groups
+
+    private func planRows() throws(SQLError) {
+        itemClauses = try items.map { item throws(SQLError) in
+            try clause(item.expression) { [self] node throws(SQLError) in
+                guard node.kind == .call("EXPLODE") else { return try columns.lookUp(node) }
+                try Compiler.require(1...1, "EXPLODE", node)
+                let slot = try columns.newSlot(at: node.place)
+                plan.explosions.append((slot, try ofRows(node.operands[0])))
+                return { $0[slot] }
+            }
+        }
+        try planOutputs()
+        try planOrderings { [self] node throws(SQLError) in
+            if let index = item(standingFor: node) { return itemClauses[index].evaluate }
+            return try columns.lookUp(node)
+        }
+    }
+
+    // MARK: With groups
+
+    private func planGroups() throws(SQLError) {
+        for case .all(_, let place) in select.items {
+            throw SQLError(
+                "* cannot stand beside groups or aggregates; name the columns", at: place)
+        }
+        if let window = select.window, select.source == nil {
+            throw SQLError("WINDOW needs FROM", at: window.place)
+        }
+        var grouped: Set<Int> = []
+        for group in select.groups {
+            let index = try item(numberedBy: group) ?? item(standingFor: group)
+            if let index, !grouped.insert(index).inserted { continue }
+            groups.append(index.map { items[$0].expression } ?? group)
+        }
+        let keys = try groups.map(ofRows)
+        itemClauses = try items.map { item throws(SQLError) in
+            try clause(item.expression) { [self] node throws(SQLError) in
+                try ofGroup(node, knowsAliases: false)
+            }
+        }
+        try planOutputs()
+        let lookUp = { [self] (node: Expression) throws(SQLError) in
+            try ofGroup(node, knowsAliases: true)
+        }
+        let having = try select.having.map { having throws(SQLError) in
+            try clause(having, lookUp: lookUp)
+        }
+        try planOrderings(lookUp: lookUp)
+        let window = try select.window.map { window throws(SQLError) in
+            (window, try columns.slot(of: .time, in: 0, at: window.place))
+        }
+        plan.grouping = Plan.Grouping(
+            keys: keys, window: window, calls: calls.map(\.call), having: having)
+    }
+
+    private func ofGroup(_ node: Expression, knowsAliases: Bool) throws(SQLError) -> Evaluate? {
+        func index(among written: [Expression], ignoringCase: Bool) -> Int? {
+            written.firstIndex { columns.areSame($0, node, ignoringCase: ignoringCase) }
+        }
+        if let key = index(among: groups, ignoringCase: false)
+            ?? index(among: groups, ignoringCase: true)
+        {
+            return { $0[key] }
+        }
+        if let bound = windowBound(node) { return { [slot = groups.count + bound] in $0[slot] } }
+        if let aggregate = Self.aggregate(of: node) {
+            let known = index(among: calls.map(\.written), ignoringCase: false)
+            if known == nil { calls.append((node, try call(aggregate, node))) }
+            return { [slot = groups.count + 2 + (known ?? calls.count - 1)] in $0[slot] }
+        }
+        guard case .column(_, let name) = node.kind else { return nil }
+        if knowsAliases, let index = item(calledBy: node) { return itemClauses[index].evaluate }
+        throw SQLError(
+            "\(name.text) may differ within a group; add it to GROUP BY, or use an aggregate such as "
+                + "LATEST_BY_OFFSET(\(name.text))", at: node.place)
+    }
+
+    private func call(_ aggregate: Aggregate, _ node: Expression) throws(SQLError)
+        -> Plan.Grouping.Call
+    {
+        try Compiler.require(aggregate.arity, aggregate.rawValue, node)
+        guard calls.count < 1000 else {
+            throw SQLError("a query may have at most 1000 aggregates", at: node.place)
+        }
+        var most = Aggregate.mostEntries
+        if aggregate == .top {
+            guard let count = node.operands[1].literal?.integer, (1...Int64(most)).contains(count)
+            else {
+                throw SQLError(
+                    "TOPK keeps from 1 to \(most) values; write the number",
+                    at: node.operands[1].place)
+            }
+            most = Int(count)
+        }
+        let argument = try ofRows(node.operands.first ?? Expression(literal: true, at: node.place))
+        return Plan.Grouping.Call(
+            aggregate: aggregate, argument: Clause(evaluate: argument.evaluate, place: node.place),
+            mostEntries: most)
+    }
+
+    // MARK: The result's columns
+
+    private func planOutputs() throws(SQLError) {
+        var expressions = zip(try columnNames(), itemClauses).map(Plan.Output.column)[...]
+        for item in select.items {
+            guard case .all(let name, let place) = item else {
+                plan.outputs.append(expressions.removeFirst())
+                continue
+            }
+            let sources = columns.names.indices.filter {
+                name == nil || name?.index(in: columns.names) == $0
+            }
+            guard !sources.isEmpty else {
+                throw SQLError(
+                    name.map { "there is no source \($0.text)" } ?? "* needs a topic; add FROM",
+                    at: place)
+            }
+            for source in sources {
+                let prefix = columns.names.count > 1 ? columns.names[source] + "_" : ""
+                plan.outputs.append(
+                    .all(slot: try columns.slot(of: .all, in: source, at: place), prefix: prefix))
+            }
+        }
+    }
+
+    /// A column keeps its name, with its qualifier if that tells it from another.
+    private func columnNames() throws(SQLError) -> [String] {
+        let plain = items.map { item -> String? in
+            switch item.expression.kind {
+            case .column(_, let name), .member(let name): item.alias ?? name.text.text
+            default: item.alias
+            }
+        }
+        let counts = Dictionary(plain.compactMap { $0.map { ($0.exact, 1) } }, uniquingKeysWith: +)
+        var (names, taken, unnamed) = ([String](), Set<ExactString>(), 0)
+        for (item, plain) in zip(items, plain) {
+            var name = plain ?? "KSQL_COL_\(unnamed)"
+            if plain == nil { unnamed += 1 }
+            if item.alias == nil, counts[name] ?? 0 > 1,
+                case .column(let qualifier?, _) = item.expression.kind
+            {
+                name = "\(qualifier.text)_\(name)"
+            }
+            guard taken.insert(name).inserted else {
+                throw SQLError(
+                    "two columns are called \(name); give one another name with AS",
+                    at: item.expression.place)
+            }
+            names.append(name)
+        }
+        return names
+    }
+}

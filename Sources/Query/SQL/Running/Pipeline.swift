@@ -1,0 +1,195 @@
+internal import ApusPrimitives
+
+/// Takes the records of a query's sources, and makes its rows. It performs no I/O.
+///
+/// The right sides of the joins come first, each to its end, and then the first source. Rows gather in `results`
+/// until the caller takes them.
+struct Pipeline {
+    private let evaluation: Evaluation
+    private let plan: Plan
+    private let isStopped: () -> Bool
+    private var readers: [RecordReader]
+    private var row: Row
+    /// Of the source that is being read, if it is a table.
+    private var table = NewestRecords()
+    private var joinIndexes: [JoinIndex]
+    private var groups: Groups?
+    private var joinedCount = 0
+    var results: ResultRows
+
+    /// - Parameter isStopped: is asked now and then, because one record can join very many.
+    init(_ plan: Plan, _ memory: MemoryBudget, isStopped: @escaping () -> Bool) throws(SQLError) {
+        let evaluation = Evaluation(plan, memory)
+        (self.evaluation, self.plan, self.isStopped) = (evaluation, plan, isStopped)
+        readers = plan.sources.map(RecordReader.init)
+        row = Row(repeating: .null, count: plan.slotCount)
+        joinIndexes = plan.joins.map { JoinIndex(keyCount: $0.keys.count) }
+        groups = try plan.grouping.map { grouping throws(SQLError) in
+            try Groups(grouping, evaluation)
+        }
+        results = ResultRows(evaluation)
+    }
+
+    // MARK: Records
+
+    mutating func add(_ record: SQLRecord, of source: Int) throws {
+        let isTable = plan.sources[source].written.isTable
+        if isTable, record.key == nil {
+            return evaluation.troubles.note(.keyless(topic: readers[source].topic)) {
+                [topic = readers[source].topic] in
+                "TABLE(\(topic)) leaves out \($0.counted("record")) without a key"
+            }
+        }
+        if record.value == nil, !isTable, source > 0 || plan.dropsTombstones {
+            return evaluation.troubles.note(.tombstones) {
+                "the query leaves out \($0.counted("record")) without a value; ROWVALUE IS NULL finds them"
+            }
+        }
+        readers[source].read(record, into: &row, evaluation.troubles)
+        guard isTable, let key = record.key else {
+            return try takeRow(of: source, from: record.origin)
+        }
+        let values = record.value == nil ? nil : readers[source].slots.map { row[$0] }
+        try evaluation.hold(
+            table.put(values, for: key, from: record.origin), for: "the keys of TABLE(…)")
+    }
+
+    /// Ends a source. If it is a table, give each of the entries that this returns to `add`.
+    mutating func endSource() throws(SQLError) -> [(origin: RecordOrigin, values: [SQLValue]?)] {
+        let table = exchange(&table, with: NewestRecords())
+        try evaluation.hold(-table.weight, for: "")
+        return table.entries
+    }
+
+    mutating func add(entry: (origin: RecordOrigin, values: [SQLValue]?), of source: Int) throws {
+        guard let values = entry.values else { return }
+        for (slot, value) in zip(readers[source].slots, values) { row[slot] = value }
+        try takeRow(of: source, from: entry.origin)
+    }
+
+    /// For a query without FROM.
+    mutating func addEmptyRow() throws { try filter(from: RecordOrigin()) }
+
+    private mutating func takeRow(of source: Int, from origin: RecordOrigin) throws {
+        evaluation.current = (source, origin)
+        if source == 0 { return try join(0, from: origin) }
+        var key: [SQLValue] = []
+        guard try evaluation.fill(&key, with: plan.joins[source - 1].keys, row) else { return }
+        let growth = joinIndexes[source - 1].add(readers[source].slots.map { row[$0] }, for: key)
+        try evaluation.hold(growth, for: "the right side of a join")
+    }
+
+    // MARK: Stages
+
+    private mutating func join(_ index: Int, from origin: RecordOrigin) throws {
+        guard index < plan.joins.count else { return try filter(from: origin) }
+        let (written, slots) = (plan.joins[index], readers[index + 1].slots)
+        var (key, hasMatch) = ([SQLValue](), false)
+        if try evaluation.fill(&key, with: written.probes, row) {
+            let candidates = joinIndexes[index].rows(for: key)
+            if candidates.isEmpty { noteMismatch(of: key, in: index) }
+            for values in candidates where !results.isComplete {
+                joinedCount += 1
+                if joinedCount.isMultiple(of: 4096), isStopped() { throw CancellationError() }
+                for (slot, value) in zip(slots, values) { row[slot] = value }
+                guard try written.conditions.allSatisfy({ try evaluation.holds($0, row) }) else {
+                    continue
+                }
+                hasMatch = true
+                try join(index + 1, from: origin)
+            }
+        }
+        guard written.isLeft, !hasMatch else { return }
+        for slot in slots { row[slot] = .null }
+        try join(index + 1, from: origin)
+    }
+
+    private func noteMismatch(of key: [SQLValue], in join: Int) {
+        guard let (index, example) = joinIndexes[join].mismatch(in: key) else { return }
+        let place = plan.joins[join].probes[index].place
+        evaluation.troubles.note(.mismatch(place)) {
+            "\(place): \($0.counted("row")) could join nothing, because \(key[index].sample) has another "
+                + "type than \(example.sample); use CAST on one of them"
+        }
+    }
+
+    private mutating func filter(from origin: RecordOrigin) throws(SQLError) {
+        if let filter = plan.filter, try !evaluation.holds(filter, row) { return }
+        if groups == nil { return plan.explosions.isEmpty ? try results.add(row) : try explode() }
+        try groups?.add(row, from: origin)
+        guard plan.follows else { return }
+        for group in groups?.changed ?? [] { try emit(group) }
+    }
+
+    /// Several arrays are walked side by side, and a shorter one goes on with nulls.
+    private mutating func explode() throws(SQLError) {
+        evaluation.beginRow()
+        let arrays = try plan.explosions.map { explosion throws(SQLError) -> [SQLValue] in
+            let value = try evaluation.value(explosion.array, row)
+            if case .array(let elements) = value { return elements }
+            if !value.isNull {
+                try evaluation.note(.expected("an array", value), at: explosion.array.place)
+            }
+            return []
+        }
+        for index in 0..<(arrays.map(\.count).max() ?? 0) {
+            for (explosion, elements) in zip(plan.explosions, arrays) {
+                row[explosion.slot] = index < elements.count ? elements[index] : .null
+            }
+            try results.add(row)
+        }
+    }
+
+    // MARK: The end
+
+    /// Call it after the last record. Returns the groups to `emit`.
+    func endInput() -> Range<Int> {
+        evaluation.current = nil
+        return 0..<(plan.follows ? 0 : groups?.count ?? 0)
+    }
+
+    mutating func emit(_ group: Int) throws(SQLError) {
+        if let row = try groups?.row(of: group) { try results.add(row) }
+    }
+
+    /// What has been passed over since the last call, in sentences.
+    ///
+    /// - Parameter isAtEnd: before that, a few records are too few to say that a name is unknown.
+    func takeWarnings(isAtEnd: Bool) -> [String] {
+        let least = isAtEnd ? 1 : 10
+        for mention in plan.mentions {
+            let asked = readers.filter { $0.slots.contains(where: mention.slots.contains) }
+            guard asked.contains(where: { $0.recordCount >= least }),
+                !asked.contains(where: { mention.slots.contains(where: $0.hasFound) })
+            else { continue }
+            let subject =
+                "no record that was read of \(asked.map(\.topic).joined(separator: " or "))"
+            noteUnknown(
+                mention.name, at: mention.place, subject,
+                among: asked.flatMap(\.sampledNames).sortedTexts)
+        }
+        for member in plan.innerMembers where readers.first?.recordCount ?? 1 >= least {
+            if let names = member.namesInstead {
+                noteUnknown(member.name, at: member.place, "no struct", among: names)
+            }
+        }
+        return evaluation.troubles.takeNew()
+    }
+
+    private func noteUnknown(
+        _ name: Name, at place: TextPlace, _ subject: String, among known: [String]
+    ) {
+        let key = Troubles.Key.unknownName(place, name)
+        if evaluation.troubles.has(key) { return }
+        let text = name.text.text
+        var hint = text.hint(among: known)
+        if hint.isEmpty, plan.aliases.contains(exactly: text) {
+            hint = "; an alias is known only in GROUP BY, HAVING and ORDER BY"
+        }
+        if hint.isEmpty, name.isQuoted { hint = "; a string is written '\(text)'" }
+        if hint.isEmpty, !known.isEmpty {
+            hint = "; there are \(known.prefix(12).joined(separator: ", "))"
+        }
+        evaluation.troubles.note(key) { [hint] _ in "\(place): \(subject) has \(text)\(hint)" }
+    }
+}

@@ -1,0 +1,118 @@
+internal import ApusPrimitives
+
+/// The last stages of a query: its columns, DISTINCT, ORDER BY and LIMIT.
+struct ResultRows {
+    private let evaluation: Evaluation
+    private let outputs: [Plan.Output]
+    private let names: [String]
+    private var seen: Set<SQLValue> = []
+    private var unsorted: [(keys: [SQLValue], row: SQLRow)] = []
+    /// The keys of the last row within the limit, once so many have come.
+    private var cutoff: [SQLValue]?
+    /// How many more rows the limit allows.
+    private var room: Int
+    private var ready: [SQLRow] = []
+    private(set) var readyWeight = 0
+
+    init(_ evaluation: Evaluation) {
+        self.evaluation = evaluation
+        (outputs, names, room) = (
+            evaluation.plan.outputs, evaluation.plan.columnNames, evaluation.plan.limit
+        )
+    }
+
+    var isComplete: Bool { room == 0 }
+
+    mutating func add(_ source: Row) throws(SQLError) {
+        if isComplete { return }
+        evaluation.beginRow()
+        let keys = try evaluation.plan.orderings.map { ordering throws(SQLError) in
+            try evaluation.value(ordering.key, source)
+        }
+        if let cutoff, !Self.precedes(keys, cutoff, evaluation.plan) { return }
+        let row = try project(source)
+        if evaluation.plan.isDistinct {
+            let whole: SQLValue =
+                names.count == outputs.count
+                ? .array(row.values)
+                : .object(zip(row.columns, row.values).filter { !$1.isNull }.map(SQLMember.init))
+            guard seen.insert(whole).inserted else { return }
+            try evaluation.hold(whole.weight + 48, for: "DISTINCT")
+        }
+        let weight = row.weight(sharingNames: names.count == outputs.count)
+        guard !keys.isEmpty else {
+            try evaluation.hold(weight, for: "the rows of one record")
+            (room, readyWeight) = (room - 1, readyWeight + weight)
+            return ready.append(row)
+        }
+        unsorted.append((keys, row))
+        try evaluation.hold(weight + keys.weight, for: "ORDER BY without a lower LIMIT")
+        if unsorted.count / 2 >= max(room, 32) { try sortAndCut() }
+    }
+
+    private func project(_ source: Row) throws(SQLError) -> SQLRow {
+        var (columns, values) = ([String](), [SQLValue]())
+        values.reserveCapacity(outputs.count)
+        let hasFixedColumns = names.count == outputs.count
+        for output in outputs {
+            switch output {
+            case .column(let name, let clause):
+                if !hasFixedColumns { columns.append(name) }
+                values.append(try evaluation.value(clause, source))
+            case .all(let slot, let prefix):
+                guard case .object(let members) = source[slot] else { continue }
+                let earlier = columns.exactSet
+                for member in members {
+                    let name = prefix + member.name
+                    // A column that the query names takes the member's place.
+                    if earlier.contains(name) || names.contains(exactly: name) { continue }
+                    columns.append(name)
+                    values.append(member.value)
+                }
+            }
+        }
+        return SQLRow(columns: hasFixedColumns ? names : columns, values: values)
+    }
+
+    private static func precedes(_ left: [SQLValue], _ right: [SQLValue], _ plan: Plan) -> Bool {
+        for index in left.indices {
+            guard case let order = left[index].order(right[index]), order != 0 else { continue }
+            let written = plan.orderings[index].written
+            let hasNull = left[index].isNull || right[index].isNull
+            return (order < 0) != (hasNull ? written.putsNullsFirst : written.isDescending)
+        }
+        return false
+    }
+
+    /// Rows with equal keys keep their order.
+    private mutating func sortAndCut() throws(SQLError) {
+        let plan = evaluation.plan
+        unsorted.sort { Self.precedes($0.keys, $1.keys, plan) }
+        guard unsorted.count > room else { return }
+        for (keys, row) in unsorted[room...] {
+            try evaluation.hold(
+                -row.weight(sharingNames: names.count == outputs.count) - keys.weight, for: "")
+        }
+        unsorted.removeLast(unsorted.count - room)
+        cutoff = unsorted.last?.keys
+    }
+
+    /// Call it once, after the last row.
+    mutating func finish() throws(SQLError) {
+        try sortAndCut()
+        ready += unsorted.map(\.row)
+        unsorted = []
+    }
+
+    mutating func takeReady() throws(SQLError) -> [SQLRow] {
+        try evaluation.hold(-exchange(&readyWeight, with: 0), for: "")
+        return exchange(&ready, with: [])
+    }
+}
+
+extension SQLRow {
+    /// About how many bytes it takes in memory.
+    package func weight(sharingNames: Bool = false) -> Int {
+        32 + values.weight + (sharingNames ? 0 : columns.map(SQLValue.string).weight)
+    }
+}

@@ -1,0 +1,145 @@
+internal import ApusPrimitives
+
+extension Parser {
+    private static let units: [String: Int64] = [
+        "MILLISECOND": 1, "SECOND": 1000, "MINUTE": 60_000, "HOUR": 3_600_000,
+        "DAY": millisecondsInDay,
+    ]
+    /// Each record is added to so many hopping windows at most.
+    private static let mostOverlap: Int64 = 1000
+
+    mutating func select() throws(SQLError) -> Select {
+        var select = Select(place: advance().place)
+        select.isDistinct = take("DISTINCT")
+        select.items = try list { parser throws(SQLError) in try parser.item() }
+        if take("FROM") {
+            select.source = try source()
+            while let join = try join() { select.joins.append(join) }
+        }
+        if next.keyword == "WINDOW" { select.window = try window() }
+        if take("WHERE") { select.filter = try expression() }
+        if take("GROUP") {
+            try expect("BY")
+            select.groups = try list { parser throws(SQLError) in try parser.expression() }
+        }
+        if take("HAVING") { select.having = try expression() }
+        if take("ORDER") {
+            try expect("BY")
+            select.orderings = try list { parser throws(SQLError) in try parser.ordering() }
+        }
+        if next.keyword == "EMIT" {
+            select.emitPlace = advance().place
+            if next.keyword == "FINAL" { throw .unsupported("EMIT FINAL", at: next.place) }
+            try expect("CHANGES")
+        }
+        if take("LIMIT") { select.limit = Int(try wholeNumber("a number of rows")) }
+        return select
+    }
+
+    private mutating func item() throws(SQLError) -> Select.Item {
+        let place = next.place
+        if take("*") { return .all(source: nil, place) }
+        if isAtName, peek(1).keyword == ".", peek(2).keyword == "*" {
+            let source = try name()
+            _ = take(".", "*")
+            return .all(source: source, place)
+        }
+        return .expression(try expression(), alias: try alias()?.text.text)
+    }
+
+    private mutating func alias() throws(SQLError) -> Name? {
+        if take("AS") { return try name(mayBeReserved: next.keyword != "FROM") }
+        let beginsClause = next.keyword == "PARTITION" && peek(1).keyword == "BY"
+        return isAtName && !beginsClause ? try name() : nil
+    }
+
+    private mutating func source() throws(SQLError) -> Select.Source {
+        let isTable = take("TABLE", "(")
+        var source = try topic()
+        if isTable { try expect(")") }
+        (source.isTable, source.alias) = (isTable, try alias())
+        if next.keyword == "," {
+            throw .unsupported("a list of topics", at: next.place, "use JOIN … ON")
+        }
+        return source
+    }
+
+    private mutating func join() throws(SQLError) -> Select.Join? {
+        if ["RIGHT", "FULL", "CROSS"].contains(next.keyword) {
+            throw .unsupported("\(next.keyword) JOIN", at: next.place, "use JOIN or LEFT JOIN")
+        }
+        let isLeft = take("LEFT", "OUTER") || take("LEFT")
+        guard isLeft || take("INNER") || next.keyword == "JOIN" else { return nil }
+        try expect("JOIN")
+        let source = try source()
+        var within: Int64?
+        if take("WITHIN") {
+            if next.keyword == "(" { throw .unsupported("WITHIN with two spans", at: next.place) }
+            within = try span()
+            // No record is late for a query that reads all of them first.
+            if take("GRACE", "PERIOD") { _ = try span() }
+        }
+        if next.keyword == "USING" { throw .unsupported("USING", at: next.place, "use ON") }
+        try expect("ON")
+        return Select.Join(
+            source: source, isLeft: isLeft, within: within, condition: try expression())
+    }
+
+    private mutating func window() throws(SQLError) -> Select.Window {
+        let place = advance().place
+        if next.keyword == "SESSION" { throw .unsupported("a SESSION window", at: next.place) }
+        let hops = take("HOPPING")
+        guard hops || take("TUMBLING") else {
+            throw expected("TUMBLING or HOPPING", among: ["TUMBLING", "HOPPING"])
+        }
+        try expect("(")
+        try expect("SIZE")
+        let size = try span()
+        var advance = size
+        if hops {
+            for keyword in [",", "ADVANCE", "BY"] { try expect(keyword) }
+            advance = try span()
+        }
+        guard advance > 0, advance <= size, size / advance <= Self.mostOverlap else {
+            throw SQLError(
+                "a window's size must be above zero, and from 1 to \(Self.mostOverlap) times "
+                    + "its advance", at: place)
+        }
+        var lifetimePlace: TextPlace?
+        while take(",") {
+            lifetimePlace = next.place
+            guard take("RETENTION") || take("GRACE", "PERIOD") else {
+                throw expected("RETENTION or GRACE PERIOD")
+            }
+            _ = try span()
+        }
+        try expect(")")
+        return Select.Window(
+            size: size, advance: advance, place: place, lifetimePlace: lifetimePlace)
+    }
+
+    /// In milliseconds.
+    private mutating func span() throws(SQLError) -> Int64 {
+        let place = next.place
+        let count = try wholeNumber("a span such as 5 MINUTES")
+        guard let unit = Self.units[next.keyword] ?? Self.units[String(next.keyword.dropLast())],
+            Self.units[next.keyword] != nil || next.keyword.hasSuffix("S")
+        else {
+            throw expected(
+                "MILLISECONDS, SECONDS, MINUTES, HOURS or DAYS", among: Self.units.keys.sorted())
+        }
+        advance()
+        guard count <= 365_000 * millisecondsInDay / unit else {
+            throw SQLError("a span may be at most a thousand years", at: place)
+        }
+        return count * unit
+    }
+
+    private mutating func ordering() throws(SQLError) -> Select.Ordering {
+        let expression = try expression()
+        let isDescending = !take("ASC") && take("DESC")
+        let putsNullsFirst = !take("NULLS", "LAST") && take("NULLS", "FIRST")
+        return Select.Ordering(
+            expression: expression, isDescending: isDescending, putsNullsFirst: putsNullsFirst)
+    }
+}

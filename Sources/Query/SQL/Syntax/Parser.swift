@@ -1,0 +1,183 @@
+internal import ApusPrimitives
+
+/// Reads statements from tokens. `Parser+Select.swift` and `Parser+Expressions.swift` have the grammar of queries.
+struct Parser {
+    /// Words that are a name only in quotes.
+    static let reserved: Set = [
+        "ALL", "AND", "AS", "ASC", "BETWEEN", "BY", "CASE", "CROSS", "DESC", "DISTINCT", "ELSE",
+        "EMIT", "END", "ESCAPE", "EXCEPT", "FALSE", "FROM", "FULL", "GROUP", "HAVING", "ILIKE",
+        "IN",
+        "INNER", "INTERSECT", "IS", "JOIN", "LEFT", "LIKE", "LIMIT", "NOT", "NULL", "ON", "OR",
+        "ORDER", "OUTER", "OVER", "RIGHT", "SELECT", "THEN", "TRUE", "UNION", "USING", "WHEN",
+        "WHERE",
+        "WINDOW", "WITHIN",
+    ]
+    private static let persistent = "Apus runs queries, and keeps no streams or tables"
+    private static let otherStatements = [
+        "CREATE": persistent + ". A topic needs no declaration: try SELECT * FROM its name",
+        "DROP": persistent, "ALTER": persistent, "TERMINATE": persistent,
+        "INSERT": "use apus produce", "PRINT": "use SELECT * FROM, or apus consume",
+        "UPDATE": "", "DELETE": "", "EXPLAIN": "", "WITH": "", "DEFINE": "", "UNSET": "", "RUN": "",
+    ]
+
+    private let tokens: [Token]
+    private var index = 0
+    var parameters: ArraySlice<SQLValue>
+    /// How many expressions are being read.
+    var depth = 0
+
+    /// - Parameter tokens: the last one is the end.
+    init(_ tokens: [Token], parameters: [SQLValue]) {
+        (self.tokens, self.parameters) = (tokens, parameters[...])
+    }
+
+    // MARK: Tokens
+
+    var next: Token { peek(0) }
+
+    func peek(_ ahead: Int) -> Token { tokens[min(index + ahead, tokens.count - 1)] }
+
+    @discardableResult mutating func advance() -> Token {
+        defer { index += 1 }
+        return next
+    }
+
+    /// Takes these keywords or symbols, if they come next.
+    mutating func take(_ keywords: String...) -> Bool {
+        guard keywords.indices.allSatisfy({ peek($0).keyword == keywords[$0] }) else {
+            return false
+        }
+        index += keywords.count
+        return true
+    }
+
+    mutating func expect(_ keyword: String) throws(SQLError) {
+        if !take(keyword) { throw expected(keyword, among: [keyword]) }
+    }
+
+    /// - Parameter keywords: what may have been misspelt, here or in the word before, which was taken for an alias.
+    func expected(_ what: String, among keywords: [String] = []) -> SQLError {
+        let suspects = [next] + (index > 0 ? [tokens[min(index, tokens.count) - 1]] : [])
+        for token in suspects where token.kind == .word && !Self.reserved.contains(token.keyword) {
+            guard case let hint = token.text.hint(among: keywords), !hint.isEmpty else { continue }
+            return SQLError("\(token.shown) is not expected here\(hint)", at: token.place)
+        }
+        return SQLError("\(what) is expected before \(next.shown)", at: next.place)
+    }
+
+    var isAtName: Bool {
+        next.kind == .quotedName || next.kind == .word && !Self.reserved.contains(next.keyword)
+    }
+
+    /// - Parameter mayBeReserved: where nothing but a name can follow.
+    mutating func name(_ what: String = "a name", mayBeReserved: Bool = false) throws(SQLError)
+        -> Name
+    {
+        guard isAtName || mayBeReserved && next.kind == .word else { throw expected(what) }
+        let token = advance()
+        return Name(token.text, isQuoted: token.kind == .quotedName)
+    }
+
+    mutating func wholeNumber(_ what: String) throws(SQLError) -> Int64 {
+        let number =
+            next.keyword == "?"
+            ? parameters.first?.integer : next.kind == .number ? Int64(next.text) : nil
+        guard let number, number >= 0 else { throw expected(what) }
+        if advance().keyword == "?" { parameters.removeFirst() }
+        return number
+    }
+
+    mutating func list<Element>(_ element: (inout Parser) throws(SQLError) -> Element)
+        throws(SQLError) -> [Element]
+    {
+        var elements: [Element] = []
+        repeat {
+            guard elements.count < 1000 else {
+                throw SQLError("a clause may list at most 1000 items", at: next.place)
+            }
+            elements.append(try element(&self))
+        } while take(",")
+        return elements
+    }
+
+    // MARK: Statements
+
+    mutating func statements() throws(SQLError) -> [SQLStatement.Kind] {
+        var statements: [SQLStatement.Kind] = []
+        while next.kind != .end {
+            if take(";") { continue }
+            statements.append(try statement())
+            guard next.kind == .end || take(";") else { throw unexpectedAfterStatement() }
+        }
+        guard parameters.isEmpty else {
+            throw SQLError("there are more parameters than question marks", at: next.place)
+        }
+        return statements
+    }
+
+    private func unexpectedAfterStatement() -> SQLError {
+        let clauses = [
+            "FROM", "JOIN", "WINDOW", "WHERE", "GROUP", "HAVING", "ORDER", "EMIT", "LIMIT",
+        ]
+        switch next.keyword {
+        case "UNION", "EXCEPT", "INTERSECT", "OFFSET":
+            return .unsupported(next.keyword, at: next.place)
+        case "PARTITION": return .unsupported("PARTITION BY", at: next.place, Self.persistent)
+        case let word where clauses.contains(word):
+            return SQLError(
+                "\(word) is out of place; the order is FROM, JOIN, WINDOW, WHERE, GROUP BY, HAVING, "
+                    + "ORDER BY, EMIT CHANGES, LIMIT", at: next.place)
+        default: return expected("a comma, a clause or a semicolon", among: clauses)
+        }
+    }
+
+    private mutating func statement() throws(SQLError) -> SQLStatement.Kind {
+        let first = next
+        if first.keyword == "SELECT" { return .select(try select()) }
+        if take("DESCRIBE") { return .describe(try topic()) }
+        if take("SET") { return try setting() }
+        if take("SHOW") || take("LIST") {
+            if take("TOPICS") { return .showTopics(first.place) }
+            throw .unsupported("\(first.keyword) \(next.shown)", at: first.place, "try SHOW TOPICS")
+        }
+        if let advice = Self.otherStatements[first.keyword] {
+            throw .unsupported(first.keyword, at: first.place, advice)
+        }
+        throw expected(
+            "SELECT, DESCRIBE, SHOW TOPICS or SET", among: ["SELECT", "DESCRIBE", "SHOW"])
+    }
+
+    private mutating func setting() throws(SQLError) -> SQLStatement.Kind {
+        let name = advance()
+        guard name.text == "auto.offset.reset" else {
+            throw .unsupported(
+                "the setting \(name.shown)", at: name.place, "there is only 'auto.offset.reset'")
+        }
+        try expect("=")
+        guard case let value = next.text.lowercased(), value == "earliest" || value == "latest"
+        else { throw expected("'earliest' or 'latest'") }
+        advance()
+        return .start(isEarliest: value == "earliest")
+    }
+
+    /// A topic's name may have dots and hyphens without quotes.
+    mutating func topic() throws(SQLError) -> Select.Source {
+        let first = next
+        if first.kind == .quotedName || first.kind == .string {
+            return Select.Source(topic: Name(advance().text, isQuoted: true), place: first.place)
+        }
+        if first.keyword == "(" { throw .unsupported("a subquery", at: first.place) }
+        func isPart(_ token: Token) -> Bool {
+            token.kind == .word || token.kind == .number || [".", "-"].contains(token.keyword)
+        }
+        guard isPart(first) else { throw expected("the name of a topic") }
+        var text = advance().text
+        while next.isAttached, isPart(next) { text += advance().text }
+        if next.followsAttachedComment {
+            throw SQLError(
+                "-- begins a comment; put a topic's name in backticks if it has two hyphens",
+                at: first.place)
+        }
+        return Select.Source(topic: Name(text), place: first.place)
+    }
+}

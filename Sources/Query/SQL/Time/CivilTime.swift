@@ -1,0 +1,81 @@
+internal import ApusPrimitives
+
+/// A date and a time as they were written, not yet checked.
+struct CivilTime {
+    var (year, month, day): (Int64, Int64, Int64) = (1970, 1, 1)
+    var (hour, minute, second, millisecond): (Int64, Int64, Int64, Int64) = (0, 0, 0, 0)
+    /// In seconds east of UTC; nil if none was written.
+    var offset: Int64?
+
+    /// nil if there is no such time.
+    func milliseconds(in zone: TimeZoneRules) -> Int64? {
+        guard (1...12).contains(month), hour < 24, minute < 60, second < 60,
+            case let days = UTCTime.days(year, month, day), UTCTime.date(days) == (year, month, day)
+        else { return nil }
+        let local = days * 86_400 + hour * 3600 + minute * 60 + second
+        return (local - (offset ?? zone.offset(atLocalSecond: local))) * 1000 + millisecond
+    }
+
+    /// Reads ISO 8601, from `2024` to `2024-05-01T10:30:00.250+02:00`. A space may stand for the `T`, and UTC is meant
+    /// unless an offset is written.
+    static func parse(_ text: String) -> Int64? {
+        var (rest, time) = (Array(text.utf8.prefix(64))[...], CivilTime())
+        guard let year = rest.takeNumber(digits: 4...4) else { return nil }
+        time.year = year
+        let fields: [(String, WritableKeyPath<CivilTime, Int64>)] = [
+            ("-", \.month), ("-", \.day), ("T ", \.hour), (":", \.minute), (":", \.second),
+        ]
+        var count = 0
+        for (separators, field) in fields {
+            guard let next = rest.first, separators.utf8.contains(next) else { break }
+            rest.removeFirst()
+            guard let number = rest.takeNumber(digits: 2...2) else { return nil }
+            time[keyPath: field] = number
+            count += 1
+        }
+        if count == fields.count, rest.first == UInt8(ascii: ".") {
+            rest.removeFirst()
+            guard let millisecond = rest.takeFraction(digits: 1...9) else { return nil }
+            time.millisecond = millisecond
+        }
+        if count >= 3, !rest.isEmpty { time.offset = rest.takeOffset() }
+        return rest.isEmpty ? time.milliseconds(in: .utc) : nil
+    }
+}
+
+/// Each of these removes what it has read. It removes nothing if it returns nil.
+extension ArraySlice<UInt8> {
+    mutating func takeNumber(digits: ClosedRange<Int>) -> Int64? {
+        let found = prefix(digits.upperBound).prefix { $0 &- 0x30 < 10 }
+        guard digits.contains(found.count) else { return nil }
+        removeFirst(found.count)
+        return found.reduce(0) { $0 * 10 + Int64($1 - 0x30) }
+    }
+
+    /// A fraction of a second, in milliseconds.
+    mutating func takeFraction(digits: ClosedRange<Int>) -> Int64? {
+        let before = count
+        guard let number = takeNumber(digits: digits) else { return nil }
+        return (count..<before).reduce(number * 1000) { scaled, _ in scaled / 10 }
+    }
+
+    /// The index of the name.
+    mutating func takeName(among names: [String]) -> Int64? {
+        let index = names.firstIndex {
+            starts(with: $0.utf8) { Name.folded($0) == Name.folded($1) }
+        }
+        if let index { removeFirst(names[index].utf8.count) }
+        return index.map(Int64.init)
+    }
+
+    /// `Z`, `+02`, `+0200` or `+02:00`, in seconds.
+    mutating func takeOffset() -> Int64? {
+        let length =
+            first == UInt8(ascii: "Z")
+            ? 1 : 1 + dropFirst().prefix(5).prefix { $0 &- 0x30 < 11 }.count
+        guard let zone = TimeZoneRules(fixed: String(decoding: prefix(length), as: UTF8.self))
+        else { return nil }
+        removeFirst(length)
+        return zone.offset(atSecond: 0)
+    }
+}

@@ -1,0 +1,114 @@
+package import ApusJSONText
+internal import ApusPrimitives
+
+extension SQLValue: CustomStringConvertible {
+    /// What `CAST(… AS STRING)` gives: bytes in Base64, times in ISO 8601 and UTC, arrays and structs as JSON.
+    public var description: String {
+        switch self {
+        case .null: "null"
+        case .boolean(let flag): String(flag)
+        case .integer(let number): String(number)
+        case .double(let number):
+            number.isFinite
+                ? String(number) : number.isNaN ? "NaN" : number < 0 ? "-Infinity" : "Infinity"
+        case .decimal(let number): number.description
+        case .string(let text): text
+        case .bytes(let bytes): Base64.encode(bytes)
+        case .date(let days):
+            String(Self.text(ofTime: days &* millisecondsInDay).prefix { $0 != "T" })
+        case .time(let milliseconds): String(Self.text(ofTime: milliseconds).suffix(12))
+        case .timestamp(let milliseconds): Self.text(ofTime: milliseconds)
+        case .array, .object: json
+        }
+    }
+
+    /// The value as JSON. What JSON has no type for is a string, as in `description`.
+    public var json: String {
+        var writer = JSONWriter()
+        write(to: &writer)
+        return writer.finishText()
+    }
+
+    package func write(to writer: inout JSONWriter) {
+        switch self {
+        case .null: writer.writeNull()
+        case .boolean(let flag): writer.write(flag)
+        case .integer(let number): writer.write(number)
+        case .double(let number) where number.isFinite: writer.write(number)
+        case .decimal(let number): writer.write(number: number.description)
+        case .array(let elements):
+            writer.beginArray()
+            for element in elements { element.write(to: &writer) }
+            writer.endArray()
+        case .object(let members):
+            writer.beginObject()
+            for member in members {
+                writer.name(member.name)
+                member.value.write(to: &writer)
+            }
+            writer.endObject()
+        default: writer.write(description)
+        }
+    }
+
+    /// The start of its description.
+    var shortened: String {
+        let scalars = description.unicodeScalars
+        return String(Substring(scalars.prefix(40))) + (scalars.dropFirst(40).isEmpty ? "" : "…")
+    }
+
+    /// For messages, such as "the STRING 'abc'".
+    var sample: String {
+        isNull ? "null" : "the \(typeName) \(string == nil ? shortened : "'\(shortened)'")"
+    }
+
+    private static func text(ofTime milliseconds: Int64) -> String {
+        String(UTCTime.text(Timestamp(milliseconds)).dropLast())
+    }
+}
+
+extension SQLValue {
+    /// - Parameter hasDecimals: whether a number with a point and no exponent is exact.
+    init(_ json: JSONValue, hasDecimals: Bool = false) {
+        switch json {
+        case .null: self = .null
+        case .bool(let flag): self = .boolean(flag)
+        case .number(let text): self.init(number: text, hasDecimals: hasDecimals)
+        case .string(let text): self = .string(text)
+        case .array(let elements):
+            self = .array(elements.map { SQLValue($0, hasDecimals: hasDecimals) })
+        case .object(let members):
+            self = .object(
+                members.map { SQLMember($0.name, SQLValue($0.value, hasDecimals: hasDecimals)) })
+        }
+    }
+
+    /// A JSON number. A whole one keeps all its digits, up to 38.
+    init(number text: String, hasDecimals: Bool = false) {
+        if let number = Int64(text) {
+            self = .integer(number)
+        } else if text.utf8.allSatisfy({ $0 <= 0x39 && (hasDecimals || $0 != 0x2e) }),
+            let number = SQLDecimal(text)
+        {
+            self = .decimal(number)
+        } else {
+            self = Double(text).map(SQLValue.double) ?? .null
+        }
+    }
+
+    /// A key or a value as it is: a string if it is text, and otherwise bytes.
+    init(content: Bytes?) {
+        guard let content else {
+            self = .null
+            return
+        }
+        // A small binary integer is valid UTF-8, too.
+        if let text = content.text, !text.utf8.contains(where: { $0 < 0x09 }) {
+            self = .string(text)
+        } else {
+            self = .bytes(content.array)
+        }
+    }
+}
+
+let millisecondsInDay: Int64 = 86_400_000

@@ -1,0 +1,150 @@
+internal import ApusClient
+internal import ApusPrimitives
+internal import ApusRecordFormat
+internal import ApusSQL
+
+/// The topics of a cluster, for queries. It uses no group.
+struct ClusterTopics: SQLTopics {
+    /// How often a query that follows a topic looks for new partitions, and whether it is the same topic.
+    private static let checkMilliseconds: Int64 = 1000
+
+    let session: ClusterSession
+    let decoder: SchemaDecoder
+    let progress: ScanProgress
+
+    nonisolated(nonsending) func names() async throws -> [String]? {
+        session.restartTimeout()
+        return try await session.cluster.describe(topics: nil, by: session.deadline).topics.map(
+            \.name)
+    }
+
+    private nonisolated(nonsending) func describe(_ scan: SQLScan) async throws -> (
+        id: TopicID, partitions: [TopicPartition]
+    ) {
+        session.restartTimeout()
+        let topic = try await session.cluster.describe(topics: [scan.topic], by: session.deadline)
+            .topic(scan.topic)
+        return (
+            topic.id,
+            topic.partitionIDs.filter { scan.partitions.contains(Int64($0.partition.rawValue)) }
+        )
+    }
+
+    /// The consumer goes on with a topic that is created again, which would mix the records of two.
+    private static func require(_ id: TopicID, toBe first: TopicID, _ scan: SQLScan) throws {
+        if id != first {
+            throw ClientError.invalid(
+                "\(scan.topic) was created again while the query read it; run it again")
+        }
+    }
+
+    nonisolated(nonsending) func read(_ scan: SQLScan, _ take: Take) async throws {
+        decoder.beginTopic()
+        let ((id, partitions), admin) = (try await describe(scan), session.admin)
+        if partitions.isEmpty, scan.follows {
+            throw ClientError.invalid("\(scan.topic) has no partition that WHERE allows")
+        }
+        let written =
+            scan.follows ? [:] : try await RecordPlace.query(.latest).offsets(of: partitions, admin)
+        // The ends come first, so that no start is beyond them for a reason other than the scan's bounds.
+        let ends = try await RecordPlace.query(.latestStable).offsets(of: partitions, admin)
+        let first: OffsetQuery = scan.firstTime.map { .time(Timestamp($0)) } ?? .earliest
+        let firsts =
+            scan.startsAtEnd
+            ? ends : try await RecordPlace.query(first).offsets(of: partitions, admin)
+        var (starts, stops, total) = (
+            [KafkaPartition: ReadStart](), [KafkaPartition: Int64](), Int64(0)
+        )
+        for (partition, end) in ends {
+            let earliest = (firsts[partition] ?? end).rawValue
+            let start = min(max(earliest, scan.firstOffset), end.rawValue)
+            let stop = scan.lastOffset < end.rawValue ? scan.lastOffset + 1 : end.rawValue
+            guard scan.follows || start < stop else { continue }
+            // Retention may move the start before it is read.
+            let isEarliest = first == .earliest && !scan.startsAtEnd && start == earliest
+            starts[KafkaPartition(partition)] = isEarliest ? .earliest : .offset(start)
+            stops[KafkaPartition(partition)] = stop
+            total += max(stop - start, 0)
+        }
+        while !starts.isEmpty,
+            try await read(scan, &starts, until: scan.follows ? nil : stops, total, id, take)
+        {}
+        try Self.require(try await describe(scan).id, toBe: id, scan)
+        if let held = ends.keys.sorted().first(where: { ends[$0] ?? .zero < written[$0] ?? .zero })
+        {
+            progress.clear()
+            session.note(
+                "warning: an open transaction hides the last records of \(held); see apus transaction list"
+            )
+        }
+    }
+
+    /// Returns true if the topic has new partitions. `starts` then says where to go on.
+    private nonisolated(nonsending) func read(
+        _ scan: SQLScan, _ starts: inout [KafkaPartition: ReadStart],
+        until stops: [KafkaPartition: Int64]?,
+        _ total: Int64, _ id: TopicID, _ take: Take
+    ) async throws -> Bool {
+        let clock = session.cluster.clock
+        var (count, hasGrown) = (0, false)
+        var nextCheck = clock.monotonic().adding(milliseconds: Self.checkMilliseconds)
+        do {
+            try await Kafka.reader(session.cluster, committed: true).read(
+                starts, key: .optional(.bytes), value: .optional(.bytes),
+                until: stops.map { .offsets($0) } ?? .never
+            ) { source in
+                while !hasGrown, let batch = try await source.nextBatchToPrint() {
+                    // The consumer reports a cluster that stays away, or a topic that is gone.
+                    if scan.follows, clock.monotonic() >= nextCheck,
+                        let now = try? await describe(scan)
+                    {
+                        try Self.require(now.id, toBe: id, scan)
+                        for partition in now.partitions.map(KafkaPartition.init)
+                        where starts[partition] == nil {
+                            (starts[partition], hasGrown) = (.earliest, true)
+                        }
+                        nextCheck = clock.monotonic().adding(milliseconds: Self.checkMilliseconds)
+                    }
+                    guard try await take(records(of: batch, scan)) else {
+                        hasGrown = false
+                        return
+                    }
+                    count += batch.count
+                    progress.show(scan.topic, read: count, of: total)
+                    guard scan.follows else { continue }
+                    for record in batch {
+                        starts[record.topicPartition] = .offset(record.offset + 1)
+                    }
+                }
+            }
+        } catch let error as KafkaError {
+            guard error.kind == .offsetOutOfRange else { throw error.underlying }
+            throw ClientError.invalid(
+                "records of \(scan.topic) were deleted before the query read them, usually by retention; run it again"
+            )
+        }
+        return hasGrown
+    }
+
+    private nonisolated(nonsending) func records(
+        of batch: ConsumerBatch<KafkaBytes?, KafkaBytes?>, _ scan: SQLScan
+    )
+        async throws -> [SQLRecord]
+    {
+        var (records, framed) = ([SQLRecord](), [SchemaDecoder.Frames]())
+        records.reserveCapacity(batch.count)
+        for fetched in batch {
+            let (stored, partition) = fetched.stored
+            let record = SQLRecord(
+                partition: Int(partition.partition.rawValue), offset: stored.offset.rawValue,
+                timestamp: stored.timestamp.rawValue, key: stored.key, value: stored.value)
+            let frames = SchemaDecoder.frames(of: record, at: records.count, scan) { name in
+                stored.headers.last { $0.key == Bytes(name) }?.value
+            }
+            if let frames { framed.append(frames) }
+            records.append(record)
+        }
+        try await decoder.decode(&records, framed)
+        return records
+    }
+}
