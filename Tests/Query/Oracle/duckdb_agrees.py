@@ -1,0 +1,110 @@
+#!/usr/bin/env python3
+"""Runs generated queries with `apus sql` and with DuckDB, and compares their rows.
+
+    apus dev -- python Tests/Query/Oracle/duckdb_agrees.py APUS FIRST_SEED COUNT
+
+Each query has a seed of its own, so `SEED 1` runs one again. Each hundred seeds share their records.
+"""
+
+import itertools
+import json
+import math
+import random
+import subprocess
+import sys
+import tempfile
+from decimal import Decimal
+from pathlib import Path
+
+import duckdb
+from queries import CUSTOMER_COLUMNS, ORDER_COLUMNS, Queries, customers, orders
+
+END = "SELECT 0 AS done"
+
+
+def apus(*arguments: str, given: str = "") -> subprocess.CompletedProcess[str]:
+    return subprocess.run(
+        [sys.argv[1], *arguments], input=given, encoding="utf-8", capture_output=True, timeout=1800, check=False)
+
+
+def succeeds(*arguments: str, given: str = "") -> None:
+    result = apus(*arguments, given=given)
+    assert result.returncode == 0, result.stderr
+
+
+def load(round_: int, folder: Path) -> duckdb.DuckDBPyConnection:
+    """Writes the same records to the broker and to a new database."""
+    database, chance = duckdb.connect(config={"threads": 1}), random.Random(round_)
+    for name, records, columns in (
+        ("orders", orders(chance), ORDER_COLUMNS), ("customers", customers(chance), CUSTOMER_COLUMNS)
+    ):
+        topic = f"{name}-{round_}"
+        succeeds("topic", "create", topic, "--partitions", "3", "--config", "retention.ms=-1")
+        lines = [
+            json.dumps({"key": key, "timestamp": time, "value": value and json.dumps(
+                value, ensure_ascii=chance.random() < 0.5, indent=chance.choice([None, None, 1]))})
+            for key, value, time in records]
+        succeeds("produce", topic, "--from-json", given="\n".join(lines))
+        rows = [(value or {"deleted": True}) | {"rowkey": key, "rowtime": time} for key, value, time in records]
+        (folder / name).write_text("\n".join(map(json.dumps, rows)))
+        alive = "deleted IS NULL" if name == "customers" else "true"
+        database.execute(f"""
+            CREATE TABLE all_{name} AS FROM read_json('{folder / name}', columns = {columns});
+            CREATE TABLE {name} AS FROM all_{name} WHERE {alive};
+            CREATE TABLE newest_{name} AS FROM (FROM all_{name} WHERE rowkey IS NOT NULL
+                QUALIFY rowtime = max(rowtime) OVER (PARTITION BY rowkey)) WHERE {alive}""")
+    return database
+
+
+def plain(value: object) -> object:
+    if isinstance(value, list | tuple):
+        return [plain(part) for part in value]
+    return float(value) + 0.0 if isinstance(value, int | float | Decimal) and not isinstance(value, bool) else value
+
+
+def agree(ours: object, theirs: object) -> bool:
+    if isinstance(ours, list) and isinstance(theirs, list):
+        return len(ours) == len(theirs) and all(map(agree, ours, theirs))
+    if isinstance(ours, float) and isinstance(theirs, float):
+        return math.isclose(ours, theirs, rel_tol=1e-12)
+    return type(ours) is type(theirs) and ours == theirs
+
+
+def run(round_: int, seeds: list[int], folder: Path) -> tuple[int, int]:
+    """Returns how many queries differ, and how many have rows."""
+    database = load(round_, folder)
+    queries = [Queries(seed).query() for seed in seeds]
+    script = "".join(f"{ours};\n{END};\n" for (ours, _), _ in queries)
+    for name in ("orders", "customers"):
+        for form in (" {} ", "({})"):
+            script = script.replace(form.format(name), form.format(f"{name}-{round_}"))
+    result = apus("sql", "--json", given=script)
+    assert result.returncode == 0 and "failed" not in result.stderr, result.stderr
+    rows = map(json.loads, result.stdout.splitlines())
+    failed = filled = 0
+    for seed, ((text, translated), is_ordered) in zip(seeds, queries, strict=True):
+        ours = [plain(list(row.values())) for row in itertools.takewhile(lambda row: "done" not in row, rows)]
+        theirs = [plain(row) for row in database.execute(translated).fetchall()]
+        if not is_ordered:
+            ours, theirs = sorted(ours, key=repr), sorted(theirs, key=repr)
+        filled += bool(theirs)
+        if not agree(ours, theirs):
+            failed += 1
+            first = next((pair for pair in itertools.zip_longest(ours, theirs) if not agree(*pair)), None)
+            print(f"seed {seed}: {text}\n  as {translated}\n  Apus and DuckDB first differ in {first}")
+    return failed, filled
+
+
+def main() -> None:
+    first, count = int(sys.argv[2]), int(sys.argv[3])
+    with tempfile.TemporaryDirectory() as folder:
+        rounds = itertools.groupby(range(first, first + count), lambda seed: seed // 100)
+        failed, filled = map(sum, zip(*(run(key, list(seeds), Path(folder)) for key, seeds in rounds), strict=True))
+    print(f"DuckDB agrees on {count - failed} of {count} queries from seed {first} on; {filled} have rows")
+    sys.exit(1 if failed or filled < count // 2 else 0)
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 4:
+        sys.exit(__doc__)
+    main()
