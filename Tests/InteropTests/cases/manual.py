@@ -39,6 +39,7 @@ PAGES = {
     "docs/operating/security.md": "",
     "docs/operating/monitoring.md": "",
     "docs/reference/command-line.md": BROKER,
+    "docs/library/sql.md": BROKER,
     "docs/operating/cluster-backups.md": BROKER,
     "docs/operating/tiered-storage.md": "",
     "docs/operating/console.md": "",
