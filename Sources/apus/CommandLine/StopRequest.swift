@@ -27,16 +27,15 @@ final class StopRequest: Sendable {
         let request = StopRequest()
         let waiter = BackgroundThreads()
         _ = waiter.submit(to: .maintenance) {
-            var first = PosixClock().monotonic()
+            var first: MonotonicTime?
             while true {
                 signals.wait()
-                if request.isIdle.load(ordering: .sequentiallyConsistent) { PosixProcess.exit(130) }
-                if !request.isMade {
-                    first = PosixClock().monotonic()
-                    request.make()
-                } else if PosixClock().monotonic().milliseconds(since: first) >= 500 {
+                if let first, PosixClock().monotonic().milliseconds(since: first) < 500 { continue }
+                if request.isMade || request.isIdle.load(ordering: .sequentiallyConsistent) {
                     PosixProcess.exit(130)
                 }
+                first = PosixClock().monotonic()
+                request.make()
             }
         }
         return request

@@ -18,12 +18,16 @@ struct ClusterTopics: SQLTopics {
             \.name)
     }
 
-    private nonisolated(nonsending) func describe(_ scan: SQLScan) async throws -> (
+    private nonisolated(nonsending) func describe(
+        _ scan: SQLScan, by deadline: MonotonicTime? = nil
+    ) async throws -> (
         id: TopicID, partitions: [TopicPartition]
     ) {
         session.restartTimeout()
-        let topic = try await session.cluster.describe(topics: [scan.topic], by: session.deadline)
-            .topic(scan.topic)
+        let topic = try await session.cluster.describe(
+            topics: [scan.topic], by: deadline ?? session.deadline
+        )
+        .topic(scan.topic)
         return (
             topic.id,
             topic.partitionIDs.filter { scan.partitions.contains(Int64($0.partition.rawValue)) }
@@ -70,8 +74,8 @@ struct ClusterTopics: SQLTopics {
             try await read(scan, &starts, until: scan.follows ? nil : stops, total, id, take)
         {}
         try Self.require(try await describe(scan).id, toBe: id, scan)
-        if let held = ends.keys.sorted().first(where: { ends[$0] ?? .zero < written[$0] ?? .zero })
-        {
+        let hiding = ends.filter { $1 < written[$0] ?? $1 && $1.rawValue <= scan.lastOffset }
+        if let held = hiding.keys.min() {
             progress.clear()
             session.note(
                 "warning: an open transaction hides the last records of \(held); see apus transaction list"
@@ -95,17 +99,17 @@ struct ClusterTopics: SQLTopics {
             ) { source in
                 while !hasGrown, let batch = try await source.nextBatchToPrint() {
                     // The consumer reports a cluster that stays away, or a topic that is gone.
-                    if scan.follows, clock.monotonic() >= nextCheck,
-                        let now = try? await describe(scan)
-                    {
-                        try Self.require(now.id, toBe: id, scan)
-                        for partition in now.partitions.map(KafkaPartition.init)
+                    if scan.follows, clock.monotonic() >= nextCheck {
+                        let soon = clock.monotonic().adding(milliseconds: Self.checkMilliseconds)
+                        let now = try? await describe(scan, by: soon)
+                        try Self.require(now?.id ?? id, toBe: id, scan)
+                        for partition in now?.partitions.map(KafkaPartition.init) ?? []
                         where starts[partition] == nil {
                             (starts[partition], hasGrown) = (.earliest, true)
                         }
                         nextCheck = clock.monotonic().adding(milliseconds: Self.checkMilliseconds)
                     }
-                    guard try await take(records(of: batch, scan)) else {
+                    guard try await deliver(batch, scan, to: take) else {
                         hasGrown = false
                         return
                     }
@@ -126,11 +130,9 @@ struct ClusterTopics: SQLTopics {
         return hasGrown
     }
 
-    private nonisolated(nonsending) func records(
-        of batch: ConsumerBatch<KafkaBytes?, KafkaBytes?>, _ scan: SQLScan
-    )
-        async throws -> [SQLRecord]
-    {
+    private nonisolated(nonsending) func deliver(
+        _ batch: ConsumerBatch<KafkaBytes?, KafkaBytes?>, _ scan: SQLScan, to take: Take
+    ) async throws -> Bool {
         var (records, framed) = ([SQLRecord](), [SchemaDecoder.Frames]())
         records.reserveCapacity(batch.count)
         for fetched in batch {
@@ -144,7 +146,6 @@ struct ClusterTopics: SQLTopics {
             if let frames { framed.append(frames) }
             records.append(record)
         }
-        try await decoder.decode(&records, framed)
-        return records
+        return try await decoder.deliver(records, framed, to: take)
     }
 }

@@ -72,7 +72,7 @@ struct SQLScript {
     /// Reads statements from the terminal until its end. An error ends only its statement.
     mutating func prompt() async -> ExitCode {
         session.note(
-            "end each statement with a semicolon; try SHOW TOPICS; Ctrl-C stops a query, and Ctrl-D leaves"
+            "end each statement with a semicolon; Ctrl-C stops a query, or else leaves"
         )
         var text = ""
         while session.output.isOpen,

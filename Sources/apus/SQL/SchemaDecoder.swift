@@ -22,14 +22,18 @@ final class SchemaDecoder {
     }
 
     private enum Outcome {
-        case decoded(Bytes, hasDecimals: Bool)
+        case decoded(Bytes, isTyped: Bool)
         case failed(String)
     }
 
-    /// Keys that are binary numbers would each cost a request. After so many without a success, none is tried.
-    private static let mostKeyMisses = 10
+    /// Keys that are binary numbers seem to name ever new schemas, and each would cost a request.
+    private static let mostUnknownSchemas = 100
+    /// A few bytes can decode to very many.
+    private static let pieceBytes = 1 << 20
 
-    private var keyMisses = 0
+    /// The schemas that keys have named. Once too many of them were unknown, no new one is tried.
+    private var keySchemas: Set<SchemaIdentifier> = []
+    private var unknownCount = 0
     private let options: RegistryOptions
     private let shell: Shell
     private var state = State.unused
@@ -38,7 +42,7 @@ final class SchemaDecoder {
         (self.options, self.shell) = (options, shell)
     }
 
-    func beginTopic() { keyMisses = 0 }
+    func beginTopic() { (keySchemas, unknownCount) = ([], 0) }
 
     /// nil if there is nothing to decode.
     ///
@@ -56,25 +60,45 @@ final class SchemaDecoder {
         return key == nil && value == nil ? nil : Frames(index: index, key: key, value: value)
     }
 
-    nonisolated(nonsending) func decode(_ records: inout [SQLRecord], _ framed: [Frames])
+    /// Decodes the records that are framed, and gives all to `take`, in pieces. Returns whether to go on.
+    nonisolated(nonsending) func deliver(
+        _ records: [SQLRecord], _ framed: [Frames], to take: SQLTopics.Take
+    )
+        async throws -> Bool
+    {
+        if framed.isEmpty { return try await take(records) }
+        var (piece, bytes, rest) = ([SQLRecord](), 0, framed[...])
+        for index in records.indices {
+            var record = records[index]
+            if rest.first?.index == index {
+                try await decode(&record, rest.removeFirst())
+                bytes += (record.value?.count ?? 0) + (record.decodedKey?.json.count ?? 0)
+            }
+            piece.append(record)
+            guard bytes >= Self.pieceBytes else { continue }
+            guard try await take(exchange(&piece, with: [])) else { return false }
+            bytes = 0
+        }
+        return try await take(piece)
+    }
+
+    private nonisolated(nonsending) func decode(_ record: inout SQLRecord, _ frames: Frames)
         async throws
     {
-        for frames in framed {
-            if let key = frames.key, keyMisses < Self.mostKeyMisses {
-                if case .decoded(let json, let hasDecimals) = try await decode(key) {
-                    (records[frames.index].decodedKey, keyMisses) = ((json, hasDecimals), .min)
-                } else {
-                    keyMisses += 1
-                }
+        if let key = frames.key,
+            keySchemas.contains(key.identifier) || unknownCount < Self.mostUnknownSchemas
+        {
+            let isNew = keySchemas.insert(key.identifier).inserted
+            if case .decoded(let json, let isTyped) = try await decode(key) {
+                record.decodedKey = (json, isTyped)
+            } else if isNew {
+                unknownCount += 1
             }
-            guard let value = frames.value else { continue }
-            switch try await decode(value) {
-            case .decoded(let json, let hasDecimals):
-                (records[frames.index].value, records[frames.index].hasDecimals) = (
-                    json, hasDecimals
-                )
-            case .failed(let reason): records[frames.index].problem = reason
-            }
+        }
+        guard let value = frames.value else { return }
+        switch try await decode(value) {
+        case .decoded(let json, let isTyped): (record.value, record.isTyped) = (json, isTyped)
+        case .failed(let reason): record.problem = reason
         }
     }
 
@@ -88,7 +112,7 @@ final class SchemaDecoder {
         do {
             switch try await registry.json(of: frame, unions: .bare, isForQueries: true) {
             case .success(let (json, type)):
-                return .decoded(Bytes(json), hasDecimals: type == .avro)
+                return .decoded(Bytes(json), isTyped: type != .json)
             case .failure(let error): return .failed("\(error)")
             }
         } catch is SchemaRegistryError where !isNamed {

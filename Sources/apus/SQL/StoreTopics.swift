@@ -44,7 +44,7 @@ struct StoreTopics: SQLTopics {
         /// Returns whether to go on.
         nonisolated(nonsending) func deliver() async throws -> Bool {
             (bytes, count) = (0, count + batch.count)
-            let goesOn = try await take(records(of: exchange(&batch, with: []), scan))
+            let goesOn = try await self.deliver(exchange(&batch, with: []), scan, to: take)
             progress.show(scan.topic, read: count, of: total)
             return goesOn && (scan.follows || !unfinished.isEmpty)
         }
@@ -66,10 +66,12 @@ struct StoreTopics: SQLTopics {
         }
     }
 
-    private nonisolated(nonsending) func records(of batch: [LogRecord], _ scan: SQLScan)
-        async throws -> [SQLRecord]
+    private nonisolated(nonsending) func deliver(
+        _ batch: [LogRecord], _ scan: SQLScan, to take: Take
+    )
+        async throws -> Bool
     {
-        var records = batch.map {
+        let records = batch.map {
             SQLRecord(
                 partition: $0.partition, offset: $0.offset, timestamp: $0.timestamp,
                 key: $0.key?.bytes, value: $0.value?.bytes)
@@ -79,7 +81,6 @@ struct StoreTopics: SQLTopics {
                 batch[index].hasHeaders ? batch[index].header($0)?.bytes : nil
             }
         }
-        try await decoder.decode(&records, framed)
-        return records
+        return try await decoder.deliver(records, framed, to: take)
     }
 }

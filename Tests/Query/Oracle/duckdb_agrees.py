@@ -56,17 +56,23 @@ def load(round_: int, folder: Path) -> duckdb.DuckDBPyConnection:
     return database
 
 
-def plain(value: object) -> object:
+def rough(value: object) -> object:
+    """For sorting: numbers of any type become floats."""
     if isinstance(value, list | tuple):
-        return [plain(part) for part in value]
-    return float(value) + 0.0 if isinstance(value, int | float | Decimal) and not isinstance(value, bool) else value
+        return [rough(part) for part in value]
+    return float(value) + 0.0 if is_number(value) else value
+
+
+def is_number(value: object) -> bool:
+    return isinstance(value, int | float | Decimal) and not isinstance(value, bool)
 
 
 def agree(ours: object, theirs: object) -> bool:
-    if isinstance(ours, list) and isinstance(theirs, list):
+    """Numbers must be equal, except that a double of DuckDB's may differ in its last digits."""
+    if isinstance(ours, list) and isinstance(theirs, list | tuple):
         return len(ours) == len(theirs) and all(map(agree, ours, theirs))
-    if isinstance(ours, float) and isinstance(theirs, float):
-        return math.isclose(ours, theirs, rel_tol=1e-12)
+    if is_number(ours) and is_number(theirs):
+        return math.isclose(ours, theirs, rel_tol=1e-14) if isinstance(theirs, float) else ours == theirs
     return type(ours) is type(theirs) and ours == theirs
 
 
@@ -80,13 +86,13 @@ def run(round_: int, seeds: list[int], folder: Path) -> tuple[int, int]:
             script = script.replace(form.format(name), form.format(f"{name}-{round_}"))
     result = apus("sql", "--json", given=script)
     assert result.returncode == 0 and "failed" not in result.stderr, result.stderr
-    rows = map(json.loads, result.stdout.splitlines())
+    rows = (json.loads(line, parse_float=Decimal) for line in result.stdout.splitlines())
     failed = filled = 0
     for seed, ((text, translated), is_ordered) in zip(seeds, queries, strict=True):
-        ours = [plain(list(row.values())) for row in itertools.takewhile(lambda row: "done" not in row, rows)]
-        theirs = [plain(row) for row in database.execute(translated).fetchall()]
+        ours = [list(row.values()) for row in itertools.takewhile(lambda row: "done" not in row, rows)]
+        theirs = database.execute(translated).fetchall()
         if not is_ordered:
-            ours, theirs = sorted(ours, key=repr), sorted(theirs, key=repr)
+            ours, theirs = (sorted(each, key=lambda row: repr(rough(row))) for each in (ours, theirs))
         filled += bool(theirs)
         if not agree(ours, theirs):
             failed += 1

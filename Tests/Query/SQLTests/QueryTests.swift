@@ -63,6 +63,10 @@ import Testing
         #expect(
             await shop.refusal("SELECT v \(from)").contains(
                 "several sources have v; write a.v or b.v"))
+        #expect(
+            try await shop.ask("SELECT a.id \(from) GROUP BY a.id ORDER BY id DESC LIMIT 1") == [
+                "3"
+            ])
         let lines = try await shop.ask("SELECT 1 FROM a JOIN TABLE(b) ON a.id = b.ROWKEY")
         #expect(lines.count == 1 && lines[0].contains("3 rows could join nothing"))
     }

@@ -229,7 +229,7 @@ private final class Desk {
         _ = await desk.run(
             "produce a --schema a", input: "{'amount':0.10,'day':1}\n{'amount':0.20,'day':31}")
         let script =
-            "SELECT MAX(amount_cents) a, MIN(amount_cents) b, COUNT(paid) c FROM p; SELECT SUM(amount) d, MAX(day) e FROM a"
+            "SELECT MAX(amount_cents) a, MIN(amount_cents) b, COUNT(paid) c FROM p; SELECT SUM(amount) d, MAX(day) e FROM a WHERE day >= FROM_UNIXTIME(86400000)"
         #expect(
             await desk.run("sql --csv", input: script) == "0 a,b,c 10000,0,0 d,e 0.30,1970-02-01")
         await desk.close()

@@ -113,7 +113,7 @@ struct Compiler {
             values.reserveCapacity(operands.count)
             for operand in operands {
                 values.append(try operand(row))
-                bytes += values[values.count - 1].weight
+                if operands.count > 1 { bytes += values[values.count - 1].weight }
                 if bytes > 2 * SQLValue.longestText {
                     throw Failure("the operands have more than 32 MiB")
                 }

@@ -111,7 +111,8 @@ struct Function: Sendable {
         if let path = literals[1], !path.isNull { _ = try paths.value(for: path) }
         return { values throws(Failure) in
             let text = values[0].string ?? values[0].json
-            guard var found = try? JSONValue(parsing: text) else {
+            guard var found = try? JSONValue(parsing: text, limits: JSONLimits(isLenient: true))
+            else {
                 throw .expected("JSON", values[0])
             }
             for step in try paths.value(for: values[1]) {

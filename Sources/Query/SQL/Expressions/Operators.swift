@@ -101,14 +101,16 @@ extension SQLValue {
         return .string(text)
     }
 
-    /// As `order`, for values that can be compared. A date, a time or a timestamp can be compared with its text.
+    /// As `order`, for values that can be compared. A date, a time or a timestamp can be compared with its text,
+    /// and a timestamp with milliseconds.
     func compare(_ other: SQLValue) throws(Failure) -> Int {
         if family == other.family { return order(other) }
         switch (self, other) {
         case (.time, .string): return order(try SQLType.time.cast(other))
-        case (.date, .string), (.date, .timestamp), (.timestamp, .string):
+        case (.date, .string), (.date, .timestamp), (.timestamp, .string), (.timestamp, .integer):
             return SQLValue.integer(try instant()).order(.integer(try other.instant()))
-        case (.string, .time), (.string, .date), (.timestamp, .date), (.string, .timestamp):
+        case (.string, .time), (.string, .date), (.timestamp, .date), (.string, .timestamp),
+            (.integer, .timestamp):
             return -(try other.compare(self))
         default:
             throw Failure(

@@ -98,16 +98,25 @@ final class Planner {
         select.window == nil ? nil : expression.bareName?.index(in: ["WINDOWSTART", "WINDOWEND"])
     }
 
-    /// The index of the item whose alias, or whose inner member, has this bare name.
+    /// The name of an item's column; nil if it has none of its own.
+    private static func name(of item: (expression: Expression, alias: String?)) -> String? {
+        switch item.expression.kind {
+        case .column(_, let name), .member(let name): item.alias ?? name.text.text
+        default: item.alias
+        }
+    }
+
+    /// The index of the item whose column has this bare name, as a whole term of ORDER BY may say.
+    private func item(shownAs expression: Expression) -> Int? {
+        let names = items.map { Self.name(of: $0) ?? "" }
+        return expression.bareName?.index(in: names).flatMap { index in
+            names.count { $0.exact == names[index].exact } == 1 ? index : nil
+        }
+    }
+
+    /// The index of the item that has this bare name as its alias.
     private func item(calledBy expression: Expression) -> Int? {
-        expression.bareName?.index(
-            in: items.lazy.map { item in
-                if case .member(let name) = item.expression.kind {
-                    item.alias ?? name.text.text
-                } else {
-                    item.alias ?? ""
-                }
-            })
+        expression.bareName?.index(in: items.lazy.map { $0.alias ?? "" })
     }
 
     /// The same, unless a column of that name is known to exist, which is then what is meant.
@@ -141,6 +150,7 @@ final class Planner {
         for ordering in select.orderings {
             let index =
                 try item(numberedBy: ordering.expression) ?? item(calledBy: ordering.expression)
+                ?? item(shownAs: ordering.expression)
             let isSelected =
                 index != nil || items.count < select.items.count
                 || items.contains {
@@ -287,12 +297,7 @@ final class Planner {
 
     /// A column keeps its name, with its qualifier if that tells it from another.
     private func columnNames() throws(SQLError) -> [String] {
-        let plain = items.map { item -> String? in
-            switch item.expression.kind {
-            case .column(_, let name), .member(let name): item.alias ?? name.text.text
-            default: item.alias
-            }
-        }
+        let plain = items.map(Self.name)
         let counts = Dictionary(plain.compactMap { $0.map { ($0.exact, 1) } }, uniquingKeysWith: +)
         var (names, taken, unnamed) = ([String](), Set<ExactString>(), 0)
         for (item, plain) in zip(items, plain) {

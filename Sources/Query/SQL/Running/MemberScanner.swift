@@ -121,22 +121,23 @@ internal import ApusPrimitives
     // MARK: Values
 
     /// The value of a member that `scan` has found; nil if it is too large, or has a bad escape or bytes that are not UTF-8.
-    static func value(at range: Range<Int>, in text: Bytes, hasDecimals: Bool = false) -> SQLValue?
-    {
+    static func value(at range: Range<Int>, in text: Bytes, isTyped: Bool = false) -> SQLValue? {
         let simple = unsafe text.withUnsafeBytes { memory -> SQLValue? in
             let value = unsafe UnsafeRawBufferPointer(rebasing: memory[range])
             let first = unsafe value[0]
             if first | 0x20 == UInt8(ascii: "{") { return nil }
-            guard first == 0x22 else { return hasDecimals ? nil : unsafe word(value) }
+            guard first == 0x22 else {
+                return unsafe isTyped && value.contains(UInt8(ascii: "E")) ? nil : word(value)
+            }
             let content = unsafe UnsafeRawBufferPointer(rebasing: value[1..<value.count - 1])
             let isPlain = unsafe content.allSatisfy { $0 != 0x5c && $0 < 0x80 }
             return isPlain ? unsafe .string(String(decoding: content, as: UTF8.self)) : nil
         }
-        return simple ?? parse(text.slice(range), hasDecimals: hasDecimals)
+        return simple ?? parse(text.slice(range), isTyped: isTyped)
     }
 
-    static func parse(_ json: Bytes, hasDecimals: Bool) -> SQLValue? {
-        (try? JSONValue(json, limits: limits)).map { SQLValue($0, hasDecimals: hasDecimals) }
+    static func parse(_ json: Bytes, isTyped: Bool) -> SQLValue? {
+        (try? JSONValue(json, limits: limits)).map { SQLValue($0, isTyped: isTyped) }
     }
 
     /// A number, `true`, `false` or `null`. Like `JSONValue`, it is lenient about numbers such as `NaN`.

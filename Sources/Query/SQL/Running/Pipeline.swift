@@ -170,7 +170,8 @@ struct Pipeline {
         }
         for member in plan.innerMembers where readers.first?.recordCount ?? 1 >= least {
             if let names = member.namesInstead {
-                noteUnknown(member.name, at: member.place, "no struct", among: names)
+                noteUnknown(
+                    member.name, at: member.place, "no struct that it was asked of", among: names)
             }
         }
         return evaluation.troubles.takeNew()

@@ -9,9 +9,9 @@ package struct SQLRecord: Sendable {
     package var key: Bytes?
     package var value: Bytes?
     /// The key as JSON, if it has a schema.
-    package var decodedKey: (json: Bytes, hasDecimals: Bool)?
-    /// Whether a number of the value is exact if it has a point and no exponent.
-    package var hasDecimals = false
+    package var decodedKey: (json: Bytes, isTyped: Bool)?
+    /// Whether the value's numbers may have a `JSONNumberMark`.
+    package var isTyped = false
     /// Why the value could not be turned into JSON, although it seems to have a schema.
     package var problem: String?
 
@@ -83,7 +83,7 @@ struct RecordReader {
             if let range = find(wanted[index], in: text, record, troubles) {
                 wasFound[index] = true
                 if let read = MemberScanner.value(
-                    at: range, in: text, hasDecimals: record.hasDecimals)
+                    at: range, in: text, isTyped: record.isTyped)
                 {
                     value = read
                 } else {
@@ -165,7 +165,7 @@ struct RecordReader {
     private func everything(of record: SQLRecord) -> SQLValue {
         let key = record.key == nil ? [] : [SQLMember("ROWKEY", value(.key, of: record))]
         guard let text = record.value else { return .object(key) }
-        if case .object(let members)? = MemberScanner.parse(text, hasDecimals: record.hasDecimals) {
+        if case .object(let members)? = MemberScanner.parse(text, isTyped: record.isTyped) {
             return .object(key + members.filter { key.isEmpty || $0.name.exact != "ROWKEY" })
         }
         return .object(key + [SQLMember("ROWVALUE", SQLValue(content: text))])

@@ -9,7 +9,7 @@ struct Token {
     let place: TextPlace
     /// Whether it follows the token before it without a space.
     let isAttached: Bool
-    /// Whether `--` and a letter or digit follow the token before it without a space.
+    /// Whether `--` and more text follow the token before it without a space.
     let followsAttachedComment: Bool
     /// A word in upper case, or a symbol. Empty for other tokens.
     let keyword: String
@@ -100,7 +100,8 @@ struct Lexer {
 
     private mutating func next() throws(SQLError) -> Token {
         let before = rest.count
-        let hasComment = peek() == "-" && peek(1) == "-" && peek(2).map(Self.isInWord) == true
+        let hasComment =
+            peek() == "-" && peek(1) == "-" && peek(2)?.properties.isWhitespace == false
         try skipSpace()
         let (start, isAttached) = (place, rest.count == before)
         let (kind, text) = try content()

@@ -24,7 +24,8 @@ extension Parser {
     mutating func expression(above floor: Strength? = nil) throws(SQLError) -> Expression {
         guard depth < Self.mostNesting else {
             throw SQLError(
-                "parentheses and calls may lie at most \(Self.mostNesting) deep", at: next.place)
+                "parentheses, calls and operators may lie at most \(Self.mostNesting) deep",
+                at: next.place)
         }
         depth += 1
         defer { depth -= 1 }

@@ -78,7 +78,7 @@ extension SQLValue: Hashable {
         guard
             let written = Int64(exactly: left).map(SQLDecimal.init) ?? SQLDecimal(left.description)
         else {
-            return exact == nil ? 1 : -1
+            return (exact == nil) == (left > 0) ? 1 : -1
         }
         return (exact ?? written).compared(with: other.exact ?? written)
     }

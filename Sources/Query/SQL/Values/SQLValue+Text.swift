@@ -68,32 +68,47 @@ extension SQLValue: CustomStringConvertible {
 }
 
 extension SQLValue {
-    /// - Parameter hasDecimals: whether a number with a point and no exponent is exact.
-    init(_ json: JSONValue, hasDecimals: Bool = false) {
+    /// - Parameter isTyped: whether its numbers may have a `JSONNumberMark`.
+    init(_ json: JSONValue, isTyped: Bool = false) {
         switch json {
         case .null: self = .null
         case .bool(let flag): self = .boolean(flag)
-        case .number(let text): self.init(number: text, hasDecimals: hasDecimals)
+        case .number(let text): self.init(number: text, isTyped: isTyped)
         case .string(let text): self = .string(text)
         case .array(let elements):
-            self = .array(elements.map { SQLValue($0, hasDecimals: hasDecimals) })
+            self = .array(elements.map { SQLValue($0, isTyped: isTyped) })
         case .object(let members):
             self = .object(
-                members.map { SQLMember($0.name, SQLValue($0.value, hasDecimals: hasDecimals)) })
+                members.map { SQLMember($0.name, SQLValue($0.value, isTyped: isTyped)) })
         }
     }
 
     /// A JSON number. A whole one keeps all its digits, up to 38.
-    init(number text: String, hasDecimals: Bool = false) {
+    init(number text: String, isTyped: Bool = false) {
         if let number = Int64(text) {
             self = .integer(number)
-        } else if text.utf8.allSatisfy({ $0 <= 0x39 && (hasDecimals || $0 != 0x2e) }),
-            let number = SQLDecimal(text)
+        } else if isTyped, let (mark, digits) = JSONNumberMark.split(text),
+            let value = SQLValue(digits, mark)
+        {
+            self = value
+        } else if text.utf8.allSatisfy({ $0 <= 0x39 && $0 != 0x2e }), let number = SQLDecimal(text)
         {
             self = .decimal(number)
         } else {
             self = Double(text).map(SQLValue.double) ?? .null
         }
+    }
+
+    private init?(_ digits: Substring, _ mark: JSONNumberMark) {
+        let value =
+            switch mark {
+            case .decimal: SQLDecimal(digits).map(SQLValue.decimal)
+            case .date: Int64(digits).map(SQLValue.date)
+            case .time: Int64(digits).map(SQLValue.time)
+            case .timestamp: Int64(digits).map(SQLValue.timestamp)
+            }
+        guard let value else { return nil }
+        self = value
     }
 
     /// A key or a value as it is: a string if it is text, and otherwise bytes.
@@ -103,7 +118,8 @@ extension SQLValue {
             return
         }
         // A small binary integer is valid UTF-8, too.
-        if let text = content.text, !text.utf8.contains(where: { $0 < 0x09 }) {
+        let leastByte: UInt8 = content.count == 4 || content.count == 8 ? 0x09 : 1
+        if let text = content.text, !text.utf8.contains(where: { $0 < leastByte }) {
             self = .string(text)
         } else {
             self = .bytes(content.array)

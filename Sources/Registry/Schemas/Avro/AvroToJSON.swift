@@ -119,22 +119,20 @@ struct AvroToJSON: ~Copyable {
 
     /// nil for a value that a query takes as it is.
     private static func computable(_ value: AvroValue, of type: AvroType) -> JSONValue? {
-        func inexact(_ text: String) -> JSONValue {
-            .number(text.contains { $0.isLetter } ? text : text + "e0")
-        }
-        func time(_ number: Int64, digits: Int) -> Substring {
-            let unit: Int64 = digits == 3 ? 1 : digits == 6 ? 1000 : 1_000_000
-            return UTCTime.text(Timestamp(number.floorDivided(by: unit).quotient)).dropLast()
+        func milliseconds(_ number: some BinaryInteger, digits: Int) -> Int64 {
+            Int64(number).floorDivided(by: digits == 3 ? 1 : digits == 6 ? 1000 : 1_000_000)
+                .quotient
         }
         switch (value, type.logical) {
-        case (.float(let number), _): return inexact(number.description)
-        case (.double(let number), _): return inexact(number.description)
-        case (.integer(let days), .date?):
-            return .string(String(time(Int64(days) &* 86_400_000, digits: 3).prefix { $0 != "T" }))
+        case (.float(let number), _): return .number(number.description)
+        case (.double(let number), _): return .number(number.description)
+        case (.bytes(let bytes), _):
+            return AvroDecimal(bytes, of: type).map { JSONNumberMark.decimal.number($0.text) }
+        case (.integer(let days), .date?): return JSONNumberMark.date.number(days)
         case (.integer(let number), .time(let digits)?):
-            return .string(String(time(Int64(number), digits: digits).suffix(12)))
+            return JSONNumberMark.time.number(milliseconds(number, digits: digits))
         case (.integer(let number), .timestamp(let digits, _)?):
-            return .string(String(time(Int64(number), digits: digits)))
+            return JSONNumberMark.timestamp.number(milliseconds(number, digits: digits))
         default: return nil
         }
     }

@@ -15,8 +15,8 @@ package struct DataOptions: Sendable {
     package var message: [Int32]
     package var unions: UnionStyle
     /// Whether the JSON is to compute with, and need not be read back. Protobuf's fields then have their declared names
-    /// and their defaults, and 64-bit integers are numbers. Avro's unions have no labels, its times are ISO 8601, and
-    /// only its decimals have a point without an exponent. NaN and the infinities are bare words.
+    /// and their defaults, and 64-bit integers are numbers. Avro's unions have no labels. Decimals and times are numbers
+    /// with a `JSONNumberMark`. NaN and the infinities are bare words.
     package var isForQueries = false
     /// Called for a value that is valid, but probably not what its author meant.
     package var warn: (@Sendable (String) -> Void)?

@@ -64,14 +64,15 @@ struct ProtobufDecoder: ~Copyable {
         output.write(base64: Bytes(contents.unknown))
     }
 
-    /// Each field that the message declares. One that can be absent is null if it is.
+    /// Each field that the message declares, and the extensions that it has. One that can be absent is null if it is.
     private mutating func declaredMembers(
         _ contents: MessageContents, of type: MessageLayout, depth: Int
     )
         throws(SchemaError)
     {
         let present = Dictionary(contents.fields.map { ($0.0.number, $0.1) }) { first, _ in first }
-        for field in type.fields {
+        let extensions = contents.fields.map(\.0).filter { type.fieldsByNumber[$0.number] == nil }
+        for field in type.fields + extensions {
             try checkSize()
             output.name(field.name)
             guard
@@ -210,7 +211,15 @@ struct ProtobufDecoder: ~Copyable {
         case .any: try any(contents, depth: depth)
         case .timestamp, .duration, .fieldMask:
             guard let text = Self.text(of: contents, as: known) else { return false }
-            output.write(text)
+            // Only a timestamp within its range has a text.
+            guard isForQueries, known == .timestamp else {
+                output.write(text)
+                break
+            }
+            let seconds = Int64(bitPattern: contents[1].last?.bits ?? 0)
+            let nanoseconds = Int64(Int32(truncatingIfNeeded: contents[2].last?.bits ?? 0))
+            output.write(
+                JSONNumberMark.timestamp.number(seconds &* 1000 &+ nanoseconds / 1_000_000))
         }
         return true
     }
