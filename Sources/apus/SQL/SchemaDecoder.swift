@@ -93,6 +93,11 @@ final class SchemaDecoder {
                 record.decodedKey = (json, isTyped)
             } else if isNew {
                 unknownCount += 1
+                if unknownCount == Self.mostUnknownSchemas, case .connected = state {
+                    shell.errors.write(
+                        "apus: warning: keys seem to name \(unknownCount) unknown schemas, so those with "
+                            + "further ones stay undecoded\n")
+                }
             }
         }
         guard let value = frames.value else { return }

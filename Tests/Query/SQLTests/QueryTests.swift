@@ -13,6 +13,10 @@ import Testing
         #expect(
             lines.count == 4
                 && lines[3].hasPrefix("id is null in 1 record of t with several members"))
+        #expect(
+            try await shop.ask("SELECT ID FROM t WHERE ROWOFFSET < 2 ORDER BY id").prefix(2) == [
+                "1", "0",
+            ])
         let rows = try await shop.log.query("SELECT * FROM t LIMIT 1").rows
         #expect(rows.map(\.description) == [#"{"ROWKEY":"k","ID":1}"#])
     }

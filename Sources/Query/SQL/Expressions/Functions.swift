@@ -46,7 +46,10 @@ struct Function: Sendable {
             .integer(Int64(try values[0].elements().count))
         },
         "ARRAY_CONTAINS": Function(2...2, takesNulls: true) { values throws(Failure) in
-            .boolean(values[0].isNull ? false : try values[0].elements().contains(values[1]))
+            .boolean(
+                values[0].isNull
+                    ? false
+                    : try values[0].elements().contains { (try? $0.compare(values[1])) == 0 })
         },
         "TO_JSON_STRING": Function(1...1, takesNulls: true) { values throws(Failure) in
             try .text(values[0].json)

@@ -118,7 +118,10 @@ extension Planner {
         let written = kind == .time ? try Compiler.milliseconds(in: bound) : nil
         let isLower = comparison != .less && comparison != .atMost
         if isLower, kind != .partition { plan.hasStart = true }
-        guard let number = written ?? (try? ofRows(bound).evaluate([]))?.integer else { return }
+        let value = try? ofRows(bound).evaluate([])
+        let time: Int64? =
+            if kind == .time, case .timestamp(let time)? = value { time } else { nil }
+        guard let number = written ?? time ?? value?.integer else { return }
         let low = !isLower ? nil : comparison == .greater && number < .max ? number + 1 : number
         let high =
             comparison == .greater || comparison == .atLeast

@@ -108,7 +108,9 @@ final class Planner {
 
     /// The index of the item whose column has this bare name, as a whole term of ORDER BY may say.
     private func item(shownAs expression: Expression) -> Int? {
-        let names = items.map { Self.name(of: $0) ?? "" }
+        guard case .member? = columns.target(of: expression)?.kind else { return nil }
+        // A bare item reads what the same name would read anyway.
+        let names = items.map { $0.expression.bareName == nil ? Self.name(of: $0) ?? "" : "" }
         return expression.bareName?.index(in: names).flatMap { index in
             names.count { $0.exact == names[index].exact } == 1 ? index : nil
         }

@@ -157,7 +157,10 @@ struct RecordReader {
         case .partition: .integer(Int64(record.partition))
         case .offset: .integer(record.offset)
         case .key: record.decodedKey.flatMap(MemberScanner.parse) ?? SQLValue(content: record.key)
-        case .value: SQLValue(content: record.value)
+        case .value:
+            // The marks of its numbers are not for users.
+            (record.isTyped ? record.value : nil).flatMap { MemberScanner.parse($0, isTyped: true) }
+                .map { .string($0.json) } ?? SQLValue(content: record.value)
         case .all, .member: everything(of: record)
         }
     }
@@ -168,7 +171,7 @@ struct RecordReader {
         if case .object(let members)? = MemberScanner.parse(text, isTyped: record.isTyped) {
             return .object(key + members.filter { key.isEmpty || $0.name.exact != "ROWKEY" })
         }
-        return .object(key + [SQLMember("ROWVALUE", SQLValue(content: text))])
+        return .object(key + [SQLMember("ROWVALUE", value(.value, of: record))])
     }
 
     private func noteUnreadable(_ record: SQLRecord, _ troubles: Troubles) {
