@@ -1,5 +1,6 @@
 import ApusLogEngine
 import ApusPrimitives
+import ApusTestSupport
 import Glibc
 import Synchronization
 import Testing
@@ -185,7 +186,8 @@ private func descriptors(below path: String) throws -> Int {
         let scene = try Scene()
         let directory = try refill(scene)
         #expect(directory.logs.count == Self.count)
-        #expect(try descriptors(below: scene.path) == 0)
+        // A thread that has synced for the closed directory may hold its files a moment longer.
+        try eventually { try descriptors(below: scene.path) == 0 }
         let before = scene.faults.opens.load(ordering: .relaxed)
         try directory.close()
         // The marker; checkpoints are as they were.
