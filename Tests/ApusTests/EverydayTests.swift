@@ -132,7 +132,9 @@ internal import Testing
             #expect(!examples.isEmpty, "\(name)")
             for example in examples {
                 let start = try #require(example.range(of: "apus \(name)")).upperBound
-                let words = example[start...].split(separator: " ").map(String.init)
+                let words = example[start...].matches(of: /'[^']*'?|"[^"]*"|[^ ]+/).map {
+                    String($0.output)
+                }
                 #expect(throws: Never.self, "\(example)") {
                     _ = try command.init(
                         Options(words, known: ClusterOptions.known + command.options))

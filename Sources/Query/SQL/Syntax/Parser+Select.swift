@@ -49,8 +49,7 @@ extension Parser {
 
     private mutating func alias() throws(SQLError) -> Name? {
         if take("AS") { return try name(mayBeReserved: next.keyword != "FROM") }
-        let beginsClause = next.keyword == "PARTITION" && peek(1).keyword == "BY"
-        return isAtName && !beginsClause ? try name() : nil
+        return try bareAlias()
     }
 
     private mutating func source() throws(SQLError) -> Select.Source {

@@ -22,6 +22,8 @@ struct Parser {
 
     private let tokens: [Token]
     private var index = 0
+    /// The index after the last alias without AS.
+    private var bareAliasEnd: Int?
     var parameters: ArraySlice<SQLValue>
     /// How many expressions are being read.
     var depth = 0
@@ -57,7 +59,7 @@ struct Parser {
 
     /// - Parameter keywords: what may have been misspelt, here or in the word before, which was taken for an alias.
     func expected(_ what: String, among keywords: [String] = []) -> SQLError {
-        let suspects = [next] + (index > 0 ? [tokens[min(index, tokens.count) - 1]] : [])
+        let suspects = (bareAliasEnd == index ? [tokens[index - 1]] : []) + [next]
         for token in suspects where token.kind == .word && !Self.reserved.contains(token.keyword) {
             guard case let hint = token.text.hint(among: keywords), !hint.isEmpty else { continue }
             return SQLError("\(token.shown) is not expected here\(hint)", at: token.place)
@@ -76,6 +78,13 @@ struct Parser {
         guard isAtName || mayBeReserved && next.kind == .word else { throw expected(what) }
         let token = advance()
         return Name(token.text, isQuoted: token.kind == .quotedName)
+    }
+
+    /// An alias without AS, if one comes next.
+    mutating func bareAlias() throws(SQLError) -> Name? {
+        guard isAtName, next.keyword != "PARTITION" || peek(1).keyword != "BY" else { return nil }
+        bareAliasEnd = index + 1
+        return try name()
     }
 
     mutating func wholeNumber(_ what: String) throws(SQLError) -> Int64 {
