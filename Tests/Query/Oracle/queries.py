@@ -81,7 +81,7 @@ class Queries:
             ("CAST({} AS DECIMAL(18, 2))", None, "int"), ("CAST({} AS DECIMAL(18, 1))", None, "decimal"),
             ("({} + {})", "({}::DECIMAL(30, 6) + {})", "decimal", "decimal"), ("({} - {})", "({}::DECIMAL(30, 6) - {})", "decimal", "int"),
             ("({} * {})", "({}::DECIMAL(24, 6) * {})", "decimal", "small"), ("FLOOR({})", None, "decimal"),
-            ("ROUND({}, 1)", "(floor({}::DECIMAL(24, 6) * 10 + 0.5) * 0.1)", "decimal")],
+            ("ROUND({}, 1)", "(floor({}::DECIMAL(24, 6) * 10 + 0.5) * 0.1)::DECIMAL(18, 1)", "decimal")],
         "text": [
             ("UCASE({})", "upper({})", "text"), ("LCASE({})", "lower({})", "text"), ("TRIM({})", None, "text"),
             ("({} || {})", "concat({}, {})", "text", "text"), ("({} + {})", "({} || {})", "text", "text"),
