@@ -35,6 +35,7 @@ extension SQLType {
                 rounded.hasAtMost(digits: precision)
             else { return nil }
             return .decimal(rounded)
+        case .bytes, .array, .map, .structure: return nil
         case .timestamp: return .timestamp(try value.instant())
         case .date: return .date(try value.instant().floorDivided(by: millisecondsInDay).quotient)
         case .time:

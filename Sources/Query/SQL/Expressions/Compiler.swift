@@ -54,7 +54,7 @@ struct Compiler {
     {
         switch expression.kind {
         case .literal(let value): return { _ in value }
-        case .column: throw SQLError("a column is not allowed here", at: expression.place)
+        case .column, .declared: throw SQLError("a column is not allowed here", at: expression.place)
         case .and: return Self.decidedBy(false, operands)
         case .or: return Self.decidedBy(true, operands)
         case .negate: return Self.unary(operands) { value throws(Failure) in try value.negated() }

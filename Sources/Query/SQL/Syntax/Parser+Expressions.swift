@@ -218,7 +218,7 @@ extension Parser {
         return try Expression(.cast(type), [value], at: place)
     }
 
-    private mutating func type() throws(SQLError) -> SQLType {
+    mutating func type() throws(SQLError) -> SQLType {
         let name = next
         if ["ARRAY", "MAP", "STRUCT", "BYTES"].contains(name.keyword) {
             throw .unsupported("a cast to \(name.keyword)", at: name.place)

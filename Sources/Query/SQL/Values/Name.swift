@@ -9,6 +9,14 @@ struct Name: Sendable, Hashable {
         (self.text, self.isQuoted) = (text.exact, isQuoted)
     }
 
+    /// What it is called once it is declared.
+    var declared: String { isQuoted ? text.text : text.text.uppercased() }
+
+    /// The index of the declared name that is meant.
+    func index(amongDeclared names: [String]) -> Int? {
+        names.firstIndex { [wanted = declared.exact] in $0.exact == wanted } ?? index(in: names)
+    }
+
     static func folded(_ byte: UInt8) -> UInt8 { byte &- 0x41 < 26 ? byte | 0x20 : byte }
 
     func resembles(_ other: String) -> Bool {
@@ -26,6 +34,14 @@ struct Name: Sendable, Hashable {
 }
 
 extension String {
+    var inBackticks: String { enclosed(in: "`") }
+
+    /// With the quote at both ends, and doubled within.
+    func enclosed(in quote: Unicode.Scalar) -> String {
+        let inner = unicodeScalars.flatMap { $0 == quote ? [$0, $0] : [$0] }
+        return String(String.UnicodeScalarView([quote] + inner + [quote]))
+    }
+
     /// Such as "; did you mean customer?", or empty. Case does not count as a difference.
     func hint(among names: [String]) -> String {
         let folded = names.map { $0.lowercased() }

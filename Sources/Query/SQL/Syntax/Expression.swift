@@ -1,0 +1,84 @@
+/// An expression as it was written. Each node keeps its children in `operands`.
+struct Expression {
+    enum Kind: Hashable {
+        case literal(SQLValue)
+        /// The qualifier names a source, or else a column of which `name` is a member.
+        case column(qualifier: Name?, name: Name)
+        /// A column of a declared source, which has been looked up.
+        case declared(source: Int, index: Int, name: String)
+        case negate, not, and, or, isNull, isDistinct, concatenate
+        case arithmetic(Arithmetic)
+        case comparison(Comparison)
+        /// The value, and the two bounds.
+        case between
+        /// The value, and the list.
+        case isIn
+        /// The value, the pattern, and maybe the escape character.
+        case like
+        /// The subject if there is one, each condition with its result, and last the result for ELSE.
+        case choice(hasSubject: Bool)
+        case cast(SQLType)
+        case member(Name)
+        /// The array or map, and the index.
+        case element
+        /// Its name is in upper case.
+        case call(String)
+        case array
+        /// Each key with its value.
+        case map
+    }
+
+    enum Arithmetic: String {
+        case add = "+"
+        case subtract = "-"
+        case multiply = "*"
+        case divide = "/"
+        case remainder = "%"
+    }
+    enum Comparison: String {
+        case equal = "="
+        case unequal = "<>"
+        case less = "<"
+        case atMost = "<="
+        case greater = ">"
+        case atLeast = ">="
+    }
+
+    /// Walking, compiling and evaluating an expression all recurse.
+    static let mostLevels = 100
+
+    let kind: Kind
+    let operands: [Expression]
+    let place: TextPlace
+    private let levels: Int
+    private(set) var isParameter = false
+
+    init(literal: SQLValue, at place: TextPlace, isParameter: Bool = false) {
+        self.isParameter = isParameter
+        (kind, operands, self.place, levels) = (.literal(literal), [], place, 1)
+    }
+
+    init(_ kind: Kind, _ operands: [Expression] = [], at place: TextPlace) throws(SQLError) {
+        (self.kind, self.operands, self.place) = (kind, operands, place)
+        levels = 1 + operands.reduce(0) { max($0, $1.levels) }
+        guard levels <= Self.mostLevels else {
+            throw SQLError("an expression may have at most \(Self.mostLevels) levels", at: place)
+        }
+    }
+
+    var literal: SQLValue? { if case .literal(let value) = kind { value } else { nil } }
+
+    /// The name of a column without a qualifier.
+    var bareName: Name? { if case .column(nil, let name) = kind { name } else { nil } }
+
+    /// The conditions that must all hold.
+    var conjuncts: [Expression] { kind == .and ? operands.flatMap(\.conjuncts) : [self] }
+
+    func first(where matches: (Expression) -> Bool) -> Expression? {
+        if matches(self) { return self }
+        for operand in operands {
+            if let found = operand.first(where: matches) { return found }
+        }
+        return nil
+    }
+}

@@ -1,0 +1,38 @@
+/// The type of a declared column, or of an expression over such columns.
+package enum SQLType: Sendable, Hashable, CustomStringConvertible {
+    case boolean, int, bigint, double, string, bytes, date, time, timestamp
+    case decimal(precision: Int, scale: Int)
+    indirect case array(SQLType)
+    /// The type of its values. Its keys are strings.
+    indirect case map(SQLType)
+    /// A value of it has all of these members, in this order.
+    case structure([SQLField])
+
+    /// As a statement writes it.
+    package var description: String {
+        switch self {
+        case .boolean: "BOOLEAN"
+        case .int: "INT"
+        case .bigint: "BIGINT"
+        case .double: "DOUBLE"
+        case .string: "STRING"
+        case .bytes: "BYTES"
+        case .date: "DATE"
+        case .time: "TIME"
+        case .timestamp: "TIMESTAMP"
+        case .decimal(let precision, let scale): "DECIMAL(\(precision), \(scale))"
+        case .array(let element): "ARRAY<\(element)>"
+        case .map(let value): "MAP<STRING, \(value)>"
+        case .structure(let fields):
+            "STRUCT<\(fields.map { "\($0.name.inBackticks) \($0.type)" }.joined(separator: ", "))>"
+        }
+    }
+}
+
+/// A column, or a member of a struct. Its name is in upper case unless it was declared in quotes.
+package struct SQLField: Sendable, Hashable {
+    package let name: String
+    package let type: SQLType
+
+    package init(_ name: String, _ type: SQLType) { (self.name, self.type) = (name, type) }
+}
