@@ -39,6 +39,14 @@ extension SchemaRegistry {
         return try await shared.value
     }
 
+    /// What `schema` returns in the default context; nil if it would have to ask the registry.
+    package func cachedSchema(_ identifier: SchemaIdentifier) -> Result<
+        ParsedSchema, SchemaRegistryError
+    >? {
+        let key = FetchedSchemas.Key(identifier: identifier, context: "".exact)
+        return fetched.withLock { $0.cache.fresh(key) }
+    }
+
     private func fetch(
         _ key: FetchedSchemas.Key, into promise: Promise<Result<ParsedSchema, SchemaRegistryError>>
     ) async {

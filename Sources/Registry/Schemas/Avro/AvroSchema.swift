@@ -54,14 +54,20 @@ package struct AvroSchema: SchemaFormat {
     package func decode(_ data: Bytes, options: DataOptions, budget: inout SchemaBudget) throws
         -> [UInt8]
     {
-        var reader = AvroReader(data, writtenWith: self, budget)
-        defer { budget = reader.budget }
-        let value = try reader.whole { reader throws(SchemaError) in
-            try reader.value(of: root, depth: 0)
-        }
+        let value = try value(of: data, budget: &budget)
         var output = AvroToJSON(self, options, limit: budget.limits.outputBytes)
         try output.write(value, of: root)
         return output.finish()
+    }
+
+    /// Data without framing, as it was written. Throws unless it uses every byte.
+    package func value(of data: Bytes, budget: inout SchemaBudget) throws(SchemaError) -> AvroValue
+    {
+        var reader = AvroReader(data, writtenWith: self, budget)
+        defer { budget = reader.budget }
+        return try reader.whole { reader throws(SchemaError) in
+            try reader.value(of: root, depth: 0)
+        }
     }
 }
 

@@ -40,7 +40,7 @@ package struct AvroNotes: Sendable {
     /// Full names for a type.
     var aliases: [String] = []
     /// The members that Avro does not define. `logicalType` is one of them.
-    var properties = JSONMembers()
+    package var properties = JSONMembers()
 }
 
 package struct AvroField: Sendable {
@@ -82,7 +82,7 @@ package final class AvroType: Sendable {
         package var positions: [ExactString: Int] = [:]
         /// A record that was declared as `error`.
         var isError = false
-        var notes = AvroNotes()
+        package var notes = AvroNotes()
         /// The referenced schema that defines it; nil for a type of this schema's text.
         var origin: SubjectVersion?
     }

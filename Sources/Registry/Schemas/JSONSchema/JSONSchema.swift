@@ -15,6 +15,18 @@ package struct JSONSchema: SchemaFormat {
         }
     }
 
+    /// What a subschema says about the structure of its values. The numbers are other subschemas.
+    package struct Outline {
+        package let keywords: JSONMembers
+        package let properties: [(name: String, value: Int)]
+        package let additionalProperties: Int?
+        package let items: Int?
+        /// With the target of `$ref`.
+        package let allOf: [Int]
+        /// Those of `anyOf` and `oneOf`.
+        package let branches: [Int]
+    }
+
     private let document: Document
     private let graph: JSONSchemaGraph
 
@@ -29,6 +41,16 @@ package struct JSONSchema: SchemaFormat {
     package var printed: String { document.value.compact }
     package var normalized: String { document.value.sortedByName.compact }
     package var name: String? { document.value["title"]?.text }
+
+    package var root: Int { graph.root }
+
+    package subscript(index: Int) -> Outline {
+        let node = graph.nodes[index]
+        return Outline(
+            keywords: node.keywords, properties: node.properties.all,
+            additionalProperties: node.additionalProperties, items: node.items,
+            allOf: node.conjuncts, branches: node.choices.flatMap(\.branches))
+    }
 
     package func problems(
         reading writer: JSONSchema, options: CompatibilityOptions, budget: inout SchemaBudget

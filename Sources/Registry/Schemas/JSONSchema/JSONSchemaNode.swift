@@ -29,6 +29,8 @@ struct JSONSchemaNode: Sendable {
     /// The document, or the part of one with an `$id`, that it lies in.
     var resource = 0
     var hasDefault = false
+    /// Its keywords as they are written, also those that no draft defines.
+    var keywords = JSONMembers()
     /// The further steps that each visit takes, for hashing and comparing its names and numbers.
     var weight = 0
 

@@ -22,6 +22,7 @@ extension JSONSchemaReader {
         let resource = places[place].resource
         let source = Source(place: place, members: members, draft: resources[resource].draft)
         var node = JSONSchemaNode(label: places[place].step.abridged, resource: resource)
+        node.keywords = members
         node.hasDefault = source["default"] != nil
         for keyword in ["definitions", "$defs"] { _ = try schemas(named: keyword, in: source) }
         var keywords = ["$ref"]

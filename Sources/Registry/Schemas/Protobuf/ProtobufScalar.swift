@@ -1,5 +1,5 @@
 /// The types that are built into Protobuf.
-enum ProtobufScalar: String, Sendable {
+package enum ProtobufScalar: String, Sendable {
     case double, float, int32, int64, uint32, uint64, sint32, sint64
     case fixed32, fixed64, sfixed32, sfixed64, bool, string, bytes
 

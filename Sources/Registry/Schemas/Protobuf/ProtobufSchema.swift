@@ -7,7 +7,7 @@ package import ApusPrimitives
 /// own mapping to JSON.
 package final class ProtobufSchema: SchemaFormat {
     let file: ProtoFile
-    let types: ProtobufTypes
+    package let types: ProtobufTypes
     /// The names that a file gets by importing this one.
     private let exports: ProtobufSymbols
     /// Its references, and theirs, by import path. A file may import any of them.
@@ -136,7 +136,7 @@ package final class ProtobufSchema: SchemaFormat {
         return similar.count == 1 ? similar[0].path : nil
     }
 
-    private func message(at path: [Int32]) throws(SchemaError) -> MessageLayout {
+    package func message(at path: [Int32]) throws(SchemaError) -> MessageLayout {
         var (name, messages) = (file.package, file.messages)
         for index in path.map(Int.init) {
             // No record is the entry of a map. A writer that seems to name one does not count them.

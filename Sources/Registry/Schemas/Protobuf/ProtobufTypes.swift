@@ -1,11 +1,11 @@
-internal import ApusPrimitives
+package import ApusPrimitives
 
 /// The messages, enums and extensions of a file and of all that it imports, by their full names.
 ///
 /// Types refer to one another by name, so recursive types make no cycle of objects.
-struct ProtobufTypes: Sendable {
+package struct ProtobufTypes: Sendable {
     var messages: [String: MessageLayout] = [:]
-    var enums: [String: EnumLayout] = [:]
+    package var enums: [String: EnumLayout] = [:]
     var extensions: [String: FieldLayout] = [:]
     /// By the extended message, then by number.
     var extensionsByNumber: [String: [Int32: FieldLayout]] = [:]
@@ -25,7 +25,7 @@ struct ProtobufTypes: Sendable {
     }
 
     /// The type of a field that is a message or a group.
-    func message(of field: FieldLayout) throws(SchemaError) -> MessageLayout {
+    package func message(of field: FieldLayout) throws(SchemaError) -> MessageLayout {
         guard let message = messages[field.typeName] else {
             throw SchemaError(.invalidSchema, "\(field.typeName.abridged) is not a message")
         }
@@ -35,7 +35,9 @@ struct ProtobufTypes: Sendable {
     /// Sorts the values of one message by field, with Protobuf's rules for what comes twice.
     ///
     /// - Parameter pieces: several if the message itself came more than once.
-    func contents(of pieces: [Bytes], as message: MessageLayout, _ budget: inout SchemaBudget)
+    package func contents(
+        of pieces: [Bytes], as message: MessageLayout, _ budget: inout SchemaBudget
+    )
         throws(SchemaError) -> MessageContents
     {
         var values: [Int32: [WireField]] = [:]
@@ -78,42 +80,45 @@ struct ProtobufTypes: Sendable {
 }
 
 /// One level of a message's data.
-struct MessageContents {
+package struct MessageContents {
     /// Ascending by number. Each has a value, and only repeated fields and messages have more.
-    var fields: [(field: FieldLayout, values: [WireField])] = []
+    package var fields: [(field: FieldLayout, values: [WireField])] = []
     /// What the schema does not declare, as it was on the wire.
     var unknown: [UInt8] = []
 
     /// The values of a field; none if it is absent.
-    subscript(number: Int32) -> [WireField] {
+    package subscript(number: Int32) -> [WireField] {
         fields.first { $0.field.number == number }?.values ?? []
     }
 }
 
 /// What reading and writing a message's data needs to know.
-final class MessageLayout: Sendable {
-    let name: String
+package final class MessageLayout: Sendable {
+    package let name: String
     /// The name without the package.
     let localName: String
     /// Ascending by number.
-    let fields: [FieldLayout]
+    package let fields: [FieldLayout]
+    /// In the order of the text.
+    package let declaredFields: [FieldLayout]
     let fieldsByNumber: [Int32: FieldLayout]
     /// By declared name and by JSON name.
     let fieldsByName: [ExactString: FieldLayout]
     let required: [FieldLayout]
-    let oneofs: [String]
+    package let oneofs: [String]
     /// If so, `fields` are the key and the value.
-    let isMapEntry: Bool
+    package let isMapEntry: Bool
     let wellKnown: WellKnownType?
 
     init(_ message: ProtoMessage, named name: String, in file: ProtoFile) {
         self.name = name
         localName = String(name.dropFirst(file.package.isEmpty ? 0 : file.package.utf8.count + 1))
         let entries = Set(message.messages.filter(\.isMapEntry).map { name.qualifying($0.name) })
-        let fields = message.fields.map { field in
+        declaredFields = message.fields.map { field in
             let isOfMap = message.isMapEntry || entries.contains(field.type.full)
             return FieldLayout(field.resolved(in: file, isOfMap: isOfMap), in: name)
-        }.sorted { $0.number < $1.number }
+        }
+        let fields = declaredFields.sorted { $0.number < $1.number }
         self.fields = fields
         fieldsByNumber = Dictionary(fields.map { ($0.number, $0) }) { first, _ in first }
         let names = fields.map { ($0.jsonName.exact, $0) } + fields.map { ($0.name.exact, $0) }
@@ -131,21 +136,22 @@ final class MessageLayout: Sendable {
     }
 }
 
-final class FieldLayout: Sendable {
+package final class FieldLayout: Sendable {
     /// That of an extension is its full name.
-    let name: String
+    package let name: String
     let jsonName: String
-    let number: Int32
+    package let number: Int32
     let label: ProtoField.Label?
     let kind: ProtoField.Kind
     /// A full name, or that of a scalar.
-    let typeName: String
-    let oneof: Int?
+    package let typeName: String
+    package let oneof: Int?
     let extendee: String?
     let wireKind: WireField.Kind
     /// Whether it is delimited and named after a message beside it, as a group of proto2 is.
     let isLikeGroup: Bool
     private let prefersPacking: Bool
+    private let options: [ProtoOption]
 
     /// - Parameter field: resolved in its file.
     init(_ field: ProtoField, in scope: String) {
@@ -153,6 +159,7 @@ final class FieldLayout: Sendable {
         name = field.extendee == nil ? field.name : scope.qualifying(field.name)
         jsonName = field.extendee == nil ? field.jsonName ?? field.camelCaseName : "[\(name)]"
         (number, label, kind, oneof) = (field.number, field.label, field.kind, field.oneof)
+        options = field.options.written
         prefersPacking = field.isPacked == true
         let short = field.kind == .group ? String(field.type.full.suffix(field.name.count)) : ""
         isLikeGroup = short.lowercased() == field.name && field.type.full == scope.qualifying(short)
@@ -164,18 +171,41 @@ final class FieldLayout: Sendable {
         }
     }
 
-    var isRepeated: Bool { label == .repeated }
-    var isMessage: Bool { kind == .message || kind == .group }
+    /// An entry of `params` in Confluent's option `field_meta`, such as the scale of a decimal.
+    package func parameter(_ key: String) -> String? {
+        func members(_ value: ProtoValue, _ name: String) -> [ProtoValue] {
+            switch value {
+            case .message(let options): options.filter { $0.path == [name] }.map(\.value)
+            case .list, .word, .text: []
+            }
+        }
+        func text(_ entry: ProtoValue, _ name: String) -> String? {
+            guard case .text(let bytes)? = members(entry, name).last else { return nil }
+            return String(decoding: bytes, as: UTF8.self)
+        }
+        let entries = options.filter { $0.path.first?.hasSuffix("confluent.field_meta)") == true }
+            .flatMap { $0.path.last == "params" ? [$0.value] : members($0.value, "params") }
+            .flatMap { value -> [ProtoValue] in
+                if case .list(let all) = value { all } else { [value] }
+            }
+        return entries.last { text($0, "key") == key }.flatMap { text($0, "value") }
+    }
+
+    package var scalar: ProtobufScalar? {
+        if case .scalar(let scalar) = kind { scalar } else { nil }
+    }
+    package var isRepeated: Bool { label == .repeated }
+    package var isMessage: Bool { kind == .message || kind == .group }
     var isNumeric: Bool { wireKind != .delimited && wireKind != .group }
     var canBePacked: Bool { isRepeated && isNumeric }
     var isPacked: Bool { canBePacked && prefersPacking }
     /// Whether zero, or the empty string, is the same as no value.
-    var omitsZero: Bool { label == nil && oneof == nil && extendee == nil && !isMessage }
+    package var omitsZero: Bool { label == nil && oneof == nil && extendee == nil && !isMessage }
 }
 
-final class EnumLayout: Sendable {
+package final class EnumLayout: Sendable {
     /// The first name of each number.
-    let names: [Int32: String]
+    package let names: [Int32: String]
     let numbers: [ExactString: Int32]
     /// The first value, which is the default.
     let first: Int32

@@ -1,7 +1,7 @@
-internal import ApusPrimitives
+package import ApusPrimitives
 
 /// One value in Protobuf's binary format.
-struct WireField {
+package struct WireField {
     enum Kind: UInt8 {
         case varint = 0
         case fixed64, delimited, group, groupEnd, fixed32
@@ -13,9 +13,9 @@ struct WireField {
     var number: Int32
     var kind: Kind
     /// A varint, or a fixed number.
-    var bits: UInt64 = 0
+    package var bits: UInt64 = 0
     /// What a length announces, or what is inside a group.
-    var bytes = Bytes.empty
+    package var bytes = Bytes.empty
 
     /// The values of one message, in their order. Nested messages stay bytes.
     static func all(in data: Bytes, _ budget: inout SchemaBudget) throws(SchemaError) -> [WireField]

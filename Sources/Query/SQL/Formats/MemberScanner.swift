@@ -13,21 +13,52 @@ internal import ApusPrimitives
 
     static let limits = JSONLimits(bytes: .max, depth: 100, isLenient: true)
 
-    /// Safe: `scan` lends it for the scanner's life, and each read checks its index.
+    /// Safe: `consumes` lends it for the scanner's life, and each read checks its index.
     private let text: UnsafeRawBufferPointer
     private var place = 0
 
     /// Replaces `members`. Returns whether the text is one JSON object.
     static func scan(_ text: Bytes, into members: inout [Member]) -> Bool {
         members.removeAll(keepingCapacity: true)
-        return unsafe text.withUnsafeBytes { memory in
+        return scan(text) { members.append($0) }
+    }
+
+    /// Returns whether the text is one JSON object.
+    @inline(__always) static func scan(_ text: Bytes, _ found: (Member) -> Void) -> Bool {
+        consumes(text) { $0.take("{") && $0.skipMembers(depth: 1, found) }
+    }
+
+    /// Where the elements are; nil unless the text is one JSON array.
+    static func elements(of text: Bytes) -> [Range<Int>]? {
+        var elements: [Range<Int>] = []
+        let isArray = consumes(text) { scanner in
+            scanner.take("[") && scanner.skipElements(depth: 1) { elements.append($0) }
+        }
+        return isArray ? elements : nil
+    }
+
+    /// Where the value is, without the space around it; nil unless the text is one JSON value.
+    static func extent(of text: Bytes) -> Range<Int>? {
+        var extent = 0..<0
+        let isValue = consumes(text) { scanner in
+            scanner.skipSpace()
+            let start = scanner.place
+            defer { extent = start..<scanner.place }
+            return scanner.skipValue(depth: 0)
+        }
+        return isValue ? extent : nil
+    }
+
+    /// Whether `body` succeeds and leaves only space.
+    @inline(__always) private static func consumes(
+        _ text: Bytes, _ body: (inout MemberScanner) -> Bool
+    ) -> Bool {
+        unsafe text.withUnsafeBytes { memory in
             var scanner = unsafe MemberScanner(text: memory)
             if scanner.next == 0xef, unsafe memory.starts(with: [0xef, 0xbb, 0xbf]) {
                 scanner.place = 3
             }
-            guard scanner.take("{"), scanner.skipMembers(depth: 1, { members.append($0) }) else {
-                return false
-            }
+            guard body(&scanner) else { return false }
             scanner.skipSpace()
             return scanner.place == memory.count
         }
@@ -74,10 +105,19 @@ internal import ApusPrimitives
     private mutating func skipNested(depth: Int) -> Bool {
         guard depth <= Self.limits.depth else { return false }
         if take("{") { return skipMembers(depth: depth) { _ in } }
-        guard take("[") else { return false }
+        return take("[") && skipElements(depth: depth) { _ in }
+    }
+
+    /// The rest of an array.
+    @inline(__always) private mutating func skipElements(depth: Int, _ found: (Range<Int>) -> Void)
+        -> Bool
+    {
         if take("]") { return true }
         repeat {
+            skipSpace()
+            let start = place
             guard skipValue(depth: depth) else { return false }
+            found(start..<place)
         } while take(",")
         return take("]")
     }
