@@ -19,6 +19,7 @@ import Testing
         #"EXTRACTJSONFIELD('{"a": [{"b": 1.50}]}', '$.a[0].b'), TO_JSON_STRING('x')"#: #"1.50,"x""#,
         "CAST('2024-02-29 10:30+02:00' AS TIMESTAMP), CAST(86400000 AS DATE), TIME '10:30'":
             "2024-02-29T08:30:00.000,1970-01-02,10:30:00.000",
+        "CAST(STRUCT(a := ARRAY['1']) AS STRUCT<a ARRAY<INT>, b BYTES>)": #"{"A":[1],"B":null}"#,
         "TIMESTAMPTOSTRING(0, 'EEEE d MMM yy, h a ''at'' XX', '-05:30')":
             "Wednesday 31 Dec 69, 6 PM at -0530",
         "STRINGTOTIMESTAMP('02/01/1970 12:00:01.5 am', 'dd/MM/yyyy hh:mm:ss.S a')": "86401500",

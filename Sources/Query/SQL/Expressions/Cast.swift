@@ -4,12 +4,15 @@ extension SQLType {
     func cast(_ value: SQLValue) throws(Failure) -> SQLValue {
         if value.isNull { return .null }
         guard let result = try convert(value) else {
-            let name =
-                if case .decimal(let precision, let scale) = self {
-                    "DECIMAL(\(precision), \(scale))"
-                } else { "\(self)".uppercased() }
-            throw Failure("\(value.sample) cannot be cast to \(name)")
+            throw Failure("\(value.sample) cannot be cast to \(self)")
         }
+        return result
+    }
+
+    /// Gives a computed number this type's range and scale.
+    func fit(_ number: SQLValue) throws(Failure) -> SQLValue {
+        if number.isNull { return .null }
+        guard let result = try convert(number) else { throw .overflow }
         return result
     }
 
@@ -35,7 +38,10 @@ extension SQLType {
                 rounded.hasAtMost(digits: precision)
             else { return nil }
             return .decimal(rounded)
-        case .bytes, .array, .map, .structure: return nil
+        case .bytes:
+            if case .bytes = value { return value }
+            return text.flatMap { Base64.decode($0) }.map(SQLValue.bytes)
+        case .array, .map, .structure: return try convertParts(of: value)
         case .timestamp: return .timestamp(try value.instant())
         case .date: return .date(try value.instant().floorDivided(by: millisecondsInDay).quotient)
         case .time:
@@ -43,6 +49,21 @@ extension SQLType {
             let dated = text.flatMap { CivilTime.parse("1970-01-01T" + $0) }.map(SQLValue.timestamp)
             let instant = try (dated ?? value).instant()
             return .time(instant.floorDivided(by: millisecondsInDay).remainder)
+        }
+    }
+
+    private func convertParts(of value: SQLValue) throws(Failure) -> SQLValue? {
+        switch (self, value) {
+        case (.array(let part), .array), (.map(let part), .object):
+            return try value.mapParts(part.cast)
+        case (.structure(let fields), .object(let members)):
+            let names = members.map(\.name)
+            return .object(
+                try fields.map { field throws(Failure) in
+                    let found = Name(field.name).index(in: names).map { members[$0].value }
+                    return SQLMember(field.name, try field.type.cast(found ?? .null))
+                })
+        default: return nil
         }
     }
 
@@ -62,6 +83,26 @@ extension SQLType {
         case .decimal(let number): number.rounded(to: 0, .towardZero)?.integer
         default: nil
         }
+    }
+}
+
+extension SQLValue {
+    /// Changes each element of an array, or each value of a map. The result is bounded, since parts can grow.
+    func mapParts(_ change: (SQLValue) throws(Failure) -> SQLValue) throws(Failure) -> SQLValue {
+        var bytes = 0
+        func changed(_ part: SQLValue) throws(Failure) -> SQLValue {
+            let result = try change(part)
+            bytes += result.weight
+            if bytes > 2 * Self.longestText {
+                throw Failure("the result would have more than 32 MiB")
+            }
+            return result
+        }
+        guard case .object(let members) = self else { return .array(try elements().map(changed)) }
+        return .object(
+            try members.map { member throws(Failure) in
+                SQLMember(member.name, try changed(member.value))
+            })
     }
 }
 

@@ -11,6 +11,8 @@ struct Compiler {
     /// Whether an expression is a record's or a window's time, which may be compared with a date in quotes.
     let isRecordTime: (Expression) -> Bool
     let innerMember: (Name, TextPlace) -> InnerMember
+    /// Is told when a part of a typed expression fails and becomes null. If it throws, the whole fails.
+    var partFailed: (Failure, TextPlace) throws(Failure) -> Void = { _, _ in }
 
     func compile(_ expression: Expression) throws(SQLError) -> Evaluate {
         if let found = try lookUp(expression) { return found }
@@ -54,7 +56,8 @@ struct Compiler {
     {
         switch expression.kind {
         case .literal(let value): return { _ in value }
-        case .column, .declared: throw SQLError("a column is not allowed here", at: expression.place)
+        case .column, .declared:
+            throw SQLError("a column is not allowed here", at: expression.place)
         case .and: return Self.decidedBy(false, operands)
         case .or: return Self.decidedBy(true, operands)
         case .negate: return Self.unary(operands) { value throws(Failure) in try value.negated() }
@@ -87,7 +90,16 @@ struct Compiler {
             }
         case .array: return Self.all(operands) { .array($0) }
         case .map: return Self.all(operands, Self.map)
-        case .call(let name): return try call(name, expression, operands)
+        case .structure(let names): return Self.structure(names, operands)
+        case .call(let name), .typedCall(let name, _): return try call(name, expression, operands)
+        case .typedArithmetic(let arithmetic, let type):
+            return Self.binary(operands) { left, right throws(Failure) in
+                try arithmetic.apply(left, right, as: type)
+            }
+        case .convert(let source, let target):
+            let convert = try source.conversion(to: target, at: expression.place)
+            return orNull(Self.unary(operands, convert), at: expression.place)
+        case .orNull: return orNull(operands[0], at: expression.place)
         }
     }
 
@@ -107,7 +119,7 @@ struct Compiler {
         return { row throws(Failure) in try body(left(row), right(row)) }
     }
 
-    private static func all(_ operands: [Evaluate], _ body: @escaping Function.Body) -> Evaluate {
+    static func all(_ operands: [Evaluate], _ body: @escaping Function.Body) -> Evaluate {
         { row throws(Failure) in
             var (values, bytes) = ([SQLValue](), 0)
             values.reserveCapacity(operands.count)
@@ -119,6 +131,16 @@ struct Compiler {
                 }
             }
             return try body(values)
+        }
+    }
+
+    private func orNull(_ evaluate: @escaping Evaluate, at place: TextPlace) -> Evaluate {
+        { [partFailed] row throws(Failure) in
+            do throws(Failure) { return try evaluate(row) } catch {
+                if error.endsQuery { throw error }
+                try partFailed(error, place)
+                return .null
+            }
         }
     }
 
@@ -199,66 +221,11 @@ struct Compiler {
         return .object(members)
     }
 
-    // MARK: Calls
-
-    private func call(_ name: String, _ expression: Expression, _ operands: [Evaluate])
-        throws(SQLError) -> Evaluate
-    {
-        if name == "COALESCE" || name == "IFNULL" {
-            try Self.require(name == "IFNULL" ? 1...2 : 1...Int.max, name, expression)
-            return { row throws(Failure) in
-                for operand in operands {
-                    if case let value = try operand(row), !value.isNull { return value }
-                }
-                return .null
-            }
+    /// Of two members with one name, the later is kept.
+    private static func structure(_ names: [Name], _ operands: [Evaluate]) -> Evaluate {
+        let kept = Dictionary(zip(names.map(\.text), names.indices)) { $1 }.values.sorted()
+        return all(operands) { values in
+            .object(kept.map { SQLMember(names[$0].text.text, values[$0]) })
         }
-        guard let function = Function.all[name] else {
-            throw Self.unknown(name, at: expression.place)
-        }
-        try Self.require(function.arity, name, expression)
-        let body: Function.Body
-        do throws(Failure) {
-            body = try function.prepare(expression.operands.map(\.literal), surroundings)
-        } catch {
-            throw SQLError(error.reason, at: expression.place)
-        }
-        return Self.all(operands) { values throws(Failure) in
-            !function.takesNulls && values.contains(where: \.isNull) ? .null : try body(values)
-        }
-    }
-
-    static func require(_ arity: ClosedRange<Int>, _ name: String, _ call: Expression)
-        throws(SQLError)
-    {
-        if arity.contains(call.operands.count) { return }
-        let (least, most) = (arity.lowerBound, arity.upperBound)
-        let wanted =
-            most == .max
-            ? "at least \(least.counted("argument"))"
-            : (least == most ? "" : "\(least) to ") + most.counted("argument")
-        throw SQLError("\(name) takes \(wanted), and has \(call.operands.count)", at: call.place)
-    }
-
-    private static func unknown(_ name: String, at place: TextPlace) -> SQLError {
-        if Aggregate(rawValue: name) != nil {
-            return SQLError(
-                "\(name) is allowed only in SELECT, HAVING and ORDER BY, and not within another aggregate",
-                at: place)
-        }
-        if name == "EXPLODE" {
-            return SQLError(
-                "EXPLODE is allowed only in the SELECT of a query without aggregates", at: place)
-        }
-        let names =
-            Function.all.keys.sorted() + Aggregate.allCases.map(\.rawValue) + [
-                "COALESCE", "IFNULL", "EXPLODE",
-            ]
-        let hint =
-            [
-                "NOW": "; use UNIX_TIMESTAMP()", "SUBSTR": "; use SUBSTRING",
-                "DATE_TRUNC": "; use WINDOW TUMBLING, or FORMAT_TIMESTAMP",
-            ][name] ?? name.hint(among: names)
-        return SQLError("there is no function \(name)\(hint)", at: place, .unsupported)
     }
 }

@@ -27,6 +27,23 @@ extension Expression.Arithmetic {
         }
     }
 
+    /// For declared columns. As in ksqlDB, a null string is added as `null`, and a quotient is not rounded.
+    func apply(_ left: SQLValue, _ right: SQLValue, as type: SQLType) throws(Failure) -> SQLValue {
+        if case .string = type { return try .text(left.description + right.description) }
+        if self == .divide, case .decimal(_, let scale) = type, let left = left.exact,
+            let right = right.exact
+        {
+            try requireDivisor(isZero: right.isZero)
+            guard let quotient = left.dividedExactly(by: right, places: max(scale, left.scale))
+            else {
+                throw Failure(
+                    "\(left) / \(right) is not exactly a \(type); cast one of them to DOUBLE")
+            }
+            return try type.fit(.decimal(quotient))
+        }
+        return try type.fit(apply(left, right))
+    }
+
     private func apply(_ left: Int64, _ right: Int64) throws(Failure) -> Int64 {
         try requireDivisor(isZero: right == 0)
         let (result, overflow) =

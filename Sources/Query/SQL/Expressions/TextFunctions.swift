@@ -5,26 +5,61 @@ extension Function {
     static let text: [String: Function] = [
         "UCASE": upperCase, "UPPER": upperCase, "LCASE": lowerCase, "LOWER": lowerCase,
         "LEN": length, "LENGTH": length, "TRIM": changing { $0.trimmed },
-        "CONCAT": Function(1...Int.max, takesNulls: true) { values throws(Failure) in
+        "CONCAT": Function(1...Int.max, .ofText { ([$0], $0) }, takesNulls: true) {
+            values throws(Failure) in
             try joined(values[...], separator: "")
-        },
-        "CONCAT_WS": Function(2...Int.max, takesNulls: true) { values throws(Failure) in
+        }.orBytes,
+        "CONCAT_WS": Function(2...Int.max, .ofText { ([$0], $0) }, takesNulls: true) {
+            values throws(Failure) in
             values[0].isNull ? .null : try joined(values.dropFirst(), separator: values[0].text())
+        }.orBytes,
+        "SUBSTRING": Function(2...3, .ofText { ([$0, .int], $0) }, substring).orBytes,
+        "REPLACE": Function(3...3, .of(.string, gives: .string), replace).whenTyped {
+            values, _, usual throws(Failure) in
+            guard values[1] == "" else { return try usual(values) }
+            // Java finds the empty string at both ends and between all characters.
+            let characters: [SQLValue] = try [""] + split(values).elements() + [""]
+            return try joined(characters[...], separator: values[2].text())
         },
-        "SUBSTRING": Function(2...3, substring), "REPLACE": Function(3...3, replace),
-        "SPLIT": Function(2...2, split), "INSTR": Function(2...4, takesNulls: true, position),
-        "MASK": Function(1...5, takesNulls: true, mask),
+        "SPLIT": Function(2...2, .ofText { ([$0], .array($0)) }, split).whenTyped {
+            values, _, usual throws(Failure) in
+            values[0] == "" ? .array([""]) : try usual(values)
+        }.orBytes,
+        "INSTR": Function(
+            2...4, .of(.string, .string, .int, gives: .int), takesNulls: true, position),
+        "MASK": Function(1...5, .of(.string, gives: .string), takesNulls: true, mask),
+        "LPAD": padding(atStart: true), "RPAD": padding(atStart: false),
+        "INITCAP": changing(capitalized),
     ]
+
+    /// Lets a function of strings take declared bytes, each of which it sees as one scalar.
+    private var orBytes: Function {
+        whenTyped { values, type, usual throws(Failure) in
+            guard type == .bytes || type == .array(.bytes) else { return try usual(values) }
+            func bytes(_ text: SQLValue) -> SQLValue {
+                text.string.map { .bytes($0.unicodeScalars.map { UInt8(clamping: $0.value) }) }
+                    ?? .null
+            }
+            let texts = values.map { value in
+                guard case .bytes(let bytes) = value else { return value }
+                return Self.string(bytes.lazy.map { Unicode.Scalar($0) })
+            }
+            return try type == .bytes ? bytes(usual(texts)) : usual(texts).mapParts(bytes)
+        }
+    }
 
     private static let upperCase = changing { $0.uppercased() }
     private static let lowerCase = changing { $0.lowercased() }
-    private static let length = Function(1...1) { values throws(Failure) in
+    private static let length = Function(1...1, .ofText { ([$0], .int) }) {
+        values throws(Failure) in
         if case .bytes(let bytes) = values[0] { return .integer(Int64(bytes.count)) }
         return .integer(Int64(try values[0].text().unicodeScalars.count))
     }
 
     private static func changing(_ change: @escaping @Sendable (String) -> String) -> Function {
-        Function(1...1) { values throws(Failure) in try .text(change(values[0].text())) }
+        Function(1...1, .of(.string, gives: .string)) { values throws(Failure) in
+            try .text(change(values[0].text()))
+        }
     }
 
     private static func scalars(_ value: SQLValue) throws(Failure) -> Scalars {
@@ -46,6 +81,31 @@ extension Function {
             try SQLValue.requireRoom(forText: bytes)
         }
         return .string(texts.joined(separator: separator))
+    }
+
+    /// A text that is too long is cut.
+    private static func padding(atStart: Bool) -> Function {
+        Function(3...3, .ofText { ([$0, .int, $0], $0) }) { values throws(Failure) in
+            let (length, filler) = (try values[1].whole(), try scalars(values[2]))
+            guard length >= 0, !filler.isEmpty else { return .null }
+            try SQLValue.requireRoom(forText: length)
+            let text = Array(try scalars(values[0]).prefix(length))
+            let added = (0..<length - text.count).map { filler[$0 % filler.count] }
+            return try .text(string(atStart ? added + text : text + added).text())
+        }.orBytes
+    }
+
+    /// Drops the spaces before the first word.
+    private static func capitalized(_ text: String) -> String {
+        func isSpace(_ scalar: Unicode.Scalar) -> Bool {
+            scalar == " " || (9...13).contains(scalar.value)
+        }
+        var (result, beginsWord) = ("", true)
+        for scalar in text.lowercased().unicodeScalars.drop(while: isSpace) {
+            result += beginsWord ? scalar.properties.uppercaseMapping : String(scalar)
+            beginsWord = isSpace(scalar)
+        }
+        return result
     }
 
     /// A negative position counts from the end.

@@ -5,38 +5,67 @@ extension Function {
     private static let zoneFolder = "/usr/share/zoneinfo/"
 
     static let time: [String: Function] = [
-        "UNIX_TIMESTAMP": Function(0...1) { _, surroundings in
+        "UNIX_TIMESTAMP": Function(0...1, .of(.timestamp, gives: .bigint)) { _, surroundings in
             { values throws(Failure) in .integer(try values.first?.instant() ?? surroundings.now())
             }
         },
-        "FROM_UNIXTIME": Function(1...1) { values throws(Failure) in
+        "FROM_UNIXTIME": Function(1...1, .of(.bigint, gives: .timestamp)) {
+            values throws(Failure) in
             .timestamp(try values[0].instant())
         },
-        "FORMAT_TIMESTAMP": formatting, "TIMESTAMPTOSTRING": formatting,
-        "PARSE_TIMESTAMP": parsing(SQLValue.timestamp),
-        "STRINGTOTIMESTAMP": parsing(SQLValue.integer),
+        "UNIX_DATE": Function(0...1, .of(.date, gives: .int)) { _, surroundings in
+            { values throws(Failure) in
+                let instant = try values.first?.instant() ?? surroundings.now()
+                return .integer(instant.floorDivided(by: millisecondsInDay).quotient)
+            }
+        },
+        "FROM_DAYS": Function(1...1, .of(.int, gives: .date)) { values throws(Failure) in
+            try SQLType.date.cast(.date(Int64(values[0].whole())))
+        },
+        "FORMAT_TIMESTAMP": formatting(.timestamp), "PARSE_TIMESTAMP": parsing(.timestamp),
+        "TIMESTAMPTOSTRING": formatting(.bigint), "STRINGTOTIMESTAMP": parsing(.bigint),
+        "FORMAT_DATE": formatting(.date), "PARSE_DATE": parsing(.date),
+        "FORMAT_TIME": formatting(.time), "PARSE_TIME": parsing(.time),
     ]
 
-    private static let formatting = withPattern { value, pattern, zone throws(Failure) in
-        .string(pattern.format(try value.instant(), in: zone))
-    }
-
-    private static func parsing(_ make: @escaping @Sendable (Int64) -> SQLValue) -> Function {
-        withPattern { value, pattern, zone throws(Failure) in
-            guard let milliseconds = pattern.parse(try value.text(), in: zone) else {
-                throw Failure("\(value.sample) does not fit the pattern")
+    private static func formatting(_ type: SQLType) -> Function {
+        withPattern(for: type, .of(type, .string, gives: .string)) {
+            value, pattern, zone throws(Failure) in
+            if type == .time, case .time(let time) = try type.cast(value) {
+                return .string(pattern.format(time, in: .utc))
             }
-            return make(milliseconds)
+            return .string(pattern.format(try value.instant(), in: zone))
         }
     }
 
-    /// A function of a value, a pattern and maybe a zone.
+    private static func parsing(_ type: SQLType) -> Function {
+        withPattern(for: type, .of(.string, gives: type)) { value, pattern, zone throws(Failure) in
+            guard
+                let milliseconds = pattern.parse(
+                    try value.text(), in: zone, isLenient: type == .date)
+            else {
+                throw Failure("\(value.sample) does not fit the pattern")
+            }
+            return try type.cast(.timestamp(milliseconds))
+        }
+    }
+
+    /// A function of a value, a pattern and maybe a zone. A date or a time of day has no zone.
     private static func withPattern(
+        for type: SQLType, _ signature: Signature,
         _ body:
             @escaping @Sendable (SQLValue, TimePattern, TimeZoneRules) throws(Failure) -> SQLValue
     ) -> Function {
-        Function(2...3) { literals, surroundings throws(Failure) in
-            let patterns = LastResult(TimePattern.init)
+        let letters = type == .date ? "y u M d E" : type == .time ? "H h m s S a" : nil
+        return Function(letters == nil ? 2...3 : 2...2, signature) {
+            literals, surroundings throws(Failure) in
+            let patterns = LastResult<TimePattern> { text throws(Failure) in
+                let pattern = try TimePattern(text)
+                if let letters, !pattern.hasOnly(letters) {
+                    throw Failure("a pattern for a \(type) has only the letters \(letters)")
+                }
+                return pattern
+            }
             let zones = LastResult { name throws(Failure) in try zone(name, surroundings.files) }
             if let text = literals[1], !text.isNull { _ = try patterns.value(for: text) }
             if let name = literals.dropFirst(2).first ?? nil, !name.isNull {

@@ -26,6 +26,19 @@ struct Expression {
         case array
         /// Each key with its value.
         case map
+        /// One operand for each name.
+        case structure([Name])
+
+        // Only typing makes the kinds below.
+
+        /// A cast from a known type. It gives null if it or its operand fails.
+        case convert(from: SQLType, to: SQLType)
+        /// With the type of its result.
+        case typedArithmetic(Arithmetic, SQLType)
+        /// A call of a function's variant for declared columns, with the type of its result.
+        case typedCall(String, SQLType)
+        /// Its operand, or null if that fails.
+        case orNull
     }
 
     enum Arithmetic: String {

@@ -14,11 +14,6 @@ extension Parser {
         "LIKE": .comparison, "ILIKE": .comparison, "||": .concatenation, "+": .sum, "-": .sum,
         "*": .product, "/": .product, "%": .product,
     ]
-    private static let types: [String: SQLType] = [
-        "BOOLEAN": .boolean, "INT": .int, "INTEGER": .int, "BIGINT": .bigint, "DOUBLE": .double,
-        "STRING": .string, "VARCHAR": .string, "DATE": .date, "TIME": .time,
-        "TIMESTAMP": .timestamp,
-    ]
 
     /// Reads operators that bind more tightly than `floor`, or all of them.
     mutating func expression(above floor: Strength? = nil) throws(SQLError) -> Expression {
@@ -123,6 +118,9 @@ extension Parser {
             try expect("]")
             return try Expression(.element, [whole, index], at: sign.place)
         }
+        if sign.keyword == "->", next.keyword == "*" {
+            throw .unsupported("->*", at: sign.place, "name each member")
+        }
         let name = try name("the name of a member", mayBeReserved: true)
         if sign.keyword == ".", let qualifier = whole.bareName {
             return try Expression(.column(qualifier: qualifier, name: name), at: whole.place)
@@ -130,7 +128,15 @@ extension Parser {
         return try Expression(.member(name), [whole], at: sign.place)
     }
 
+    /// Looks for `x =>` and `(x, y) =>`.
+    private func refuseLambda() throws(SQLError) {
+        var last = next.keyword == "(" ? 2 : 0
+        while (2..<8).contains(last), peek(last).keyword == "," { last += 2 }
+        if peek(last + 1).keyword == "=>" { throw .unsupported("a lambda", at: next.place) }
+    }
+
     private mutating func primary() throws(SQLError) -> Expression {
+        try refuseLambda()
         if take("(") {
             let inner = try expression()
             try expect(")")
@@ -218,47 +224,21 @@ extension Parser {
         return try Expression(.cast(type), [value], at: place)
     }
 
-    mutating func type() throws(SQLError) -> SQLType {
-        let name = next
-        if ["ARRAY", "MAP", "STRUCT", "BYTES"].contains(name.keyword) {
-            throw .unsupported("a cast to \(name.keyword)", at: name.place)
-        }
-        guard take("DECIMAL") else {
-            guard let type = Self.types[name.keyword] else {
-                throw expected(
-                    "BOOLEAN, INT, BIGINT, DOUBLE, DECIMAL(p, s), STRING, DATE, TIME or TIMESTAMP",
-                    among: Self.types.keys.sorted() + ["DECIMAL"])
-            }
-            advance()
-            return type
-        }
-        guard take("(") else { throw expected("a precision and a scale, as in DECIMAL(10, 2),") }
-        let precision = try wholeNumber("a precision")
-        try expect(",")
-        let scale = try wholeNumber("a scale")
-        try expect(")")
-        guard (1...Int64(SQLDecimal.mostDigits)).contains(precision), scale <= precision else {
-            throw SQLError(
-                "the precision is from 1 to 38, and the scale is at most that", at: name.place)
-        }
-        return .decimal(precision: Int(precision), scale: Int(scale))
-    }
-
     /// The rest of `STRUCT(name := value, …)` or `MAP(key := value, …)`.
     private mutating func entries(of function: Token) throws(SQLError) -> Expression {
-        var operands: [Expression] = []
+        var (operands, names) = ([Expression](), [Name]())
+        let isMap = function.keyword == "MAP"
         while !take(")") {
             if !operands.isEmpty { try expect(",") }
-            let place = next.place
-            operands.append(
-                function.keyword == "MAP"
-                    ? try expression()
-                    : Expression(
-                        literal: .string(try name(mayBeReserved: true).text.text), at: place))
+            if isMap {
+                operands.append(try expression())
+            } else {
+                names.append(try name(mayBeReserved: true))
+            }
             try expect(":=")
             operands.append(try expression())
         }
-        return try Expression(.map, operands, at: function.place)
+        return try Expression(isMap ? .map : .structure(names), operands, at: function.place)
     }
 
     /// The rest of a call. `COUNT(*)` has no operand.

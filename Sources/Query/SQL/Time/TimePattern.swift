@@ -47,6 +47,13 @@ struct TimePattern {
         if isQuoted { throw Failure("a quote in the pattern is not closed") }
     }
 
+    func hasOnly(_ letters: String) -> Bool {
+        for case .field(let letter, _) in parts where !letters.unicodeScalars.contains(letter) {
+            return false
+        }
+        return true
+    }
+
     // MARK: Writing
 
     func format(_ milliseconds: Int64, in zone: TimeZoneRules) -> String {
@@ -103,16 +110,21 @@ struct TimePattern {
     // MARK: Reading
 
     /// Milliseconds since 1970; nil if the text does not fit. What the pattern leaves out is as on 1 January 1970.
-    func parse(_ text: String, in zone: TimeZoneRules) -> Int64? {
+    ///
+    /// - Parameter isLenient: whether a month or a day may lack its leading zero, and more text may follow.
+    func parse(_ text: String, in zone: TimeZoneRules, isLenient: Bool = false) -> Int64? {
         var rest = Array(text.utf8)[...]
         var (time, isAfternoon) = (CivilTime(), false)
         for part in parts {
             guard case .field(let letter, let width) = part else {
-                guard case .text(let text) = part, rest.starts(with: text) else { return nil }
+                guard case .text(let text) = part,
+                    rest.starts(with: text, by: { Name.folded($0) == Name.folded($1) })
+                else { return nil }
                 rest.removeFirst(text.count)
                 continue
             }
-            guard let number = Self.field(letter, width, from: &rest) else { return nil }
+            let least = isLenient && width == 2 && (letter == "M" || letter == "d") ? 1 : width
+            guard let number = Self.field(letter, least, from: &rest) else { return nil }
             switch letter {
             case "y", "u": time.year = width == 2 ? 2000 + number : number
             case "M": time.month = number
@@ -128,7 +140,8 @@ struct TimePattern {
             }
         }
         if isAfternoon, time.hour < 12 { time.hour += 12 }
-        return rest.isEmpty ? time.milliseconds(in: zone) : nil
+        let isComplete = rest.first.map { isLenient && $0 &- 0x30 >= 10 } ?? true
+        return isComplete ? time.milliseconds(in: zone) : nil
     }
 
     private static func field(
@@ -139,7 +152,7 @@ struct TimePattern {
             rest.takeName(among: months.map { name($0, width) }).map { $0 + 1 }
         case "E": rest.takeName(among: weekdays.map { name($0, width) })
         case "a": rest.takeName(among: ["AM", "PM"])
-        case "X", "Z": rest.takeOffset()
+        case "X", "Z": rest.takeName(among: ["Z"]) == nil ? rest.takeOffset() : 0
         case "S": rest.takeFraction(digits: width...width)
         case "y", "u": rest.takeNumber(digits: width == 2 ? 2...2 : width...4)
         default: rest.takeNumber(digits: width...2)

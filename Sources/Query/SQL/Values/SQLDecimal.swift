@@ -45,6 +45,19 @@ public struct SQLDecimal: Sendable, Hashable, CustomStringConvertible {
         self.init(unscaled: unscaled, scale: max(scale, 0))
     }
 
+    /// The binary value of a double, rounded to so many significant digits. nil if its whole part has more.
+    init?(_ number: Double, digits: Int) {
+        guard abs(number) < 1e38 else { return nil }
+        let whole = Int128(abs(number))
+        let fraction = UInt128((abs(number) - Double(whole)) * 0x1p128)
+        let zeros = Self.powers.dropFirst().prefix { abs(number) * Double($0) < 1 }.count
+        let places = min(digits + zeros - Self.powers.prefix { $0 <= whole }.count, Self.mostDigits)
+        guard places >= 0 else { return nil }
+        let (kept, rest) = fraction.multipliedFullWidth(by: Self.powers[places].magnitude)
+        let magnitude = whole * Self.powers[places] + Int128(kept + rest >> 127)
+        self.init(unscaled: number < 0 ? -magnitude : magnitude, scale: places)
+    }
+
     /// With all digits of its scale, such as `12.50`.
     public var description: String {
         let digits = String(unscaled.magnitude)
@@ -138,6 +151,22 @@ public struct SQLDecimal: Sendable, Hashable, CustomStringConvertible {
         return Self.shifted(unscaled, by: places - scale + other.scale).flatMap {
             SQLDecimal(unscaled: Self.quotient($0, other.unscaled, .nearest), scale: places)
         }
+    }
+
+    /// Also nil if the quotient has more places. The divisor is not zero, and `places` is at least this scale.
+    func dividedExactly(by other: SQLDecimal, places: Int) -> SQLDecimal? {
+        var (common, rest) = (abs(unscaled), abs(other.unscaled))
+        while rest != 0 { (common, rest) = (rest, common % rest) }
+        var (dividend, divisor) = (unscaled / common, other.unscaled / common)
+        // The fraction stays in its lowest terms, so it overflows only if the quotient does.
+        for _ in scale..<places + other.scale {
+            let shared: Int128 =
+                (divisor.isMultiple(of: 2) ? 2 : 1) * (divisor.isMultiple(of: 5) ? 5 : 1)
+            let (product, overflow) = dividend.multipliedReportingOverflow(by: 10 / shared)
+            if overflow { return nil }
+            (dividend, divisor) = (product, divisor / shared)
+        }
+        return abs(divisor) == 1 ? SQLDecimal(unscaled: dividend &* divisor, scale: places) : nil
     }
 
     /// The divisor is not zero.
