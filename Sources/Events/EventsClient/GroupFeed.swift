@@ -36,6 +36,7 @@ struct GroupFeed: WorkFeed {
     private let name: String
     private let instance: String?
     private let gate: ShapeGate?
+    private let firstOffsets: [Place: Int64]
     private let state: Watched<State>
 
     static nonisolated(nonsending) func lend(
@@ -68,6 +69,7 @@ struct GroupFeed: WorkFeed {
             ) { records in
                 let feed = GroupFeed(
                     records: records, session: session, name: name, instance: instance, gate: gate,
+                    firstOffsets: request.firstOffsets,
                     state: state)
                 do { try await untranslated { try await body(feed) } } catch {
                     feed.leaveIfRefused()
@@ -126,6 +128,7 @@ struct GroupFeed: WorkFeed {
         if let gate, !before.isCleared, try await !pass(gate, before) {
             return Arrival(epoch: before.epoch, positions: nil, records: [])
         }
+        if !firstOffsets.isEmpty { skipToFirstOffsets() }
         let (owned, known) = (records.consumer.assignment, records.consumer.positions)
         let isComplete =
             before.isAssigned && owned.count == known.count && state.value.epoch == before.epoch
@@ -134,6 +137,16 @@ struct GroupFeed: WorkFeed {
             epoch: before.epoch,
             positions: isComplete ? Dictionary(known.map { ($0.place, $1.offset) }) { $1 } : nil,
             records: batch?.logRecords ?? [])
+    }
+
+    private func skipToFirstOffsets() {
+        for (partition, position) in records.consumer.positions.sorted(by: { $0.key < $1.key }) {
+            guard let first = firstOffsets[partition.place], position.offset < first else {
+                continue
+            }
+            // It fails only for a partition that has been lost meanwhile.
+            try? records.consumer.seek(partition, to: .offset(first))
+        }
     }
 
     /// Returns whether the batch that the loop holds may be delivered. It does not wait inside the group,

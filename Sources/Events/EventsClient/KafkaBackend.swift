@@ -54,6 +54,24 @@ package struct KafkaBackend: EventBackend {
         }
     }
 
+    package func ensure(_ request: TopicRequest) async throws {
+        if try await exists(request.name) { return }
+        var (own, replicas) = (["cleanup.policy": request.cleanup.rawValue], request.replicas)
+        if let model = request.model {
+            let theirs = try await settings(of: model)
+            own["max.message.bytes"] = theirs?["max.message.bytes"]
+            own["retention.ms"] =
+                theirs?["cleanup.policy"] == "compact" ? "-1" : theirs?["retention.ms"]
+            let info = try await translating { try await session.kafka.admin.describeTopic(model) }
+            // A partition that is being moved has more.
+            replicas = replicas ?? info.partitions.map(\.replicas.count).min()
+        }
+        if let retention = request.retention { own["retention.ms"] = "\(retention)" }
+        try await translating {
+            try await create(request.name, request.partitions, replicas: replicas, settings: own)
+        }
+    }
+
     /// Asked before a topic is created, because a program that may not create topics may still use those
     /// that exist.
     private func exists(_ topic: String) async throws -> Bool {
@@ -75,6 +93,12 @@ package struct KafkaBackend: EventBackend {
             "retention.ms": "\(keeping.age?.wholeMilliseconds ?? -1)", "retention.bytes": "-1",
         ].merging(more) { $1 }
         if keeping.isCompacted { settings["delete.retention.ms"] = "86400000" }
+        try await create(topic, partitions, replicas: nil, settings: settings)
+    }
+
+    private func create(
+        _ topic: String, _ partitions: Int, replicas: Int?, settings: [String: String]
+    ) async throws {
         let session = try session
         let deadline =
             runtime.now.adding(
@@ -83,14 +107,17 @@ package struct KafkaBackend: EventBackend {
         while true {
             do {
                 try await session.kafka.admin.createTopic(
-                    topic, partitions: Int32(partitions), settings: settings)
+                    topic, partitions: Int32(partitions),
+                    replicationFactor: replicas.map(Int16.init(clamping:)), settings: settings)
                 break
             } catch let error as KafkaError {
                 if error.kind == .topicExists { break }
                 guard error.code == ErrorCode.invalidReplicationFactor.rawValue else { throw error }
                 // Nodes that start together may not all have joined yet. The error is translated, so that
                 // this wait is not repeated with another size limit.
-                guard runtime.now < deadline else { throw EventLogError.translating(error) }
+                guard replicas == nil, runtime.now < deadline else {
+                    throw EventLogError.translating(error)
+                }
                 try await runtime.sleep(milliseconds: 200)
             }
         }

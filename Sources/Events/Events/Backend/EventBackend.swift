@@ -14,6 +14,8 @@ package protocol EventBackend: Sendable {
     func ensure(_ topic: String, partitions: Int, keeping: Retention, isState: Bool) async throws
     /// Likewise, for a topic that keeps all records, and takes a copy of any record of the sources.
     func ensure(_ topic: String, partitions: Int, forCopiesFrom sources: [String]) async throws
+    /// Likewise, with the settings that the request asks for.
+    func ensure(_ request: TopicRequest) async throws
     func describe(_ topic: String) async throws -> TopicFacts
     /// Describes several topics with one request. Throws `unknownTopic` if one is missing.
     func describe(_ topics: [String]) async throws -> [TopicFacts]
@@ -75,6 +77,26 @@ package protocol EventBackend: Sendable {
     ) async throws
 }
 
+/// A topic whose settings are those of its model, or else the defaults, where it states none.
+package struct TopicRequest: Sendable {
+    package let name: String
+    package let partitions: Int
+    /// A store ignores it.
+    package var replicas: Int?
+    package var isCompacted = false
+    /// In milliseconds, or -1 for no limit. A compacted topic has none unless it is stated.
+    package var retention: Int64?
+    package var model: String?
+
+    package init(_ name: String, partitions: Int) {
+        (self.name, self.partitions) = (name, partitions)
+    }
+
+    package var cleanup: TopicSettings.Cleanup {
+        !isCompacted ? .delete : retention ?? -1 < 0 ? .compact : .compactAndDelete
+    }
+}
+
 /// The largest batch that a topic takes.
 package struct RecordLimit: Sendable {
     package let bytes: Int
@@ -116,6 +138,8 @@ package struct WorkRequest: Sendable {
     package let instance: String?
     /// nil without state.
     package var claim: StateClaim?
+    /// The records before these offsets need not be delivered.
+    package var firstOffsets: [Place: Int64] = [:]
 }
 
 /// What `EventBackend.process` reads, and what it does with each record.
@@ -152,6 +176,10 @@ package struct ReadRequest: Sendable {
     package let topic: String
     package let start: Start
     package let stop: StopPoint
+
+    package init(topic: String, start: Start, stop: StopPoint) {
+        (self.topic, self.start, self.stop) = (topic, start, stop)
+    }
 }
 
 /// The committed records of one topic, for one task at a time.

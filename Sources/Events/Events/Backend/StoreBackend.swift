@@ -30,6 +30,22 @@ struct StoreBackend: EventBackend {
         }
     }
 
+    func ensure(_ request: TopicRequest) async throws {
+        if let error = EventLogError(checking: request.name) { throw error }
+        try await base.perform {
+            var settings = TopicSettings()
+            settings.cleanup = request.cleanup
+            if let milliseconds = request.retention {
+                settings.retention = milliseconds < 0 ? nil : .milliseconds(milliseconds)
+            } else if let model = try request.model.map(base.programTopic)?.settings,
+                model.cleanup != .compact
+            {
+                settings.retention = model.retention
+            }
+            _ = try base.openTopic(request.name, partitions: request.partitions, settings: settings)
+        }
+    }
+
     func describe(_ name: String) async throws -> TopicFacts { try await describe([name])[0] }
 
     func describe(_ names: [String]) async throws -> [TopicFacts] {
@@ -127,7 +143,11 @@ struct StoreBackend: EventBackend {
             for (topic, part) in zip(topics, output.parts) {
                 let isSmall = output.bytes < Self.pieceBytes
                 for piece in isSmall ? [part.records] : part.records.pieces(of: Self.pieceBytes) {
-                    try await topic.append(piece, durability: .synced)
+                    if let index = part.partition {
+                        try await topic.partition(index).append(piece, durability: .synced)
+                    } else {
+                        try await topic.append(piece, durability: .synced)
+                    }
                     hasWritten = true
                 }
             }

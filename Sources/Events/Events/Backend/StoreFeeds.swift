@@ -105,7 +105,10 @@ struct StoreWorkFeed: WorkFeed {
         (reader, cursor) = try await store.perform {
             let cursor = try store.cursor(named: request.name)
             let reader = try StoreReader(store, topics: request.topics, stop: .cancelled) {
-                try cursor.begin(in: $0, at: .earliest)
+                topic in
+                try cursor.begin(in: topic, at: .earliest).enumerated().map {
+                    max($1, request.firstOffsets[Place(topic.name, $0)] ?? 0)
+                }
             }
             return (reader, cursor)
         }

@@ -41,7 +41,7 @@ public final class JobContext {
     /// When the round began, by this machine's clock.
     private(set) var roundStart: Int64 = 0
     /// The latest time that windows and joins take, as of the start of the round.
-    private(set) var horizon = Int64.max
+    package private(set) var horizon = Int64.max
     /// Each topic gets one copy of the record, however many handlers and windows set it aside.
     var copiedTo: [String] = []
     private var leastLimit = Int.max
@@ -97,6 +97,9 @@ public final class JobContext {
 
     // MARK: For the runner and the job's parts
 
+    /// The size of what the round has appended so far.
+    package var outputBytes: Int { effects.bytes }
+
     /// The input or the timer's owner that the record comes from.
     var source: String { input.map { job.inputs[$0].topic } ?? owner }
 
@@ -140,12 +143,14 @@ public final class JobContext {
         try rekey(NewRecord(current.value, key: key, headers: headers, timestamp: timestamp))
     }
 
-    func append(_ record: NewRecord, to topic: String) throws {
+    /// - Parameter partition: nil for that of its key. The topic must not be an input if it is given.
+    package func append(_ record: NewRecord, to topic: String, partition: Int? = nil) throws {
         try requireRoom(for: record, in: topic)
-        effects.append(record, to: topic)
+        effects.append(record, to: topic, partition: partition)
     }
 
-    private func rekey(_ record: NewRecord) throws {
+    /// Appends to this step's topic.
+    package func rekey(_ record: NewRecord) throws {
         guard let share else { throw undeclared("a re-key step") }
         try requireRoom(for: record, in: job.name)
         effects.append(RekeyedRecord(upstream: share.number, turn: share.turn, record: record))

@@ -37,8 +37,8 @@ final class RoundEffects {
             timers: newTimers.count, advances: advances.count, counts: counts)
     }
 
-    func append(_ record: NewRecord, to topic: String) {
-        let part = output.append(record, to: topic)
+    func append(_ record: NewRecord, to topic: String, partition: Int? = nil) {
+        let part = output.append(record, to: topic, partition: partition)
         appended.append((part, output.parts[part].records.count - 1))
     }
 

@@ -8,6 +8,8 @@ private struct OpenSessions {
         var first: Int64
         var last: Int64
         var value: Bytes?
+
+        var span: Range<Int64> { first..<max(first, last) + 1 }
     }
 
     /// The time of the key's timer. Its other timers are outdated.
@@ -48,28 +50,40 @@ extension WindowRules {
     )
         throws
     {
+        let time = context.timestamp
+        var updates: [WindowUpdate<Key, Value>] = []
+        try changeSession(of: rawKey, timers, context) { span, met in
+            // In the order of time: the event lies in or after the first session, or before a later one.
+            var values = try met.map { try codecs.value(stored: $0.value) }
+            values.insert(value, at: met.count { $0.span.lowerBound <= time })
+            let sum = try values.dropFirst().reduce(values[0], combine)
+            if updated != nil {
+                updates = (met.map(\.span).filter { $0 != span } + [span]).map {
+                    WindowUpdate(
+                        key: key, value: $0 == span ? sum : nil, start: $0.lowerBound,
+                        end: $0.upperBound)
+                }
+            }
+            return try codecs.stored(sum)
+        }
+        for update in updates { try updated?(update, context) }
+    }
+
+    /// Makes one session of the event and the sessions that it meets.
+    func changeSession(
+        of rawKey: Bytes, _ timers: Timers, _ context: JobContext, _ change: WindowChange
+    ) throws {
         let (time, gap) = (context.timestamp, shape.size)
         if time < timers.now - grace { return try context.setAside(in: late, by: timers) }
         let stateKey = keys(.sessions, nil, rawKey)
         var sessions = try OpenSessions(try context.state().get(stateKey))
         let start = sessions.all.firstIndex { $0.last + gap >= time } ?? sessions.all.count
         let met = sessions.all[start...].prefix { $0.first - gap <= time }
-        // In the order of time: the event lies in or after the first session, or before a later one.
-        var values = try met.map { try codecs.value(stored: $0.value) }
-        values.insert(value, at: met.count { $0.first <= time })
-        let sum = try values.dropFirst().reduce(values[0], combine)
-        let merged = OpenSessions.Session(
-            first: min(met.first?.first ?? time, time), last: max(met.last?.last ?? time, time),
-            value: try codecs.stored(sum))
+        var merged = OpenSessions.Session(
+            first: min(met.first?.first ?? time, time), last: max(met.last?.last ?? time, time))
+        merged.value = try change(merged.span, met.map { ($0.span, $0.value) })
         sessions.all.replaceSubrange(met.indices, with: [merged])
         try store(sessions, at: stateKey, context)
-        guard let updated else { return }
-        for gone in met where (gone.first, gone.last) != (merged.first, merged.last) {
-            try updated(
-                WindowUpdate(key: key, value: nil, start: gone.first, end: gone.last + 1), context)
-        }
-        try updated(
-            WindowUpdate(key: key, value: sum, start: merged.first, end: merged.last + 1), context)
     }
 
     func closeSessions(_ stateKey: Bytes, due: Int64, _ context: JobContext) throws {

@@ -80,6 +80,11 @@ extension StreamJob {
         }
     }
 
+    /// The names of the stages that have this input.
+    package func stages(reading topic: String) -> [String] {
+        stages.filter { $0.inputs.contains { $0.topic == topic } }.map(\.name)
+    }
+
     /// Itself, and all steps upstream of it.
     var stages: [StreamJob] { [self] + inheritingSteps.flatMap(\.stages) }
 }

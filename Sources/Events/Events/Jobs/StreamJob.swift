@@ -20,9 +20,9 @@ public import LogCore
 /// Handlers run one at a time, on a thread of the job. They may run again for a record after a crash, so
 /// their only effects should be those through the context.
 public struct StreamJob: Sendable {
-    typealias Handler = @Sendable (LogRecord, JobContext) throws -> Void
+    package typealias Handler = @Sendable (LogRecord, JobContext) throws -> Void
     /// nil for a record that keeps its timestamp.
-    typealias TimeReader = @Sendable (LogRecord) throws -> Int64?
+    package typealias TimeReader = @Sendable (LogRecord) throws -> Int64?
     typealias Expiry = @Sendable (_ key: Bytes, _ due: Int64, JobContext) throws -> Void
 
     struct Input: Sendable {
@@ -84,7 +84,11 @@ public struct StreamJob: Sendable {
     /// Its re-key steps. Each is named after the topic that it writes.
     var steps: [StreamJob] = []
     /// By topic.
-    var timeReaders: [String: TimeReader] = [:]
+    package var timeReaders: [String: TimeReader] = [:]
+    /// By topic: this stage skips the records before these offsets, for as long as the topic has this id.
+    package var starts: [String: (topicID: String, offsets: [Int64])] = [:]
+    /// Its caches are so many times smaller than usual.
+    package var memoryDivisor = 1
     var board = JobBoard()
     /// The first mistake in its description, which `run` throws.
     private(set) var mistake: String?
@@ -131,7 +135,7 @@ public struct StreamJob: Sendable {
         }
     }
 
-    mutating func read<Key, Value>(
+    package mutating func read<Key, Value>(
         _ source: EventTopic<Key, Value>, isTable: Bool = false, _ handler: @escaping Handler
     ) {
         let number = addInput(source)

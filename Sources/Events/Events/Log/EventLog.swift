@@ -12,7 +12,7 @@ public import LogCore
 /// It is a handle: cheap to copy, and usable from any task. Its methods throw `EventLogError`,
 /// `CancellationError`, and whatever your own closures throw.
 public struct EventLog: Sendable {
-    let backend: any EventBackend
+    package let backend: any EventBackend
 
     /// A name for this process that stays the same across its restarts, and that no other process has.
     ///
@@ -85,9 +85,15 @@ public struct EventLog: Sendable {
     public func lag<Key, Value>(of name: String, in topic: EventTopic<Key, Value>) async throws
         -> Int64
     {
-        let positions = try await backend.positions(of: try Self.checked(name), in: topic.name)
-        let starts = try await backend.offsets(of: topic.name, at: .earliest)
-        let ends = try await backend.offsets(of: topic.name, at: .latest)
+        try await lag(of: try Self.checked(name), in: topic.name, from: [])
+    }
+
+    /// - Parameter firsts: where the name begins in the partitions in which it has no position.
+    func lag(of name: String, in topic: String, from firsts: [Int64]) async throws -> Int64 {
+        let positions = try await backend.positions(of: name, in: topic).merging(zip(0..., firsts))
+        { own, _ in own }
+        let starts = try await backend.offsets(of: topic, at: .earliest)
+        let ends = try await backend.offsets(of: topic, at: .latest)
         return zip(starts, ends).enumerated().reduce(0) { lag, next in
             let (start, end) = next.element
             return lag + max(end - max(positions[next.offset] ?? start, start), 0)

@@ -30,6 +30,25 @@ extension EventLog {
             throw error
         }
     }
+
+    /// The lag of a job and of its steps, in all their inputs.
+    package func lag(of job: StreamJob) async throws -> Int64 {
+        var sum: Int64 = 0
+        for stage in job.stages {
+            for input in stage.inputs {
+                do {
+                    sum += try await lag(
+                        of: stage.name, in: input.topic,
+                        from: stage.starts[input.topic]?.offsets ?? [])
+                } catch let error as EventLogError
+                    where error.kind == .unknownTopic && input.isOfStep
+                {
+                    continue  // it has never run
+                }
+            }
+        }
+        return sum
+    }
 }
 
 /// One call of `run`: the job's stages, side by side.
@@ -59,8 +78,8 @@ final class JobRun: Sendable {
         (self.job, self.log, self.stop, self.post) = (job, log, stop, post)
         (shape, ownTopics, warnings) = (JobShape(job), job.ownTopics, JobWarnings(log.backend))
         var runtime = log.backend.runtime
-        runtime.limits.cacheBytes /= job.stages.count
-        runtime.limits.inboxBytes /= job.stages.count
+        runtime.limits.cacheBytes /= job.stages.count * job.memoryDivisor
+        runtime.limits.inboxBytes /= job.stages.count * job.memoryDivisor
         self.runtime = runtime
     }
 
@@ -131,6 +150,11 @@ final class JobRun: Sendable {
         let stage = runner.stage.job
         var request = WorkRequest(
             topics: stage.inputs.map(\.topic), name: stage.name, instance: log.instance)
+        for (topic, start) in stage.starts {
+            for place in start.offsets.indices.map({ Place(topic, $0) }) {
+                request.firstOffsets[place] = runner.stage.firstOffset(in: place)
+            }
+        }
         request.claim = runner.logs.map { logs in
             WorkRequest.StateClaim(stateTopic: logs.topic, shape: shape.stored) { [shape] running in
                 _ = try shape.following(try JobShape(stored: running))

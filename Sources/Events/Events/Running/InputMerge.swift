@@ -37,7 +37,7 @@ final class InputMerge {
         let share: JobShare?
         fileprivate let timeReader: StreamJob.TimeReader?
         fileprivate let topicID: String
-        /// The state has the records before this offset already.
+        /// The state has the records before this offset already, or the job begins there.
         fileprivate var known: Int64
         fileprivate var handled: Int64
         /// As of the last `setEnds`: where the partition ended, and how much of it had arrived.
@@ -52,7 +52,9 @@ final class InputMerge {
             (self.lane, self.number, self.share) = (lane, number, share)
             timeReader = stage.job.timeReaders[lane.place.topic]
             topicID = stage.facts[lane.place.topic]?.id ?? ""
-            known = try share?.position(in: lane.place.topic, id: topicID) ?? 0
+            known = max(
+                try share?.position(in: lane.place.topic, id: topicID) ?? 0,
+                stage.firstOffset(in: lane.place))
             handled = known
         }
 

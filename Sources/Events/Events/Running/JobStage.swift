@@ -73,6 +73,14 @@ struct JobStage: Sendable {
 
     func origin(_ place: Place) -> Origin { Origin(place, topicID: facts[place.topic]?.id ?? "") }
 
+    /// The offset before which it skips a partition's records.
+    func firstOffset(in place: Place) -> Int64 {
+        guard let start = job.starts[place.topic], start.topicID == facts[place.topic]?.id else {
+            return 0
+        }
+        return start.offsets.dropFirst(place.partition).first ?? 0
+    }
+
     // MARK: Starting
 
     /// The partitions of its state topic; nil if there is none yet. Throws if the stage is past the
@@ -207,7 +215,7 @@ extension StreamJob {
     var sideTopics: [String] { (clocked.map(\.lateTopic) + [deadLetters]).compactMap(\.self) }
 
     /// The topics of its steps, and of all states.
-    var ownTopics: [String] {
+    package var ownTopics: [String] {
         let names = stages.map(\.name)
         if names.count == 1, states.isEmpty { return [] }
         return names.dropFirst() + names.map(StateLogs.topic)

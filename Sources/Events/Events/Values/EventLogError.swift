@@ -43,6 +43,8 @@ public struct EventLogError: Error, CustomStringConvertible {
     public package(set) var isOutcomeUnknown: Bool
     /// The `LogStoreError`, `KafkaError` or `CodecError` that led to this error.
     public let cause: (any Error)?
+    /// If a handler throws this error, its job runs this until it succeeds, and handles the record again.
+    package var remedy: (@Sendable () async throws -> Void)?
 
     package init(
         _ kind: Kind, _ message: String, isOutcomeUnknown: Bool = false, cause: (any Error)? = nil

@@ -57,13 +57,15 @@ public struct EventOutput: Sendable {
 
     /// Returns the index of the record's part.
     @discardableResult
-    mutating func append(_ record: NewRecord, to topic: String) -> Int {
+    package mutating func append(_ record: NewRecord, to topic: String, partition: Int? = nil)
+        -> Int
+    {
         bytes += record.approximateSize
-        if let index = parts.lastIndex(where: { $0.partition == nil && $0.topic == topic }) {
+        if let index = parts.lastIndex(where: { $0.partition == partition && $0.topic == topic }) {
             parts[index].records.append(record)
             return index
         }
-        parts.append(Part(topic: topic, partition: nil, records: [record]))
+        parts.append(Part(topic: topic, partition: partition, records: [record]))
         return parts.count - 1
     }
 

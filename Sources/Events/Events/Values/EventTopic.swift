@@ -145,7 +145,9 @@ extension EventLogError.Kind {
 
 extension EventLogError {
     /// Prepares the codec that has thrown this error because it was not prepared.
-    var codecRemedy: (@Sendable () async throws -> Void)? { (cause as? CodecError)?.remedy }
+    var codecRemedy: (@Sendable () async throws -> Void)? {
+        remedy ?? (cause as? CodecError)?.remedy
+    }
 }
 
 extension LogRecord {
