@@ -207,18 +207,6 @@ let sources: [Target] = [
             "WireProtocol",
         ]),
 
-    module("Registry/Schemas", ["JSONText", "Patterns", "Primitives"]),
-    module(
-        "Registry/SchemaClient",
-        ["Client", "Codecs", "HTTP", "JSONText", "Networking", "Primitives", "Schemas", "Security"]),
-    module("Registry/SchemaFoundation", ["JSONText", "Primitives", "SchemaClient", "Schemas"]),
-    module(
-        "Registry/Gateway",
-        [
-            "AccessControl", "Arguments", "Client", "HTTP", "JSONText", "Networking", "Primitives",
-            "RecordFormat", "SchemaClient", "Schemas", "Security", "WireProtocol",
-        ]),
-
     module("Events/Events", ["Codecs", "LogCore", "Primitives", "RecordFormat"]),
     module(
         "Events/EventsClient",
@@ -228,7 +216,24 @@ let sources: [Target] = [
         ["Client", "Events", "EventsClient", "Metrics", "Primitives", "Server"]),
 
     module("Query/SQL", ["JSONText", "Primitives"]),
-    module("Query/EventsSQL", ["Codecs", "Events", "LogCore", "Primitives", "SQL"]),
+    module(
+        "Query/EventsSQL",
+        ["Codecs", "Events", "JSONText", "LogCore", "Primitives", "RecordFormat", "SQL"]),
+
+    module("Registry/Schemas", ["JSONText", "Patterns", "Primitives"]),
+    module(
+        "Registry/SchemaClient",
+        ["Client", "Codecs", "HTTP", "JSONText", "Networking", "Primitives", "Schemas", "Security"]),
+    module("Registry/SchemaFoundation", ["JSONText", "Primitives", "SchemaClient", "Schemas"]),
+    module(
+        "Registry/SchemaSQL",
+        ["EventsSQL", "JSONText", "Primitives", "SQL", "SchemaClient", "Schemas"]),
+    module(
+        "Registry/Gateway",
+        [
+            "AccessControl", "Arguments", "Client", "HTTP", "JSONText", "Networking", "Primitives",
+            "RecordFormat", "SchemaClient", "Schemas", "Security", "WireProtocol",
+        ]),
 
     program("brokerd", ["Daemon", "Primitives"]),
     program("controllerd", ["Daemon", "Primitives"]),
@@ -236,10 +241,12 @@ let sources: [Target] = [
     program(
         "apus",
         [
-            "Administration", "Arguments", "Balancing", "Client", "ClusterBackup", "Health",
+            "Administration", "Arguments", "Balancing", "Client", "ClusterBackup", "EventsClient",
+            "EventsSQL", "Health",
             "JSONText", "LogCore", "LogEngine", "LogInspection", "Metadata", "Networking",
             "ObjectStorage",
-            "Primitives", "RecordFormat", "S3", "SQL", "SchemaClient", "Schemas", "Security",
+            "Primitives", "RecordFormat", "S3", "SQL", "SchemaClient", "SchemaSQL", "Schemas",
+            "Security",
             "Settings",
             "WireProtocol", "ZooKeeper",
         ]),
@@ -348,6 +355,7 @@ let package = Package(
         .library(name: "ApusEventsClient", targets: ["ApusEventsClient"]),
         .library(name: "ApusEventsNode", targets: ["ApusEventsNode"]),
         .library(name: "ApusEventsSQL", targets: ["ApusEventsSQL"]),
+        .library(name: "ApusSchemaSQL", targets: ["ApusSchemaSQL"]),
         .executable(name: "brokerd", targets: ["brokerd"]),
         .executable(name: "controllerd", targets: ["controllerd"]),
         .executable(name: "gatewayd", targets: ["gatewayd"]),

@@ -20,7 +20,7 @@ enum Apus {
         let endsInOrder =
             ConsumeCommand.joinsGroup(arguments) || KafkaScripts.joinsGroup(arguments)
             || arguments.starts(with: ["broker", "decommission"])
-            || PosixProcess.readsFromTerminal && SQLCommand.prompts(arguments)
+            || SQLCommand.endsInOrder(arguments, hasTerminal: PosixProcess.readsFromTerminal)
         let stop = endsInOrder ? StopRequest.bySignal() : StopRequest()
         Task.detached {
             var shell = Shell.ofProcess(stop)

@@ -137,9 +137,12 @@ struct ClusterTopics: SQLTopics {
         records.reserveCapacity(batch.count)
         for fetched in batch {
             let (stored, partition) = fetched.stored
-            let record = SQLRecord(
+            var record = SQLRecord(
                 partition: Int(partition.partition.rawValue), offset: stored.offset.rawValue,
                 timestamp: stored.timestamp.rawValue, key: stored.key, value: stored.value)
+            if scan.isDeclared {
+                record.headers = stored.headers.map { ($0.key.text ?? "", $0.value) }
+            }
             let frames = SchemaDecoder.frames(of: record, at: records.count, scan) { name in
                 stored.headers.last { $0.key == Bytes(name) }?.value
             }

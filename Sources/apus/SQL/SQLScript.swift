@@ -1,24 +1,49 @@
 internal import ApusArguments
+internal import ApusClient
+internal import ApusEventsSQL
 internal import ApusPrimitives
 internal import ApusSQL
 
 /// Runs statements, from a text or from a prompt, and says what went wrong. Used by one task.
 struct SQLScript {
-    var sql: SQLSession
+    enum Role { case script, prompt, definitions }
+
+    var sql: SQLConnection
+    let home: SQLHome
     let printer: RowPrinter
     let progress: ScanProgress
     let session: ClusterSession
 
-    /// Nothing runs unless all statements are sound. It stops at the first that fails.
-    mutating func run(_ text: String, countsRows: Bool = false) async throws -> ExitCode {
+    /// Nothing runs unless all statements parse. It stops at the first that fails.
+    mutating func run(_ text: String, as role: Role) async throws -> ExitCode {
         do {
             let statements = try SQLStatement.parse(text)
-            if statements.isEmpty, !countsRows {
+            if statements.isEmpty, role == .script {
                 throw UsageError(reason: "there is no statement; try SHOW TOPICS")
             }
-            for statement in statements { try sql.check(statement) }
-            for statement in statements { try await run(statement, countsRows: countsRows) }
+            let writes = statements.contains(where: \.writes)
+            sql.catalogLog = try await home.catalogLog(writes: writes)
+            if role == .definitions {
+                try await sql.catalogLog.catalog().requireRepeatable(statements)
+            }
+            try await sql.check(statements)
+            let known =
+                writes && role != .definitions ? try await sql.catalogLog.catalog().queries : nil
+            for statement in statements { try await run(statement, countsRows: role == .prompt) }
+            if let known,
+                try await sql.catalogLog.catalog().queries.contains(where: { !known.contains($0) }),
+                try await !sql.catalogLog.reports().contains(where: \.isRunning)
+            {
+                session.note(
+                    "warning: no instance runs persistent queries at present; start one with apus sql --run"
+                )
+            }
             return .success
+        } catch let error as EventLogError
+            where error.kind == .unavailable && !error.isOutcomeUnknown
+        {
+            // The command line has its own sentences and exit codes for the client's errors.
+            throw (error.cause as? KafkaError)?.underlying ?? error
         } catch let error as SQLError {
             session.note("\(error)")
             point(at: error, in: text)
@@ -44,6 +69,9 @@ struct SQLScript {
             case .rows(let rows):
                 printer.add(rows)
                 if statement.follows { printer.flush() }
+            case .message(let sentence):
+                printer.flush()
+                session.note(sentence)
             case .warning(let sentence):
                 printer.flush()
                 session.note("warning: \(sentence)")
@@ -88,7 +116,7 @@ struct SQLScript {
             }
             text += line + "\n"
             if SQLStatement.isUnfinished(text) { continue }
-            do { _ = try await run(exchange(&text, with: ""), countsRows: true) } catch {
+            do { _ = try await run(exchange(&text, with: ""), as: .prompt) } catch {
                 _ = session.say(error)
             }
         }

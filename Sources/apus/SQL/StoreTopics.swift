@@ -1,3 +1,4 @@
+internal import ApusEventsSQL
 internal import ApusPrimitives
 internal import ApusSQL
 internal import LogCore
@@ -71,11 +72,7 @@ struct StoreTopics: SQLTopics {
     )
         async throws -> Bool
     {
-        let records = batch.map {
-            SQLRecord(
-                partition: $0.partition, offset: $0.offset, timestamp: $0.timestamp,
-                key: $0.key?.bytes, value: $0.value?.bytes)
-        }
+        let records = batch.map { SQLRecord($0, withHeaders: scan.isDeclared) }
         let framed = records.indices.compactMap { index in
             SchemaDecoder.frames(of: records[index], at: index, scan) {
                 batch[index].hasHeaders ? batch[index].header($0)?.bytes : nil

@@ -62,7 +62,7 @@ import Testing
     func errors() {
         let cases: KeyValuePairs<String, String> = [
             "n * 1000000000": "too large", "ABS(-2147483648)": "too large",
-            "-(-2147483648)": "too large", "n / 3.0": "cast one of them to DOUBLE",
+            "-(-2147483648)": "too large",
             "n = 'a'": "column 5: INT cannot be compared with STRING; use CAST(… AS INT)",
             "n <> NULL": "use IS NULL", "FORMAT_TIMESTAMP(n, 'y')": "use FROM_UNIXTIME",
             "STRUCT(price := 1)->prise": "did you mean PRICE?", "ARRAY[NULL]": "is not known",

@@ -27,18 +27,14 @@ extension Expression.Arithmetic {
         }
     }
 
-    /// For declared columns. As in ksqlDB, a null string is added as `null`, and a quotient is not rounded.
+    /// For declared columns. As in ksqlDB, a null string is added as `null`.
     func apply(_ left: SQLValue, _ right: SQLValue, as type: SQLType) throws(Failure) -> SQLValue {
         if case .string = type { return try .text(left.description + right.description) }
         if self == .divide, case .decimal(_, let scale) = type, let left = left.exact,
             let right = right.exact
         {
             try requireDivisor(isZero: right.isZero)
-            guard let quotient = left.dividedExactly(by: right, places: max(scale, left.scale))
-            else {
-                throw Failure(
-                    "\(left) / \(right) is not exactly a \(type); cast one of them to DOUBLE")
-            }
+            guard let quotient = left.divided(by: right, places: scale) else { throw .overflow }
             return try type.fit(.decimal(quotient))
         }
         return try type.fit(apply(left, right))

@@ -4,6 +4,8 @@ internal import ApusPrimitives
 struct Field {
     enum Kind: Hashable {
         case member(Name)
+        /// By its index in the rows of a declared source.
+        case declared(Int)
         case key, value, time, partition, offset
         /// The key and all members, as a struct.
         case all
@@ -16,7 +18,7 @@ struct Field {
 /// Gives each column that a query names a slot in its rows.
 ///
 /// A topic declares nothing, so any name may be a column. In a join, a name without a qualifier is looked for in the
-/// records of each source.
+/// records of each source. The slots of declared sources are their whole rows, one after another.
 final class Columns {
     /// A member that the query names, and the slots that would have it.
     struct Mention {
@@ -39,12 +41,19 @@ final class Columns {
     private(set) var innerMembers: [InnerMember] = []
     private(set) var slotCount = 0
 
-    init(_ sources: [Select.Source]) throws(SQLError) {
+    init(_ sources: [Select.Source], declared: [DeclaredSource] = []) throws(SQLError) {
         names = sources.map { ($0.alias ?? $0.topic).text.text }
         fields = sources.map { _ in [] }
         for (index, name) in names.enumerated() where names[..<index].contains(exactly: name) {
             throw SQLError(
                 "two sources are called \(name); give one an alias", at: sources[index].place)
+        }
+        for (index, source) in declared.enumerated() {
+            let own = source.rowFields.indices.dropLast(DeclaredSource.placeFields.count).map(
+                Field.Kind.declared)
+            for kind in own + [.time, .partition, .offset] {
+                fields[index].append(Field(kind: kind, slot: try newSlot(at: sources[index].place)))
+            }
         }
     }
 
@@ -69,6 +78,9 @@ final class Columns {
     /// What a column reads, and from which source. The source is nil for a member that any of them may have. For
     /// `a.b`, where `a` names no source, it is the column `a`.
     func target(of column: Expression) -> (source: Int?, kind: Field.Kind, inner: Name?)? {
+        if case .declared(let source, let index, _) = column.kind {
+            return (source, .declared(index), nil)
+        }
         guard case .column(let qualifier, let name) = column.kind else { return nil }
         if let source = qualifier?.index(in: names) { return (source, Self.kind(of: name), nil) }
         let kind = Self.kind(of: qualifier ?? name)

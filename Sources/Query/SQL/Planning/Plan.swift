@@ -20,6 +20,14 @@ package struct SQLScan: Sendable {
     /// Whether the keys and the values are looked at, and so have to be decoded.
     package var needsKeys = false
     package var needsValues = false
+    /// Whether the records are wanted as they are stored, with their headers.
+    package var isDeclared = false
+}
+
+/// Passes on the failures of parts of expressions, which become null while the rest is computed.
+final class PartFailures {
+    /// Whoever runs the plan sets it.
+    var note: (Failure, TextPlace) -> Void = { _, _ in }
 }
 
 /// A query that is ready to run. Records pass its stages in the order of these properties.
@@ -28,6 +36,8 @@ struct Plan {
         let written: Select.Source
         let fields: [Field]
         var scan: SQLScan
+        /// nil for a topic without a declaration.
+        var coder: SourceCoder?
     }
 
     /// The source at the same index plus one is held in memory by its keys.
@@ -41,9 +51,9 @@ struct Plan {
     /// Turns rows into rows of the keys, the window's start and end, and the results of the calls.
     struct Grouping {
         struct Call {
-            let aggregate: Aggregate
+            let written: Expression
+            let aggregate: AggregateCall
             let argument: Clause
-            let mostEntries: Int
         }
 
         let keys: [Clause]
@@ -60,12 +70,15 @@ struct Plan {
     }
 
     let place: TextPlace
+    let partFailures = PartFailures()
     var sources: [Source] = []
     var slotCount = 0
     var mentions: [Columns.Mention] = []
     var innerMembers: [InnerMember] = []
     /// Whether the first source's records without a value are left out.
     var dropsTombstones = false
+    /// What the filter says about the keys of the first source, if that is a declared table.
+    var keyFilters: [Clause] = []
     var joins: [Join] = []
     var filter: Clause?
     /// Each slot gets the elements of its array in turn.
@@ -79,6 +92,18 @@ struct Plan {
     var follows = false
     /// Whether the filter says from which time or offset on it wants records.
     var hasStart = false
+
+    /// Walks the explosions' arrays side by side. A shorter one goes on with nulls.
+    func explode<Thrown>(
+        _ arrays: [[SQLValue]], in row: inout Row, _ body: (Row) throws(Thrown) -> Void
+    ) throws(Thrown) {
+        for index in 0..<(arrays.map(\.count).max() ?? 0) {
+            for (explosion, elements) in zip(explosions, arrays) {
+                row[explosion.slot] = index < elements.count ? elements[index] : .null
+            }
+            try body(row)
+        }
+    }
 
     /// Without those of `*`.
     var columnNames: [String] {

@@ -74,24 +74,42 @@ extension Planner {
 
     /// Call it last, when all columns are known.
     func planSources() throws(SQLError) {
-        let written = (select.source.map { [$0] } ?? []) + select.joins.map(\.source)
-        for (source, fields) in zip(written, columns.fields) {
-            var scan = SQLScan(topic: source.topic.text.text, follows: plan.follows)
-            scan.needsKeys = fields.contains { $0.kind == .key || $0.kind == .all }
-            scan.needsValues = fields.contains {
-                ![.key, .time, .partition, .offset].contains($0.kind)
-            }
+        for (index, (source, fields)) in zip(select.sources, columns.fields).enumerated() {
+            let coder = declared.isEmpty ? nil : try SourceCoder(declared[index], at: source.place)
+            var scan = SQLScan(
+                topic: source.topic.text.text, follows: plan.follows, isDeclared: coder != nil)
+            scan.needsKeys = coder == nil && fields.contains { $0.kind == .key || $0.kind == .all }
+            scan.needsValues =
+                coder == nil
+                && fields.contains {
+                    ![.key, .time, .partition, .offset].contains($0.kind)
+                }
             // A table needs the records that replace those within the bounds, too.
             if plan.sources.isEmpty, !source.isTable {
                 for condition in select.filter?.conjuncts ?? [] { try narrow(&scan, by: condition) }
             }
-            plan.sources.append(Plan.Source(written: source, fields: fields, scan: scan))
+            if coder?.source.timeColumn != nil { scan.firstTime = nil }
+            plan.sources.append(
+                Plan.Source(written: source, fields: fields, scan: scan, coder: coder))
+        }
+        if select.source?.isTable == true, let table = declared.first {
+            plan.keyFilters = try (select.filter?.conjuncts ?? []).filter {
+                Self.readsOnlyKeys($0, of: table)
+            }.map(ofRows)
         }
         (plan.slotCount, plan.mentions) = (columns.slotCount, columns.mentions)
         plan.innerMembers = columns.innerMembers
         let isProjection = plan.filter == nil && plan.grouping == nil && plan.joins.isEmpty
         plan.dropsTombstones =
             !isProjection && columns.fields.first?.contains { $0.kind == .value } == false
+    }
+
+    private static func readsOnlyKeys(_ condition: Expression, of table: DeclaredSource) -> Bool {
+        let other = condition.first { node in
+            guard case .declared(0, let index, _) = node.kind else { return node.columnName != nil }
+            return index >= table.keyCount && !node.isStoredWindowBound
+        }
+        return other == nil
     }
 
     private func narrow(_ scan: inout SQLScan, by condition: Expression) throws(SQLError) {

@@ -3,6 +3,8 @@ internal import ApusPrimitives
 /// Checks a query and compiles it. `Planner+Sources.swift` has the joins, and what narrows a read.
 final class Planner {
     let select: Select
+    /// Empty if the sources are topics.
+    let declared: [DeclaredSource]
     let columns: Columns
     let surroundings: Surroundings
     var plan: Plan
@@ -12,57 +14,36 @@ final class Planner {
     /// Compiled, at the same indexes.
     private var itemClauses: [Clause] = []
     private var groups: [Expression] = []
-    private var calls: [(written: Expression, call: Plan.Grouping.Call)] = []
+    private var calls: [Plan.Grouping.Call] = []
 
-    static func plan(_ select: Select, _ surroundings: Surroundings) throws(SQLError) -> Plan {
-        let planner = try Planner(select, surroundings)
-        try planner.checkFollowing()
+    /// - Parameter declared: the sources, if `Binder` has made the query.
+    static func plan(
+        _ select: Select, declared: [DeclaredSource] = [], _ surroundings: Surroundings
+    ) throws(SQLError) -> Plan {
+        let planner = try Planner(select, declared, surroundings)
         try planner.planJoins()
         planner.plan.filter = try select.filter.map(planner.ofRows)
-        if planner.isGrouped { try planner.planGroups() } else { try planner.planRows() }
+        if select.isGrouped { try planner.planGroups() } else { try planner.planRows() }
         try planner.planSources()
         return planner.plan
     }
 
-    private init(_ select: Select, _ surroundings: Surroundings) throws(SQLError) {
-        (self.select, self.surroundings) = (select, surroundings)
-        columns = try Columns((select.source.map { [$0] } ?? []) + select.joins.map(\.source))
+    private init(_ select: Select, _ declared: [DeclaredSource], _ surroundings: Surroundings)
+        throws(SQLError)
+    {
+        (self.select, self.declared, self.surroundings) = (select, declared, surroundings)
+        columns = try Columns(select.sources, declared: declared)
         items = select.items.compactMap {
-            if case .expression(let expression, let alias) = $0 { (expression, alias) } else { nil }
+            if case .expression(let expression, let alias) = $0 {
+                (expression, alias?.text.text)
+            } else {
+                nil
+            }
         }
         plan = Plan(place: select.place)
         (plan.isDistinct, plan.follows) = (select.isDistinct, select.emitPlace != nil)
         plan.aliases = items.compactMap(\.alias)
         plan.limit = select.limit ?? .max
-    }
-
-    private static func aggregate(of expression: Expression) -> Aggregate? {
-        if case .call(let name) = expression.kind { Aggregate(rawValue: name) } else { nil }
-    }
-
-    private static func hasAggregate(_ expression: Expression) -> Bool {
-        expression.first { aggregate(of: $0) != nil } != nil
-    }
-
-    private var isGrouped: Bool {
-        !select.groups.isEmpty || select.having != nil || select.window != nil
-            || (items.map(\.expression) + select.orderings.map(\.expression)).contains(
-                where: Self.hasAggregate)
-    }
-
-    private func checkFollowing() throws(SQLError) {
-        guard let place = select.emitPlace else { return }
-        guard let source = select.source else {
-            throw SQLError("EMIT CHANGES needs FROM", at: place)
-        }
-        let refused: KeyValuePairs = [
-            "ORDER BY": !select.orderings.isEmpty, "DISTINCT": select.isDistinct,
-            "a join": !select.joins.isEmpty, "TABLE(…)": source.isTable,
-            "a window's GRACE PERIOD or RETENTION": select.window?.lifetimePlace != nil,
-        ]
-        if let feature = refused.first(where: \.value)?.key {
-            throw .unsupported("EMIT CHANGES with \(feature)", at: place, "leave one of them out")
-        }
     }
 
     // MARK: Compiling
@@ -76,8 +57,10 @@ final class Planner {
             surroundings: surroundings, lookUp: lookUp,
             isRecordTime: { [self] in
                 columns.target(of: $0)?.kind == .time || windowBound($0) != nil
+                    || $0.isStoredWindowBound
             },
-            innerMember: columns.innerMember)
+            innerMember: columns.innerMember,
+            partFailed: { [parts = plan.partFailures] in parts.note($0, $1) })
         return Clause(evaluate: try compiler.compile(expression), place: expression.place)
     }
 
@@ -224,7 +207,7 @@ final class Planner {
             (window, try columns.slot(of: .time, in: 0, at: window.place))
         }
         plan.grouping = Plan.Grouping(
-            keys: keys, window: window, calls: calls.map(\.call), having: having)
+            keys: keys, window: window, calls: calls, having: having)
     }
 
     private func ofGroup(_ node: Expression, knowsAliases: Bool) throws(SQLError) -> Evaluate? {
@@ -237,39 +220,29 @@ final class Planner {
             return { $0[key] }
         }
         if let bound = windowBound(node) { return { [slot = groups.count + bound] in $0[slot] } }
-        if let aggregate = Self.aggregate(of: node) {
+        if let aggregate = Aggregate(of: node) {
             let known = index(among: calls.map(\.written), ignoringCase: false)
-            if known == nil { calls.append((node, try call(aggregate, node))) }
+            if known == nil { calls.append(try call(aggregate, node)) }
             return { [slot = groups.count + 2 + (known ?? calls.count - 1)] in $0[slot] }
         }
-        guard case .column(_, let name) = node.kind else { return nil }
+        guard let name = node.columnName else { return nil }
         if knowsAliases, let index = item(calledBy: node) { return itemClauses[index].evaluate }
         throw SQLError(
-            "\(name.text) may differ within a group; add it to GROUP BY, or use an aggregate such as "
-                + "LATEST_BY_OFFSET(\(name.text))", at: node.place)
+            "\(name) may differ within a group; add it to GROUP BY, or use an aggregate such as "
+                + "LATEST_BY_OFFSET(\(name))", at: node.place)
     }
 
     private func call(_ aggregate: Aggregate, _ node: Expression) throws(SQLError)
         -> Plan.Grouping.Call
     {
-        try Compiler.require(aggregate.arity, aggregate.rawValue, node)
+        let call = try AggregateCall(aggregate, node)
         guard calls.count < 1000 else {
             throw SQLError("a query may have at most 1000 aggregates", at: node.place)
         }
-        var most = Aggregate.mostEntries
-        if aggregate == .top {
-            guard let count = node.operands[1].literal?.integer, (1...Int64(most)).contains(count)
-            else {
-                throw SQLError(
-                    "TOPK keeps from 1 to \(most) values; write the number",
-                    at: node.operands[1].place)
-            }
-            most = Int(count)
-        }
         let argument = try ofRows(node.operands.first ?? Expression(literal: true, at: node.place))
         return Plan.Grouping.Call(
-            aggregate: aggregate, argument: Clause(evaluate: argument.evaluate, place: node.place),
-            mostEntries: most)
+            written: node, aggregate: call,
+            argument: Clause(evaluate: argument.evaluate, place: node.place))
     }
 
     // MARK: The result's columns

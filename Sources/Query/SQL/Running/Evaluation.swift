@@ -11,7 +11,10 @@ final class Evaluation {
     /// What the values of the row that is being made take together.
     private var rowBytes = 0
 
-    init(_ plan: Plan, _ memory: MemoryBudget) { (self.plan, self.memory) = (plan, memory) }
+    init(_ plan: Plan, _ memory: MemoryBudget) {
+        (self.plan, self.memory) = (plan, memory)
+        plan.partFailures.note = { [weak self] in try? self?.note($0, at: $1) }
+    }
 
     /// Fewer than no bytes give memory back.
     func hold(_ bytes: Int, for what: StaticString) throws(SQLError) {

@@ -36,8 +36,11 @@ struct Groups {
         guard let (window, slot) = grouping.window else { return try addToGroup(from: origin) }
         // Windows begin at multiples of their advance, from 1970 on. A record without a time counts as from then.
         let time = min(max(row[slot].integer ?? 0, 0), 1 << 62)
-        let first = max(time - window.size + window.advance, 0) / window.advance * window.advance
-        for start in stride(from: first, through: time, by: Int(window.advance)) {
+        guard let advance = window.advance else {
+            preconditionFailure("sessions need a stream job")
+        }
+        let first = max(time - window.size + advance, 0) / advance * advance
+        for start in stride(from: first, through: time, by: Int(advance)) {
             key.append(.integer(start))
             try addToGroup(from: origin)
             key.removeLast()
@@ -61,12 +64,9 @@ struct Groups {
         changed.append(group)
         var growth = 0
         for index in grouping.calls.indices {
-            let (aggregate, most) = (
-                grouping.calls[index].aggregate, grouping.calls[index].mostEntries
-            )
             do throws(Failure) {
                 growth += try accumulators[group * grouping.calls.count + index]
-                    .add(arguments[index], to: aggregate, most: most, from: origin)
+                    .add(arguments[index], to: grouping.calls[index].aggregate, from: origin)
             } catch {
                 try evaluation.note(error, at: grouping.calls[index].argument.place)
             }

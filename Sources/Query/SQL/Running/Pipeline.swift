@@ -15,6 +15,8 @@ struct Pipeline {
     private var joinIndexes: [JoinIndex]
     private var groups: Groups?
     private var joinedCount = 0
+    private var decoded = Row()
+    var schemas: (any SQLSchemas)?
     var results: ResultRows
 
     /// - Parameter isStopped: is asked now and then, because one record can join very many.
@@ -32,26 +34,64 @@ struct Pipeline {
 
     // MARK: Records
 
+    /// - Throws: `SQLSchemaNeeded`, before the record has any effect.
     mutating func add(_ record: SQLRecord, of source: Int) throws {
-        let isTable = plan.sources[source].written.isTable
-        if isTable, record.key == nil {
-            return evaluation.troubles.note(.keyless(topic: readers[source].topic)) {
+        if plan.sources[source].scan.isDeclared { return try add(declared: record, of: source) }
+        guard admits(hasKey: record.key != nil, hasValue: record.value != nil, of: source) else {
+            return
+        }
+        readers[source].read(record, into: &row, evaluation.troubles)
+        try takeRow(of: source, key: record.key, hasValue: record.value != nil, from: record.origin)
+    }
+
+    /// As in a persistent query, a record that does not fit its declaration is left out as a whole.
+    private mutating func add(declared record: SQLRecord, of source: Int) throws {
+        guard let coder = plan.sources[source].coder else { return }
+        decoded.removeAll(keepingCapacity: true)
+        let hasKey: Bool
+        let hasValue: Bool
+        do { (hasKey, hasValue) = try coder.read(record, schemas, into: &decoded) } catch let
+            failure as Failure
+        {
+            return readers[source].noteUnreadable(
+                record, because: failure.reason, evaluation.troubles)
+        }
+        guard admits(hasKey: hasKey, hasValue: hasValue, of: source) else { return }
+        for (slot, value) in zip(readers[source].slots, decoded) { row[slot] = value }
+        if source == 0,
+            plan.keyFilters.contains(where: { (try? $0.evaluate(row).isTrue()) == false })
+        {
+            return
+        }
+        let key = plan.sources[source].written.isTable ? coder.identity(of: decoded) : nil
+        try takeRow(of: source, key: key, hasValue: hasValue, from: record.origin)
+    }
+
+    private func admits(hasKey: Bool, hasValue: Bool, of source: Int) -> Bool {
+        if plan.sources[source].written.isTable {
+            if hasKey { return true }
+            evaluation.troubles.note(.keyless(topic: readers[source].topic)) {
                 [topic = readers[source].topic] in
                 "TABLE(\(topic)) leaves out \($0.counted("record")) without a key"
             }
+            return false
         }
-        if record.value == nil, !isTable, source > 0 || plan.dropsTombstones {
-            return evaluation.troubles.note(.tombstones) {
-                "the query leaves out \($0.counted("record")) without a value; ROWVALUE IS NULL finds them"
-            }
+        if hasValue || source == 0 && !plan.dropsTombstones { return true }
+        let advice = plan.sources[source].scan.isDeclared ? "" : "; ROWVALUE IS NULL finds them"
+        evaluation.troubles.note(.tombstones) {
+            "the query leaves out \($0.counted("record")) without a value\(advice)"
         }
-        readers[source].read(record, into: &row, evaluation.troubles)
-        guard isTable, let key = record.key else {
-            return try takeRow(of: source, from: record.origin)
+        return false
+    }
+
+    private mutating func takeRow(
+        of source: Int, key: Bytes?, hasValue: Bool, from origin: RecordOrigin
+    ) throws {
+        guard plan.sources[source].written.isTable, let key else {
+            return try takeRow(of: source, from: origin)
         }
-        let values = record.value == nil ? nil : readers[source].slots.map { row[$0] }
-        try evaluation.hold(
-            table.put(values, for: key, from: record.origin), for: "the keys of TABLE(…)")
+        let values = hasValue ? readers[source].slots.map { row[$0] } : nil
+        try evaluation.hold(table.put(values, for: key, from: origin), for: "the keys of TABLE(…)")
     }
 
     /// Ends a source. If it is a table, give each of the entries that this returns to `add`.
@@ -121,7 +161,6 @@ struct Pipeline {
         for group in groups?.changed ?? [] { try emit(group) }
     }
 
-    /// Several arrays are walked side by side, and a shorter one goes on with nulls.
     private mutating func explode() throws(SQLError) {
         evaluation.beginRow()
         let arrays = try plan.explosions.map { explosion throws(SQLError) -> [SQLValue] in
@@ -132,12 +171,8 @@ struct Pipeline {
             }
             return []
         }
-        for index in 0..<(arrays.map(\.count).max() ?? 0) {
-            for (explosion, elements) in zip(plan.explosions, arrays) {
-                row[explosion.slot] = index < elements.count ? elements[index] : .null
-            }
-            try results.add(row)
-        }
+        var exploded = row
+        try plan.explode(arrays, in: &exploded) { row throws(SQLError) in try results.add(row) }
     }
 
     // MARK: The end

@@ -1,29 +1,5 @@
 internal import ApusJSONText
-package import ApusPrimitives
-
-/// A record on its way into a query. A value that has a schema has been turned into JSON.
-package struct SQLRecord: Sendable {
-    package var partition: Int
-    package var offset: Int64
-    package var timestamp: Int64
-    package var key: Bytes?
-    package var value: Bytes?
-    /// The key as JSON, if it has a schema.
-    package var decodedKey: (json: Bytes, isTyped: Bool)?
-    /// Whether the value's numbers may have a `JSONNumberMark`.
-    package var isTyped = false
-    /// Why the value could not be turned into JSON, although it seems to have a schema.
-    package var problem: String?
-
-    package init(partition: Int, offset: Int64, timestamp: Int64, key: Bytes?, value: Bytes?) {
-        (self.partition, self.offset, self.timestamp) = (partition, offset, timestamp)
-        (self.key, self.value) = (key, value)
-    }
-
-    var origin: RecordOrigin {
-        RecordOrigin(partition: partition, offset: offset, timestamp: timestamp)
-    }
-}
+internal import ApusPrimitives
 
 /// Fills a row's slots from the records of one source.
 struct RecordReader {
@@ -161,7 +137,7 @@ struct RecordReader {
             // The marks of its numbers are not for users.
             (record.isTyped ? record.value : nil).flatMap { MemberScanner.parse($0, isTyped: true) }
                 .map { .string($0.json) } ?? SQLValue(content: record.value)
-        case .all, .member: everything(of: record)
+        case .all, .member, .declared: everything(of: record)
         }
     }
 
@@ -183,8 +159,12 @@ struct RecordReader {
         } catch {
             reason = "it is \(error); ROWVALUE has its content"
         }
-        let first = "\(record.origin.description(in: topic)): \(record.problem ?? reason)"
-        troubles.note(key) { [topic] count in
+        noteUnreadable(record, because: record.problem ?? reason, troubles)
+    }
+
+    func noteUnreadable(_ record: SQLRecord, because reason: String, _ troubles: Troubles) {
+        let first = "\(record.origin.description(in: topic)): \(reason)"
+        troubles.note(.unreadable(topic: topic)) { [topic] count in
             "\(count.counted("record")) of \(topic) could not be decoded. The first is at \(first)"
         }
     }

@@ -20,9 +20,11 @@ package enum SQLOutput {
     case rows([SQLRow])
     /// Something was passed over. A query that ends gives these last.
     case warning(String)
+    /// What a statement has done, or what it has to say beside its rows.
+    case message(String)
 }
 
-/// Runs statements one after another, and keeps what `SET` has said.
+/// Runs statements that read topics, one after another, and keeps what `SET` has said.
 package struct SQLSession {
     package typealias Receive = nonisolated(nonsending) (SQLOutput) async throws -> Void
 
@@ -30,13 +32,28 @@ package struct SQLSession {
     private static let handOverBytes = 256 << 10
     private static let describedRecords = 1000
 
-    /// Whether EMIT CHANGES begins with the earliest records.
+    /// Settings of ksqlDB that scripts often have, and that change no result here.
+    private static let needlessSettings = [
+        "cache.max.bytes.buffering": "every change is emitted",
+        "statestore.cache.max.bytes": "every change is emitted",
+        "commit.interval.ms": "results are committed as soon as they are ready",
+        "processing.guarantee": "queries always run exactly once",
+        "max.task.idle.ms": "a join always waits for the records that its inputs have",
+        "num.stream.threads": "each stage of a query has one thread",
+        "ksql.query.pull.table.scan.enabled": "a query may always scan a table",
+        "ksql.suppress.enabled": "EMIT FINAL is always allowed",
+    ]
+
+    /// Whether EMIT CHANGES and new persistent queries begin with the earliest records.
     package var followsFromStart = false
+    /// The caller keeps these two up to date.
+    package var catalog = SQLCatalog(named: "")
+    package var schemas: (any SQLSchemas)?
     private let topics: any SQLTopics
     private let clock: any Clock
     private let files: any FileSystem
     private let memory: MemoryBudget
-    private let isStopped: () -> Bool
+    package let isStopped: () -> Bool
 
     /// - Parameters:
     ///   - memory: the bytes that a query may hold, and the setting that its error names.
@@ -52,26 +69,109 @@ package struct SQLSession {
 
     /// Throws the mistakes that can be found without reading anything.
     package func check(_ statement: SQLStatement) throws(SQLError) {
-        if case .select(let select) = statement.kind { _ = try plan(select) }
+        if case .set(let name, let value) = statement.kind {
+            var copy = self
+            _ = try copy.set(name, to: value, at: statement.place)
+        }
+        if case .select(let select) = statement.kind, try streamPlan(of: statement) == nil {
+            _ = try plan(select)
+        }
     }
+
+    /// Returns a warning if the setting has no effect.
+    package mutating func set(_ name: String, to value: String) throws(SQLError) -> String? {
+        try set(name, to: value, at: TextPlace())
+    }
+
+    private mutating func set(_ name: String, to value: String, at place: TextPlace)
+        throws(SQLError) -> String?
+    {
+        let bare = String(name.trimmingPrefix("ksql.streams."))
+        if let reason = Self.needlessSettings[bare] {
+            return "'\(name)' has no effect, because \(reason)"
+        }
+        guard bare == "auto.offset.reset" else {
+            throw .unsupported(
+                "the setting '\(SQLValue.string(name).shortened)'", at: place,
+                "there is only 'auto.offset.reset'")
+        }
+        guard case let value = value.lowercased(), value == "earliest" || value == "latest" else {
+            throw SQLError("'\(name)' is 'earliest' or 'latest'", at: place)
+        }
+        followsFromStart = value == "earliest"
+        return nil
+    }
+
+    // MARK: Declared sources
+
+    /// The streams and tables that a SELECT reads; none if it reads topics.
+    package func declaredSources(of statement: SQLStatement) -> [DeclaredSource] {
+        if case .select(let select) = statement.kind {
+            select.sources.compactMap(catalog.source)
+        } else {
+            []
+        }
+    }
+
+    /// The columns of a SELECT's result; nil unless it reads streams or tables.
+    package func resultFields(of statement: SQLStatement) throws(SQLError) -> [SQLField]? {
+        guard case .select(let select) = statement.kind else { return nil }
+        return try bind(select)?.items.map { SQLField($0.name, $0.value.type ?? .string) }
+    }
+
+    /// The plan of a push query that only a stream job can run; nil for any other statement.
+    package func streamPlan(
+        of statement: SQLStatement, counting failures: ExpressionFailures = ExpressionFailures()
+    )
+        throws(SQLError) -> StreamPlan?
+    {
+        guard case .select(let select) = statement.kind, statement.follows,
+            select.featureOfJobs != nil,
+            let binder = try bind(select)
+        else { return nil }
+        try binder.requireStreamable()
+        return try StreamPlan(binder, sink: nil, surroundings(of: select), failures)
+    }
+
+    /// nil if the query reads topics.
+    private func bind(_ select: Select) throws(SQLError) -> Binder? {
+        let declared = select.sources.compactMap(catalog.source)
+        guard let first = declared.first else { return nil }
+        if let topic = select.sources.first(where: { catalog.source($0) == nil }) {
+            throw SQLError(
+                "\(topic.topic.text) is not a stream or a table, so it cannot be joined with \(first.title); declare it, "
+                    + "or write \(first.topic.enclosed(in: "'")) to join two topics",
+                at: topic.place)
+        }
+        let binder = try Binder(select, sources: declared, isStreaming: select.emitPlace != nil)
+        if select.emitPlace != nil, select.isGrouped { try binder.requireStreamable() }
+        return binder
+    }
+
+    // MARK: Running
 
     package nonisolated(nonsending) mutating func run(_ statement: SQLStatement, _ receive: Receive)
         async throws
     {
         switch statement.kind {
-        case .start(let isEarliest): followsFromStart = isEarliest
+        case .set(let name, let value):
+            if let warning = try set(name, to: value, at: statement.place) {
+                try await receive(.warning(warning))
+            }
         case .select(let select): try await run(select, receive)
         case .describe(let source): try await describe(source, receive)
-        case .showTopics(let place):
+        case .show(.topics):
             guard let names = try await topics.names() else {
-                throw SQLError.unsupported("SHOW TOPICS on an EventLog", at: place)
+                throw SQLError.unsupported("SHOW TOPICS on an EventLog", at: statement.place)
             }
             try await receive(.columns(["topic"]))
-            let shown = names.filter { !$0.hasPrefix("__") }.sortedByBytes()
+            let shown = names.filter { !$0.hasPrefix("__") && !$0.hasPrefix(catalog.name + "-") }
+                .sortedByBytes()
             if !shown.isEmpty {
                 try await receive(
                     .rows(shown.map { SQLRow(columns: ["topic"], values: [.string($0)]) }))
             }
+        default: throw statement.error("this statement needs a catalog", .unsupported)
         }
     }
 
@@ -94,11 +194,20 @@ package struct SQLSession {
         }
     }
 
-    private func plan(_ select: Select) throws(SQLError) -> Plan {
+    private func surroundings(of select: Select) -> Surroundings {
         // A query that ends has one time, so that all rows are judged alike.
         let start = select.emitPlace == nil ? clock.wall().rawValue : nil
-        return try Planner.plan(
-            select, Surroundings(files: files) { [clock] in start ?? clock.wall().rawValue })
+        return Surroundings(files: files) { [clock] in start ?? clock.wall().rawValue }
+    }
+
+    private func plan(_ select: Select) throws(SQLError) -> Plan {
+        try select.requireNoJob()
+        if let binder = try bind(select) { return try binder.plan(surroundings(of: select)) }
+        if let term = select.partitioning.first {
+            throw .unsupported(
+                "PARTITION BY on a topic", at: term.place, "it gives a declared stream a new key")
+        }
+        return try Planner.plan(select, surroundings(of: select))
     }
 
     private nonisolated(nonsending) func withTopics(_ plan: Plan) async throws -> Plan {
@@ -109,7 +218,8 @@ package struct SQLSession {
         for (index, source) in plan.sources.enumerated() {
             guard let found = source.written.topic.index(in: names) else {
                 let name = source.scan.topic
-                let hint = name.hint(among: names)
+                let hint = name.hint(
+                    among: names + (source.coder == nil ? catalog.sources.map(\.name) : []))
                 throw SQLError(
                     "there is no topic \(name)\(hint.isEmpty ? "; SHOW TOPICS lists them" : hint)",
                     at: source.written.place, .unknownTopic)
@@ -122,6 +232,7 @@ package struct SQLSession {
     private nonisolated(nonsending) func run(_ select: Select, _ receive: Receive) async throws {
         let plan = try await withTopics(plan(select))
         var pipeline = try Pipeline(plan, memory, isStopped: isStopped)
+        pipeline.schemas = schemas
         try await receive(.columns(plan.columnNames))
         if plan.sources.isEmpty { try pipeline.addEmptyRow() }
         for source in plan.sources.indices.reversed() where !pipeline.results.isComplete {
@@ -148,7 +259,14 @@ package struct SQLSession {
     ) async throws {
         for input in inputs {
             if pipeline.results.isComplete { break }
-            try add(&pipeline, input)
+            while true {
+                do {
+                    try add(&pipeline, input)
+                    break
+                } catch let needed as SQLSchemaNeeded {
+                    try await needed.load()
+                }
+            }
             if pipeline.results.readyWeight >= min(Self.handOverBytes, memory.limit / 4) {
                 try await handOver(&pipeline, receive)
             }

@@ -4,6 +4,7 @@ extension SQLStatement {
     /// Runs a query at once, with these records as each of its topics. For the fuzzer, which cannot wait.
     package func rows(of records: [SQLRecord], memoryLimit: Int) throws -> [SQLRow] {
         guard case .select(let select) = kind else { return [] }
+        try select.requireNoJob()
         let plan = try Planner.plan(select, Surroundings(files: PosixFileSystem()) { 0 })
         var pipeline = try Pipeline(plan, MemoryBudget(limit: memoryLimit, setting: "memoryLimit"))
         { false }

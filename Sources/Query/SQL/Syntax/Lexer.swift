@@ -7,6 +7,8 @@ struct Token {
     /// Without quotes.
     let text: String
     let place: TextPlace
+    /// Its Unicode scalars in the text.
+    let range: Range<Int>
     /// Whether it follows the token before it without a space.
     let isAttached: Bool
     /// Whether `--` and more text follow the token before it without a space.
@@ -104,11 +106,13 @@ struct Lexer {
             peek() == "-" && peek(1) == "-" && peek(2)?.properties.isWhitespace == false
         try skipSpace()
         let (start, isAttached) = (place, rest.count == before)
+        let first = rest.startIndex
         let (kind, text) = try content()
         // Only ASCII makes a keyword: the upper case of some other letters is ASCII.
         let isKeyword = kind == .symbol || kind == .word && text.utf8.allSatisfy { $0 < 0x80 }
         return Token(
-            kind: kind, text: text, place: start, isAttached: isAttached,
+            kind: kind, text: text, place: start, range: first..<rest.startIndex,
+            isAttached: isAttached,
             followsAttachedComment: hasComment,
             keyword: isKeyword ? text.uppercased() : "")
     }

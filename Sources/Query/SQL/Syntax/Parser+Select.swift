@@ -20,8 +20,9 @@ extension Parser {
         if take("WHERE") { select.filter = try expression() }
         if take("GROUP") {
             try expect("BY")
-            select.groups = try list { parser throws(SQLError) in try parser.expression() }
+            select.groups = try terms()
         }
+        if take("PARTITION", "BY") { select.partitioning = try terms() }
         if take("HAVING") { select.having = try expression() }
         if take("ORDER") {
             try expect("BY")
@@ -29,11 +30,24 @@ extension Parser {
         }
         if next.keyword == "EMIT" {
             select.emitPlace = advance().place
-            if next.keyword == "FINAL" { throw .unsupported("EMIT FINAL", at: next.place) }
-            try expect("CHANGES")
+            select.emitsFinal = take("FINAL")
+            if !select.emitsFinal { try expect("CHANGES") }
         }
         if take("LIMIT") { select.limit = Int(try wholeNumber("a number of rows")) }
         return select
+    }
+
+    /// Expressions, which may all be in one pair of parentheses.
+    private mutating func terms() throws(SQLError) -> [Expression] {
+        var trial = self
+        if trial.take("("),
+            let all = try? trial.list({ parser throws(SQLError) in try parser.expression() }),
+            all.count > 1, trial.take(")")
+        {
+            self = trial
+            return all
+        }
+        return try list { parser throws(SQLError) in try parser.expression() }
     }
 
     private mutating func item() throws(SQLError) -> Select.Item {
@@ -44,7 +58,7 @@ extension Parser {
             _ = take(".", "*")
             return .all(source: source, place)
         }
-        return .expression(try expression(), alias: try alias()?.text.text)
+        return .expression(try expression(), alias: try alias())
     }
 
     private mutating func alias() throws(SQLError) -> Name? {
@@ -57,6 +71,7 @@ extension Parser {
         var source = try topic()
         if isTable { try expect(")") }
         (source.isTable, source.alias) = (isTable, try alias())
+        if isTable { source.isTopic = true }
         if next.keyword == "," {
             throw .unsupported("a list of topics", at: next.place, "use JOIN … ON")
         }
@@ -71,25 +86,29 @@ extension Parser {
         guard isLeft || take("INNER") || next.keyword == "JOIN" else { return nil }
         try expect("JOIN")
         let source = try source()
-        var within: Int64?
+        var (within, grace): (Int64?, Int64?) = (nil, nil)
         if take("WITHIN") {
             if next.keyword == "(" { throw .unsupported("WITHIN with two spans", at: next.place) }
             within = try span()
-            // No record is late for a query that reads all of them first.
-            if take("GRACE", "PERIOD") { _ = try span() }
+            if take("GRACE", "PERIOD") { grace = try span() }
         }
         if next.keyword == "USING" { throw .unsupported("USING", at: next.place, "use ON") }
         try expect("ON")
         return Select.Join(
-            source: source, isLeft: isLeft, within: within, condition: try expression())
+            source: source, isLeft: isLeft, within: within, grace: grace,
+            condition: try expression())
     }
 
     private mutating func window() throws(SQLError) -> Select.Window {
         let place = advance().place
-        if next.keyword == "SESSION" { throw .unsupported("a SESSION window", at: next.place) }
+        if take("SESSION") {
+            try expect("(")
+            return try rest(of: Select.Window(size: span(), advance: nil, place: place))
+        }
         let hops = take("HOPPING")
         guard hops || take("TUMBLING") else {
-            throw expected("TUMBLING or HOPPING", among: ["TUMBLING", "HOPPING"])
+            throw expected(
+                "TUMBLING, HOPPING or SESSION", among: ["TUMBLING", "HOPPING", "SESSION"])
         }
         try expect("(")
         try expect("SIZE")
@@ -99,22 +118,27 @@ extension Parser {
             for keyword in [",", "ADVANCE", "BY"] { try expect(keyword) }
             advance = try span()
         }
-        guard advance > 0, advance <= size, size / advance <= Self.mostOverlap else {
+        guard advance > 0, advance <= size, size <= advance * Self.mostOverlap else {
             throw SQLError(
                 "a window's size must be above zero, and from 1 to \(Self.mostOverlap) times "
                     + "its advance", at: place)
         }
-        var lifetimePlace: TextPlace?
+        return try rest(of: Select.Window(size: size, advance: advance, place: place))
+    }
+
+    private mutating func rest(of window: Select.Window) throws(SQLError) -> Select.Window {
+        var window = window
         while take(",") {
-            lifetimePlace = next.place
-            guard take("RETENTION") || take("GRACE", "PERIOD") else {
+            if take("RETENTION") {
+                window.retention = try span()
+            } else if take("GRACE", "PERIOD") {
+                window.grace = try span()
+            } else {
                 throw expected("RETENTION or GRACE PERIOD")
             }
-            _ = try span()
         }
         try expect(")")
-        return Select.Window(
-            size: size, advance: advance, place: place, lifetimePlace: lifetimePlace)
+        return window
     }
 
     /// In milliseconds.

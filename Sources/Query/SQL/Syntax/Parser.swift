@@ -1,6 +1,7 @@
 internal import ApusPrimitives
 
-/// Reads statements from tokens. `Parser+Select.swift` and `Parser+Expressions.swift` have the grammar of queries.
+/// Reads statements from tokens. `Parser+Select.swift` and `Parser+Expressions.swift` have the grammar of queries, and
+/// `Parser+Definitions.swift` that of the statements that write.
 struct Parser {
     /// Words that are a name only in quotes.
     static let reserved: Set = [
@@ -12,12 +13,10 @@ struct Parser {
         "WHERE",
         "WINDOW", "WITHIN",
     ]
-    private static let persistent = "Apus runs queries, and keeps no streams or tables"
     private static let otherStatements = [
-        "CREATE": persistent + ". A topic needs no declaration: try SELECT * FROM its name",
-        "DROP": persistent, "ALTER": persistent, "TERMINATE": persistent,
-        "INSERT": "use apus produce", "PRINT": "use SELECT * FROM, or apus consume",
-        "UPDATE": "", "DELETE": "", "EXPLAIN": "", "WITH": "", "DEFINE": "", "UNSET": "", "RUN": "",
+        "ALTER": "use CREATE OR REPLACE", "UPDATE": "", "DELETE": "", "WITH": "", "DEFINE": "",
+        "UNDEFINE": "",
+        "UNSET": "use SET", "RUN": "use apus sql --file", "PAUSE": "", "RESUME": "", "ASSERT": "",
     ]
 
     private let tokens: [Token]
@@ -111,11 +110,16 @@ struct Parser {
 
     // MARK: Statements
 
-    mutating func statements() throws(SQLError) -> [SQLStatement.Kind] {
-        var statements: [SQLStatement.Kind] = []
+    mutating func statements(in text: [Unicode.Scalar]) throws(SQLError) -> [SQLStatement] {
+        var statements: [SQLStatement] = []
         while next.kind != .end {
             if take(";") { continue }
-            statements.append(try statement())
+            let (first, kind) = (next, try statement())
+            let written = text[first.range.lowerBound..<peek(-1).range.upperBound]
+            statements.append(
+                SQLStatement(
+                    kind: kind, place: first.place, text: String(String.UnicodeScalarView(written)))
+            )
             guard next.kind == .end || take(";") else { throw unexpectedAfterStatement() }
         }
         guard parameters.isEmpty else {
@@ -126,16 +130,16 @@ struct Parser {
 
     private func unexpectedAfterStatement() -> SQLError {
         let clauses = [
-            "FROM", "JOIN", "WINDOW", "WHERE", "GROUP", "HAVING", "ORDER", "EMIT", "LIMIT",
+            "FROM", "JOIN", "WINDOW", "WHERE", "GROUP", "PARTITION", "HAVING", "ORDER", "EMIT",
+            "LIMIT",
         ]
         switch next.keyword {
         case "UNION", "EXCEPT", "INTERSECT", "OFFSET":
             return .unsupported(next.keyword, at: next.place)
-        case "PARTITION": return .unsupported("PARTITION BY", at: next.place, Self.persistent)
         case let word where clauses.contains(word):
             return SQLError(
-                "\(word) is out of place; the order is FROM, JOIN, WINDOW, WHERE, GROUP BY, HAVING, "
-                    + "ORDER BY, EMIT CHANGES, LIMIT", at: next.place)
+                "\(word) is out of place; the order is FROM, JOIN, WINDOW, WHERE, GROUP BY, PARTITION BY, "
+                    + "HAVING, ORDER BY, EMIT CHANGES, LIMIT", at: next.place)
         default: return expected("a comma, a clause or a semicolon", among: clauses)
         }
     }
@@ -143,37 +147,89 @@ struct Parser {
     private mutating func statement() throws(SQLError) -> SQLStatement.Kind {
         let first = next
         if first.keyword == "SELECT" { return .select(try select()) }
-        if take("DESCRIBE") { return .describe(try topic()) }
+        if take("CREATE") { return .create(try create()) }
+        if take("INSERT") { return try insert() }
+        if take("DROP") { return .drop(try drop()) }
+        if take("TERMINATE") {
+            return .terminate(take("ALL") ? nil : try placedName("the id of a query"))
+        }
+        if take("PRINT") { return .select(try printing(at: first.place)) }
         if take("SET") { return try setting() }
+        if take("DESCRIBE") {
+            if [.word, .quotedName].contains(peek(1).kind) { _ = take("EXTENDED") }
+            defer { _ = take("EXTENDED") }
+            return .describe(try topic())
+        }
+        if take("EXPLAIN") {
+            if ["SELECT", "CREATE", "INSERT"].contains(next.keyword) {
+                throw .unsupported(
+                    "EXPLAIN of a statement", at: next.place, "name a query of SHOW QUERIES")
+            }
+            return .explain(query: try placedName("the id of a query"))
+        }
         if take("SHOW") || take("LIST") {
-            if take("TOPICS") { return .showTopics(first.place) }
-            throw .unsupported("\(first.keyword) \(next.shown)", at: first.place, "try SHOW TOPICS")
+            guard let listing = SQLStatement.Listing(rawValue: next.keyword) else {
+                throw .unsupported(
+                    "\(first.keyword) \(next.shown)", at: first.place,
+                    "try SHOW TOPICS, STREAMS, TABLES or QUERIES")
+            }
+            advance()
+            if next.keyword == "EXTENDED" {
+                throw .unsupported("SHOW … EXTENDED", at: next.place, "use DESCRIBE")
+            }
+            return .show(listing)
         }
         if let advice = Self.otherStatements[first.keyword] {
             throw .unsupported(first.keyword, at: first.place, advice)
         }
         throw expected(
-            "SELECT, DESCRIBE, SHOW TOPICS or SET", among: ["SELECT", "DESCRIBE", "SHOW"])
+            "a statement such as SELECT, CREATE or SHOW",
+            among: [
+                "SELECT", "DESCRIBE", "SHOW", "CREATE", "INSERT", "DROP", "TERMINATE", "EXPLAIN",
+                "PRINT",
+            ])
     }
 
     private mutating func setting() throws(SQLError) -> SQLStatement.Kind {
-        let name = advance()
-        guard name.text == "auto.offset.reset" else {
-            throw .unsupported(
-                "the setting \(name.shown)", at: name.place, "there is only 'auto.offset.reset'")
-        }
+        guard next.kind == .string else { throw expected("the name of a setting in single quotes") }
+        let name = advance().text
         try expect("=")
-        guard case let value = next.text.lowercased(), value == "earliest" || value == "latest"
-        else { throw expected("'earliest' or 'latest'") }
-        advance()
-        return .start(isEarliest: value == "earliest")
+        guard next.kind != .end, next.kind != .symbol else { throw expected("a value") }
+        return .set(name: name, value: advance().text)
+    }
+
+    /// PRINT is short for a query of each record's place and contents.
+    private mutating func printing(at place: TextPlace) throws(SQLError) -> Select {
+        func column(_ name: String) throws(SQLError) -> Expression {
+            try Expression(.column(qualifier: nil, name: Name(name)), at: place)
+        }
+        var select = Select(place: place, source: try topic(), emitPlace: place)
+        select.source?.isTopic = true
+        for name in ["ROWTIME", "ROWPARTITION", "ROWKEY", "ROWVALUE"] {
+            select.items.append(.expression(try column(name), alias: nil))
+        }
+        if take("FROM", "BEGINNING") {
+            select.filter = try Expression(
+                .comparison(.atLeast), [column("ROWOFFSET"), Expression(literal: 0, at: place)],
+                at: place)
+        }
+        if ["INTERVAL", "SAMPLE"].contains(next.keyword) {
+            let word = advance()
+            guard try wholeNumber("a number") == 1 else {
+                throw .unsupported("PRINT … \(word.keyword)", at: word.place)
+            }
+        }
+        if take("LIMIT") { select.limit = Int(try wholeNumber("a number of records")) }
+        return select
     }
 
     /// A topic's name may have dots and hyphens without quotes.
     mutating func topic() throws(SQLError) -> Select.Source {
         let first = next
         if first.kind == .quotedName || first.kind == .string {
-            return Select.Source(topic: Name(advance().text, isQuoted: true), place: first.place)
+            return Select.Source(
+                topic: Name(advance().text, isQuoted: true), place: first.place,
+                isTopic: first.kind == .string)
         }
         if first.keyword == "(" { throw .unsupported("a subquery", at: first.place) }
         func isPart(_ token: Token) -> Bool {

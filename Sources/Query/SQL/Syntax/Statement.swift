@@ -1,67 +1,32 @@
-struct Select {
-    enum Item {
-        /// `*`, or `name.*`.
-        case all(source: Name?, TextPlace)
-        case expression(Expression, alias: String?)
-    }
-
-    struct Source {
-        let topic: Name
-        let place: TextPlace
-        /// Whether it is each key's newest record.
-        var isTable = false
-        var alias: Name?
-    }
-
-    struct Join {
-        let source: Source
-        let isLeft: Bool
-        /// How far apart the records' timestamps may be, in milliseconds.
-        let within: Int64?
-        let condition: Expression
-    }
-
-    /// In milliseconds.
-    struct Window {
-        let size: Int64
-        let advance: Int64
-        let place: TextPlace
-        /// Where it has a grace period or a retention.
-        let lifetimePlace: TextPlace?
-    }
-
-    struct Ordering {
-        let expression: Expression
-        let isDescending: Bool
-        let putsNullsFirst: Bool
-    }
-
-    let place: TextPlace
-    var isDistinct = false
-    var items: [Item] = []
-    var source: Source?
-    var joins: [Join] = []
-    var window: Window?
-    var filter: Expression?
-    var groups: [Expression] = []
-    var having: Expression?
-    var orderings: [Ordering] = []
-    /// Where it says EMIT CHANGES.
-    var emitPlace: TextPlace?
-    var limit: Int?
-}
+internal import ApusPrimitives
 
 /// A statement that has been parsed.
-package struct SQLStatement {
+package struct SQLStatement: Sendable {
+    package enum Listing: String, Sendable {
+        case topics = "TOPICS"
+        case streams = "STREAMS"
+        case tables = "TABLES"
+        case queries = "QUERIES"
+    }
+
     enum Kind {
         case select(Select)
-        case showTopics(TextPlace)
+        case show(Listing)
         case describe(Select.Source)
-        /// Sets where EMIT CHANGES begins.
-        case start(isEarliest: Bool)
+        case explain(query: PlacedName)
+        case set(name: String, value: String)
+        case create(Create)
+        case insert(into: PlacedName, Select, Properties)
+        case insertValues(into: PlacedName, columns: [PlacedName]?, rows: [[Expression]])
+        case drop(Drop)
+        /// nil for all queries.
+        case terminate(PlacedName?)
     }
 
     let kind: Kind
+    let place: TextPlace
+    /// As it was written, without its semicolon.
+    package let text: String
 
     /// Parses statements that are separated by semicolons.
     ///
@@ -70,7 +35,7 @@ package struct SQLStatement {
         -> [SQLStatement]
     {
         var parser = Parser(try Lexer.tokens(of: text), parameters: parameters)
-        return try parser.statements().map(SQLStatement.init)
+        return try parser.statements(in: Array(text.unicodeScalars))
     }
 
     /// Whether a prompt should ask for another line, because a statement, a quote or a comment is unfinished.
@@ -85,5 +50,58 @@ package struct SQLStatement {
     /// Whether it goes on until it is stopped.
     package var follows: Bool {
         if case .select(let select) = kind { select.emitPlace != nil } else { false }
+    }
+
+    /// Whether it changes the catalog or a topic.
+    package var writes: Bool {
+        switch kind {
+        case .create, .insert, .insertValues, .drop, .terminate: true
+        case .select, .show, .describe, .explain, .set: false
+        }
+    }
+
+    /// Whether its meaning depends on what is declared.
+    package var readsCatalog: Bool {
+        switch kind {
+        case .select(let select): select.sources.contains { !$0.isTopic }
+        case .describe(let source): !source.isTopic
+        case .set, .show(.topics): false
+        default: true
+        }
+    }
+
+    /// Whether its names mean topics if nothing is declared.
+    package var mayNameTopics: Bool {
+        switch kind {
+        case .select, .describe: true
+        default: false
+        }
+    }
+
+    var persistentSelect: Select? {
+        switch kind {
+        case .create(let create): create.query
+        case .insert(_, let select, _): select
+        default: nil
+        }
+    }
+
+    /// An error at its start.
+    package func error(_ message: String, _ kind: SQLError.Kind = .invalidStatement) -> SQLError {
+        SQLError(message, at: place, kind)
+    }
+
+    /// Whether the other text defines the same, apart from spaces, comments, case and the words about an existing name.
+    func repeats(_ other: String) -> Bool { Self.words(of: text) == Self.words(of: other) }
+
+    private static func words(of text: String) -> [ExactString] {
+        var words = ((try? Lexer.tokens(of: text)) ?? []).map {
+            ($0.keyword.isEmpty ? "\($0.kind) \($0.text)" : $0.keyword).exact
+        }
+        for phrase in [["OR", "REPLACE"], ["IF", "NOT", "EXISTS"]] {
+            let start = (1...3).first { words.dropFirst($0).starts(with: phrase.map(\.exact)) }
+            if let start { words.removeSubrange(start..<start + phrase.count) }
+        }
+        return words
     }
 }

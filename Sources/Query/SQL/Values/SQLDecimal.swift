@@ -145,28 +145,23 @@ public struct SQLDecimal: Sendable, Hashable, CustomStringConvertible {
         return overflow ? nil : SQLDecimal(unscaled: product, scale: scale + other.scale)
     }
 
-    /// The quotient has six places, or as many as either number has. The divisor is not zero.
-    func divided(by other: SQLDecimal) -> SQLDecimal? {
-        let places = max(6, scale, other.scale)
-        return Self.shifted(unscaled, by: places - scale + other.scale).flatMap {
-            SQLDecimal(unscaled: Self.quotient($0, other.unscaled, .nearest), scale: places)
-        }
-    }
-
-    /// Also nil if the quotient has more places. The divisor is not zero, and `places` is at least this scale.
-    func dividedExactly(by other: SQLDecimal, places: Int) -> SQLDecimal? {
-        var (common, rest) = (abs(unscaled), abs(other.unscaled))
-        while rest != 0 { (common, rest) = (rest, common % rest) }
-        var (dividend, divisor) = (unscaled / common, other.unscaled / common)
-        // The fraction stays in its lowest terms, so it overflows only if the quotient does.
+    /// The divisor is not zero. Halves are rounded away from zero.
+    ///
+    /// - Parameter places: of the quotient, which has at least this scale. nil for six, or as many as either number has.
+    func divided(by other: SQLDecimal, places: Int? = nil) -> SQLDecimal? {
+        let (places, divisor) = (
+            max(places ?? max(6, other.scale), scale), other.unscaled.magnitude
+        )
+        var (quotient, rest) = unscaled.magnitude.quotientAndRemainder(dividingBy: divisor)
+        // Digit by digit, so it overflows only if the quotient does.
         for _ in scale..<places + other.scale {
-            let shared: Int128 =
-                (divisor.isMultiple(of: 2) ? 2 : 1) * (divisor.isMultiple(of: 5) ? 5 : 1)
-            let (product, overflow) = dividend.multipliedReportingOverflow(by: 10 / shared)
-            if overflow { return nil }
-            (dividend, divisor) = (product, divisor / shared)
+            guard quotient < Self.powers[Self.mostDigits - 1].magnitude else { return nil }
+            let next = divisor.dividingFullWidth(rest.multipliedFullWidth(by: 10))
+            (quotient, rest) = (quotient * 10 + next.quotient, next.remainder)
         }
-        return abs(divisor) == 1 ? SQLDecimal(unscaled: dividend &* divisor, scale: places) : nil
+        if rest >= divisor - rest { quotient += 1 }
+        return SQLDecimal(
+            unscaled: Int128(quotient) * unscaled.signum() * other.unscaled.signum(), scale: places)
     }
 
     /// The divisor is not zero.

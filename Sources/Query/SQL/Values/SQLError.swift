@@ -9,7 +9,7 @@ public struct SQLError: Error, Sendable, Hashable, CustomStringConvertible {
         public static let invalidStatement = Kind(description: "invalidStatement")
         /// The statement uses a feature that Apus does not have.
         public static let unsupported = Kind(description: "unsupported")
-        /// The statement names a topic that does not exist.
+        /// The statement names a topic, a stream, a table or a query that does not exist.
         public static let unknownTopic = Kind(description: "unknownTopic")
         /// The query needs more memory than it may have.
         public static let memoryLimit = Kind(description: "memoryLimit")
@@ -48,13 +48,15 @@ struct TextPlace: Sendable, Hashable, CustomStringConvertible {
 /// Why an expression has no value for one row. The query goes on, unless `endsQuery`.
 ///
 /// A class, so that the closures which may throw it return little.
-final class Failure: Error {
+final class Failure: Error, CustomStringConvertible {
     let reason: String
     let endsQuery: Bool
 
     init(_ reason: String, endsQuery: Bool = false) {
         (self.reason, self.endsQuery) = (reason, endsQuery)
     }
+
+    var description: String { reason }
 
     static var overflow: Failure { Failure("the result is too large for its type") }
 

@@ -7,7 +7,9 @@ public struct SQLRow: Sendable, CustomStringConvertible {
     /// One value for each column.
     public let values: [SQLValue]
 
-    init(columns: [String], values: [SQLValue]) { (self.columns, self.values) = (columns, values) }
+    package init(columns: [String], values: [SQLValue]) {
+        (self.columns, self.values) = (columns, values)
+    }
 
     /// Creates a row.
     public init(_ members: [SQLMember]) {

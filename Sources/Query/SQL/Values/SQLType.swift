@@ -8,6 +8,23 @@ package enum SQLType: Sendable, Hashable, CustomStringConvertible {
     /// A value of it has all of these members, in this order.
     case structure([SQLField])
 
+    var isNested: Bool {
+        switch self {
+        case .array, .map, .structure: true
+        default: false
+        }
+    }
+
+    /// Equal maps may have their entries in different orders, so they cannot be keys.
+    var hasMap: Bool {
+        switch self {
+        case .map: true
+        case .array(let element): element.hasMap
+        case .structure(let fields): fields.contains { $0.type.hasMap }
+        default: false
+        }
+    }
+
     /// As a statement writes it.
     package var description: String {
         switch self {
@@ -35,4 +52,28 @@ package struct SQLField: Sendable, Hashable {
     package let type: SQLType
 
     package init(_ name: String, _ type: SQLType) { (self.name, self.type) = (name, type) }
+}
+
+/// A column of a stream or a table.
+package struct SQLColumn: Sendable, Hashable {
+    package enum Role: Sendable, Hashable {
+        case key, value
+        /// The last header of a name, or all headers.
+        case header(String?)
+
+        package var name: String { self == .key ? "key" : self == .value ? "value" : "header" }
+    }
+
+    static let headersType = SQLType.array(
+        .structure([SQLField("KEY", .string), SQLField("VALUE", .bytes)]))
+
+    package let name: String
+    package let type: SQLType
+    package let role: Role
+
+    init(_ field: SQLField, _ role: Role) {
+        (name, type, self.role) = (field.name, field.type, role)
+    }
+
+    var field: SQLField { SQLField(name, type) }
 }

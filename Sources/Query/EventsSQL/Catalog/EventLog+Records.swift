@@ -1,0 +1,66 @@
+internal import ApusCodecs
+package import ApusEvents
+internal import ApusPrimitives
+package import ApusSQL
+package import LogCore
+
+extension EventLog {
+    /// nil if the topic does not exist.
+    package func facts(of topic: String) async throws -> TopicFacts? {
+        do { return try await backend.describe(topic) } catch let error as EventLogError
+            where error.kind == .unknownTopic
+        {
+            return nil
+        }
+    }
+
+    /// Reads until the stop point, or until `take` returns false.
+    ///
+    /// - Parameter offsets: by partition. Further partitions are read from their beginning.
+    package nonisolated(nonsending) func readBatches(
+        of topic: String, from offsets: [Int64], until stop: StopPoint,
+        _ take: nonisolated(nonsending) ([LogRecord]) async throws -> Bool
+    ) async throws {
+        try await backend.read(ReadRequest(topic: topic, start: .offsets(offsets), stop: stop)) {
+            feed in
+            while let records = try await feed.next(limit: nil), try await take(records) {
+                try Task.checkCancellation()
+            }
+        }
+    }
+}
+
+extension SQLRecord {
+    package init(_ record: LogRecord, withHeaders: Bool) {
+        self.init(
+            partition: record.partition, offset: record.offset, timestamp: record.timestamp,
+            key: record.key?.bytes,
+            value: record.value?.bytes)
+        if withHeaders, record.hasHeaders {
+            headers = record.headers.map { ($0.name, $0.value?.bytes) }
+        }
+    }
+}
+
+/// An `EventLog` reads whole topics, so of a scan's bounds only the time narrows the read.
+package struct LogTopics: SQLTopics {
+    private let log: EventLog
+
+    package init(_ log: EventLog) { self.log = log }
+
+    package func names() -> [String]? { nil }
+
+    package nonisolated(nonsending) func read(_ scan: SQLScan, _ take: Take) async throws {
+        let start: ReadPosition? =
+            scan.startsAtEnd ? .latest : scan.firstTime.map(ReadPosition.time)
+        let offsets =
+            if let start { try await log.backend.offsets(of: scan.topic, at: start) } else {
+                [Int64]()
+            }
+        try await log.readBatches(
+            of: scan.topic, from: offsets, until: scan.follows ? .cancelled : .end
+        ) { records in
+            try await take(records.map { SQLRecord($0, withHeaders: scan.isDeclared) })
+        }
+    }
+}

@@ -1,0 +1,137 @@
+internal import ApusCodecs
+internal import ApusEvents
+internal import ApusPrimitives
+internal import ApusRecordFormat
+internal import ApusSQL
+internal import LogCore
+
+/// The jobs of persistent queries, from their start to the deletion of their state.
+extension CatalogLog {
+    func job(of query: PersistentQuery, counting failures: ExpressionFailures) async throws
+        -> StreamJob
+    {
+        let (plan, backend) = (
+            try StreamPlan(query, in: runtime.world, counting: failures), try log.backend
+        )
+        guard let sink = plan.sink else { preconditionFailure("a persistent query has a sink") }
+        try options.requireRegistry(for: query.sources)
+        let encoders = try await options.encoders(for: sink, keepsExisting: query.isInsert)
+        let (topic, partitions) = (
+            query.sink.topic, try await backend.describe(query.sink.topic).partitions
+        )
+        var builder = QueryJob(plan) { result, hasKey, context in
+            var key = hasKey || !plan.keepsKeys ? try sink.key(of: result.columns, encoders) : nil
+            var (partition, value, time): (Int?, Bytes?, Int64) = (
+                nil, nil, result.time ?? context.timestamp
+            )
+            if key == nil, sink.source.isTable {
+                throw EventLogError(.invalidArgument, "a row of a table needs a key")
+            }
+            if let window = result.window, let plain = key {
+                // So that a key's windows stay together.
+                (key, partition) = (
+                    sink.key(plain, in: window),
+                    backend.partition(of: RecordBytes(plain), among: partitions)
+                )
+            }
+            if !result.isDeletion {
+                (value, time) = try (
+                    sink.value(of: result.columns, encoders),
+                    sink.time(in: result.columns[...]) ?? time
+                )
+                try context.requirePresent(time)
+            }
+            let record = NewRecord(
+                value.map { RecordBytes($0) }, key: key.map { RecordBytes($0) },
+                headers: context.inheritedHeaders, timestamp: time)
+            try context.append(record, to: topic, partition: partition)
+        }
+        (builder.schemas, builder.starts) = (options.schemas, query.starts)
+        return builder.job(named: query.job, deadLetters: query.deadLetters)
+    }
+
+    /// The query's job without its output, to ask about its topics.
+    private func outline(of query: PersistentQuery) throws -> StreamJob {
+        var builder = QueryJob(try StreamPlan(query, in: runtime.world)) { _, _, _ in }
+        builder.starts = query.starts
+        return builder.job(named: query.job, deadLetters: query.deadLetters)
+    }
+
+    /// The log for one query. A group gives a single partition to the instance whose name sorts first, so each query
+    /// gets another order of names.
+    func log(for query: PersistentQuery) throws -> EventLog {
+        var log = try log
+        log.instance = log.instance.map {
+            "\(String(Bytes(query.job + $0).murmur2 % 4096, radix: 16))-\($0)"
+        }
+        return log
+    }
+
+    /// How many offsets of its sources the query has not read.
+    func lag(of query: PersistentQuery) async throws -> Int64 {
+        try await log.lag(of: outline(of: query))
+    }
+
+    /// Deletes what ended queries have left, apart from dead letters. What is still in use stays for a later call.
+    func removeRetired() async throws {
+        let catalog = try await catalog()
+        guard !catalog.retired.isEmpty, try await instances(before: catalog.revision).isEmpty else {
+            return
+        }
+        var (entry, failure): (CatalogEntry, (any Error)?) = (
+            CatalogEntry(after: catalog, random: runtime.world.random), nil
+        )
+        for query in catalog.retired {
+            do {
+                try await remove(query)
+                entry.removedJobs.append(query.job)
+            } catch {
+                // That kind means that a member is still in one of its groups.
+                if (error as? EventLogError)?.kind != .invalidArgument { failure = error }
+            }
+        }
+        if !entry.removedJobs.isEmpty { _ = try await append(entry) }
+        if let failure { throw failure }
+    }
+
+    private func remove(_ query: PersistentQuery) async throws {
+        let (job, log) = (try outline(of: query), try log(for: query))
+        // Without state the positions stay. An instance that was cut off would otherwise write all results again.
+        if !job.ownTopics.isEmpty { try await log.reset(job) }
+        guard let letters = try await log.facts(of: query.deadLetters),
+            try await log.backend.ends(
+                of: query.deadLetters, partitions: letters.partitions, includingOpen: true
+            ).allSatisfy({ $0 == 0 })
+        else { return }
+        try await log.backend.delete(query.deadLetters)
+    }
+}
+
+extension SQLQueryOptions {
+    func registry(for what: String) throws -> any SQLSchemas {
+        guard let schemas else {
+            throw EventLogError(
+                .invalidArgument, "\(what) needs a schema registry; set \(names.registry)")
+        }
+        return schemas
+    }
+
+    /// Without it, each of their records would seem undecodable.
+    func requireRegistry(for sources: [DeclaredSource]) throws {
+        for source in sources where source.usesRegistry { _ = try registry(for: source.title) }
+    }
+
+    /// - Parameter keepsExisting: whether to write with a subject's own schema, if it has one.
+    func encoders(for sink: SourceCoder, keepsExisting: Bool) async throws -> SourceCoder.Encoders {
+        func encoder(_ format: SQLFormat, isKey: Bool) async throws -> SQLSchemaEncoder? {
+            guard let type = sink.schemaType(isKey: isKey) else { return nil }
+            return try await registry(for: sink.source.title).encoder(
+                for: type, subject: sink.source.subject(isKey: isKey), format: format, isKey: isKey,
+                keepsExisting: keepsExisting)
+        }
+        var encoders = SourceCoder.Encoders()
+        encoders.key = try await encoder(sink.source.keyFormat, isKey: true)
+        encoders.value = try await encoder(sink.source.valueFormat, isKey: false)
+        return encoders
+    }
+}

@@ -1,0 +1,222 @@
+internal import ApusCodecs
+internal import ApusEvents
+internal import ApusPrimitives
+internal import ApusSQL
+internal import LogCore
+
+/// Runs a push query that needs a stream job: one with a join, with sessions, or with windows that close.
+///
+/// The job runs on a store in memory, into which the sources' records are copied, so nothing is written to the log. What
+/// the sources have at the start is copied first, because the job can order only the records that it has.
+struct PushQuery: Sendable {
+    private static let rowsTopic = "rows"
+    private static let lettersTopic = "letters"
+    private static let jobName = "query"
+    /// Has the partition and the offset that a record was copied from.
+    private static let placeHeader = "apus.place"
+
+    private let plan: StreamPlan
+    private let failures: ExpressionFailures
+    private let source: EventLog
+    private let options: SQLQueryOptions
+    private let statement: SQLStatement
+    private let store: LogStore
+    private let scratch: EventLog
+    private let job: StreamJob
+    private let inputs: [String]
+
+    init(
+        _ statement: SQLStatement, _ plan: StreamPlan, _ failures: ExpressionFailures,
+        on source: EventLog, _ options: SQLQueryOptions
+    ) throws {
+        (self.statement, self.plan, self.failures, self.source, self.options) = (
+            statement, plan, failures, source, options
+        )
+        var (settings, runtime) = (LogStore.Options(), EventRuntime.system)
+        (settings.housekeepingInterval, settings.diskThreads, settings.compactionMemoryBytes) = (
+            .seconds(1), 1, 1 << 20
+        )
+        (settings.onMessage, runtime.limits.trimMilliseconds) = ({ _, _ in }, 1000)
+        // A store keeps some room for itself.
+        store = try LogStore.inMemory(
+            capacity: min(options.memoryLimit, 1 << 50) + 4 << 20, options: settings)
+        (scratch, inputs) = (store.log(in: runtime), plan.sources.indices.map { "source-\($0)" })
+        var builder = QueryJob(plan) { result, _, context in
+            if result.isDeletion { return }
+            try context.append(
+                NewRecord(RecordBytes(PackedValues.pack(result.columns))), to: Self.rowsTopic)
+        }
+        (builder.schemas, builder.inputs, builder.record) = (options.schemas, inputs, Self.original)
+        var job = builder.job(named: Self.jobName, deadLetters: Self.lettersTopic)
+        job.memoryDivisor = 4
+        self.job = job
+    }
+
+    nonisolated(nonsending) func run(in session: SQLSession, _ receive: SQLSession.Receive)
+        async throws
+    {
+        var failure: (any Error)?
+        do { try await runJob(in: session, receive) } catch { failure = error }
+        try? await store.close()
+        if (failure as? EventLogError)?.kind == .storageFull
+            || (failure as? LogStoreError)?.isFull == true
+        {
+            throw statement.error(
+                "the query needs more than \(options.memoryLimit >> 20) MiB for its records and its state; make it persistent, "
+                    + "or raise \(options.names.memoryLimit)", .memoryLimit)
+        }
+        if let failure { throw failure }
+    }
+
+    private nonisolated(nonsending) func runJob(
+        in session: SQLSession, _ receive: SQLSession.Receive
+    ) async throws {
+        var positions: [[Int64]] = []
+        for declared in plan.sources.map(\.source) {
+            positions.append(
+                try await source.backend.offsets(
+                    of: declared.topic,
+                    at: session.followsFromStart || declared.isTable ? .earliest : .latest))
+        }
+        try await receive(.columns(plan.columnNames))
+        if plan.limit == 0 { return }
+        let partitions = min(positions.map(\.count).max() ?? 1, 64)
+        try await createTopics(partitions: partitions)
+        for index in inputs.indices {
+            positions[index] = try await copy(
+                index, from: positions[index], among: partitions, until: .end)
+        }
+        let failure = Watched<(any Error)?>(nil)
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            func start(_ work: @escaping @Sendable () async throws -> Void) {
+                group.addTask {
+                    do { try await work() } catch { failure.update { $0 = $0 ?? error } }
+                }
+            }
+            start { try await scratch.run(job) }
+            for (index, offsets) in positions.enumerated() {
+                start {
+                    _ = try await copy(index, from: offsets, among: partitions, until: .cancelled)
+                }
+            }
+            defer { group.cancelAll() }
+            try await deliver(receive) {
+                if session.isStopped() { throw CancellationError() }
+                if let error = failure.value { throw error }
+            }
+        }
+    }
+
+    /// With small segments, because only whole ones give their memory back.
+    private func createTopics(partitions: Int) async throws {
+        var plain = TopicSettings()
+        plain.segmentBytes = 64 << 10
+        var state = plain
+        (state.cleanup, state.indexesKeys, state.compaction.deletedKeyRetention) = (
+            .compact, true, .zero
+        )
+        for topic in job.ownTopics {
+            _ = try await store.openTopic(
+                topic, partitions: partitions, settings: topic.hasSuffix("-state") ? state : plain)
+        }
+        for topic in [Self.rowsTopic, Self.lettersTopic] {
+            _ = try await store.openTopic(topic, settings: plain)
+        }
+        for topic in inputs {
+            plain.deletesAfterCursors = Set(job.stages(reading: topic))
+            _ = try await store.openTopic(topic, partitions: partitions, settings: plain)
+        }
+    }
+
+    /// Returns where it has come to.
+    private func copy(
+        _ index: Int, from offsets: [Int64], among partitions: Int, until stop: StopPoint
+    ) async throws -> [Int64] {
+        var next = offsets
+        try await source.readBatches(
+            of: plan.sources[index].source.topic, from: offsets, until: stop
+        ) { records in
+            try await scratch.append { output in
+                for record in records {
+                    let place = PackedValues.pack([
+                        .integer(Int64(record.partition)), .integer(record.offset),
+                    ])
+                    let headers = record.headers + [LogHeader(Self.placeHeader, RecordBytes(place))]
+                    output.append(
+                        NewRecord(
+                            record.value, key: record.key, headers: headers,
+                            timestamp: max(record.timestamp, 0)),
+                        to: inputs[index], partition: record.partition % partitions)
+                    next += repeatElement(0, count: max(record.partition + 1 - next.count, 0))
+                    next[record.partition] = record.offset + 1
+                }
+            }
+            return true
+        }
+        return next
+    }
+
+    private static func original(_ copy: LogRecord) -> SQLRecord {
+        var record = SQLRecord(copy, withHeaders: true)
+        let place = (try? record.headers.popLast()?.value.map(PackedValues.unpack)) ?? []
+        (record.partition, record.offset) = (
+            Int(place.first?.integer ?? 0), place.last?.integer ?? 0
+        )
+        return record
+    }
+
+    /// - Parameter check: throws if the query cannot go on.
+    private nonisolated(nonsending) func deliver(
+        _ receive: SQLSession.Receive, check: () throws -> Void
+    ) async throws {
+        var (room, seen, commits, reason) = (plan.limit, QueryStatus(job: Self.jobName), 0, "")
+        let names = plan.columnNames
+        while room > 0 {
+            try check()
+            let now = job.status
+            if now.commits == commits {
+                try await scratch.backend.runtime.sleep(milliseconds: 50)
+                continue
+            }
+            commits = now.commits
+            try await drain(Self.rowsTopic) { records in
+                let rows = try records.prefix(room).map {
+                    SQLRow(
+                        columns: names, values: try PackedValues.unpack($0.value?.bytes ?? .empty))
+                }
+                room -= rows.count
+                if !rows.isEmpty { try await receive(.rows(rows)) }
+            }
+            if now.deadLetters > seen.deadLetters {
+                try await drain(Self.lettersTopic) {
+                    reason = $0.last?.header("kafka_dlt-exception-message")?.bytes.text ?? reason
+                }
+            }
+            var status = QueryStatus(
+                job: Self.jobName, lateRecords: now.lateRecords, deadLetters: now.deadLetters)
+            (status.failedExpressions, status.lastFailure) = failures.summary
+            for sentence in status.warnings(
+                since: exchange(&seen, with: status), letters: "of the last, \(reason)")
+            {
+                try await receive(.warning("the query \(sentence)"))
+            }
+        }
+    }
+
+    /// Reads a topic, and deletes what it has read.
+    private nonisolated(nonsending) func drain(
+        _ topic: String, _ take: nonisolated(nonsending) ([LogRecord]) async throws -> Void
+    ) async throws {
+        var end: Int64?
+        try await scratch.readBatches(of: topic, from: [], until: .end) { records in
+            end = records.last.map { $0.offset + 1 } ?? end
+            try await take(records)
+            return true
+        }
+        if let end { try await scratch.backend.trim(before: [Place(topic, 0): end]) }
+    }
+}
+
+extension LogStoreError {
+    fileprivate var isFull: Bool { if case .storageFull = self { true } else { false } }
+}

@@ -1,0 +1,254 @@
+internal import ApusCodecs
+internal import ApusEvents
+internal import ApusPrimitives
+internal import ApusSQL
+internal import LogCore
+
+/// Makes the stream job of a plan. The names of its steps and states are stored.
+///
+/// Each input of a join or of a grouping passes a re-key step, even if it has the right key already. So results do not
+/// depend on how producers encode or place their keys, nor on the topics' numbers of partitions.
+struct QueryJob: Sendable {
+    /// Gets a result, and whether its record had a key.
+    typealias Emit = @Sendable (StreamResult, _ hasKey: Bool, JobContext) throws -> Void
+    private typealias TakeRow =
+        @Sendable ([SQLValue], (hasKey: Bool, hasValue: Bool), JobContext) throws -> Void
+    private typealias Step = EventTopic<Bytes, Bytes>
+
+    private static let raw = RecordCodec<Bytes>.wrapping({ $0 }, { $0 })
+    /// A store's transaction takes 16 MiB for one partition, and a round ends after 4.
+    private static let mostOutputBytes = 15 << 20
+
+    let plan: StreamPlan
+    var schemas: (any SQLSchemas)?
+    var starts: [PersistentQuery.Start] = []
+    /// The topic that has a source's records, by the source's number, and how they are unwrapped.
+    var inputs: [String]
+    var record: @Sendable (LogRecord) -> SQLRecord = { SQLRecord($0, withHeaders: true) }
+    private let write: Emit
+
+    init(_ plan: StreamPlan, emit: @escaping Emit) {
+        (self.plan, write, inputs) = (plan, emit, plan.sources.map(\.source.topic))
+    }
+
+    func job(named name: String, deadLetters: String) -> StreamJob {
+        var job = StreamJob(name)
+        // A broker's default refuses later timestamps, so the job could never commit their results.
+        (job.deadLetters, job.skipsFailedRecords, job.futureTolerance) = (
+            deadLetters, true, .seconds(3600)
+        )
+        guard plan.isGrouped else {
+            addRows(joining: plan.joins.count, to: &job) { row, has, context in
+                try plan.results(of: row, hasValue: has.hasValue) {
+                    try emit($0, hasKey: has.hasKey, context)
+                }
+            }
+            return job
+        }
+        let grouped = job.rekey("g", key: Self.raw, value: Self.raw) { step, _ in
+            addRows(joining: plan.joins.count, to: &step) { [plan] row, has, context in
+                guard has.hasValue, let (key, arguments) = try plan.grouped(row) else { return }
+                try Self.forward(arguments, as: key, context)
+            }
+        }
+        if let window = plan.window {
+            aggregate(grouped, in: window, &job)
+        } else {
+            aggregate(grouped, &job)
+        }
+        return job
+    }
+
+    private func emit(_ result: StreamResult?, hasKey: Bool = true, _ context: JobContext) throws {
+        guard let result else { return }
+        try write(result, hasKey, context)
+        try Self.requireRoom(context)
+    }
+
+    private static func forward(_ value: Bytes?, as key: Bytes, _ context: JobContext) throws {
+        try context.rekey(
+            NewRecord(
+                value.map { RecordBytes($0) }, key: RecordBytes(key),
+                headers: context.inheritedHeaders, timestamp: context.timestamp))
+        try requireRoom(context)
+    }
+
+    private static func requireRoom(_ context: JobContext) throws {
+        if context.outputBytes > mostOutputBytes {
+            throw EventLogError(.tooLarge, "the results of this one record have more than 11 MiB")
+        }
+    }
+
+    // MARK: Sources and joins
+
+    private func read(_ stored: LogRecord, of source: Int, into row: inout [SQLValue]) throws -> (
+        hasKey: Bool, hasValue: Bool
+    ) {
+        do { return try plan.sources[source].read(record(stored), schemas, into: &row) } catch let
+            needed as SQLSchemaNeeded
+        {
+            var error = EventLogError(.unavailable, "a record's schema has to be fetched")
+            error.remedy = needed.load
+            throw error
+        }
+    }
+
+    private func addSource(_ number: Int, to job: inout StreamJob, _ take: @escaping TakeRow) {
+        let (coder, topic) = (plan.sources[number], inputs[number])
+        let isTable = coder.source.isTable
+        if !isTable, let start = starts.first(where: { $0.topic == topic }) {
+            job.starts[topic] = (start.topicID, start.offsets)
+        }
+        if coder.source.timeColumn != nil {
+            job.timeReaders[topic] = { record in
+                var row: [SQLValue] = []
+                return try read(record, of: number, into: &row).hasValue
+                    ? coder.time(in: row[...]) : nil
+            }
+        }
+        job.read(Step(topic, key: Self.raw, value: Self.raw)) { record, context in
+            var row: [SQLValue] = []
+            let has = try read(record, of: number, into: &row)
+            if isTable, !has.hasKey {
+                throw EventLogError(.invalidArgument, "a row of a table needs a key")
+            }
+            try context.requirePresent(context.timestamp)
+            try take(row, has, context)
+        }
+    }
+
+    /// Gives `take` the rows of the first source after so many joins.
+    private func addRows(joining count: Int, to job: inout StreamJob, _ take: @escaping TakeRow) {
+        if count == 0 { return addSource(0, to: &job, take) }
+        let (plan, index, join) = (plan, count - 1, plan.joins[count - 1])
+        let left = job.rekey("l", key: Self.raw, value: Self.raw) { step, _ in
+            addRows(joining: index, to: &step) { row, has, context in
+                guard has.hasValue, let key = plan.probe(of: row, in: index) else { return }
+                try Self.forward(PackedValues.pack(row), as: key, context)
+            }
+        }
+        let right = job.rekey("r", key: Self.raw, value: Self.raw) { step, _ in
+            addSource(count, to: &step) { row, has, context in
+                guard has.hasValue || join.within == nil, let key = plan.key(of: row, in: index)
+                else { return }
+                try Self.forward(has.hasValue ? PackedValues.pack(row) : nil, as: key, context)
+            }
+        }
+        let joined: @Sendable (Bytes, Bytes, Bytes?, JobContext) throws -> Void = {
+            _, row, partner, context in
+            if partner != nil || join.isLeft {
+                try take(plan.row(joining: row, partner, in: index), (true, true), context)
+            }
+        }
+        guard let within = join.within.map(Duration.milliseconds) else {
+            let table = job.table(right)
+            return job.on(left) { key, row, context in
+                try joined(key, row, context.get(key, from: table), context)
+            }
+        }
+        let grace = Duration.milliseconds(join.grace)
+        if join.isLeft {
+            job.leftJoin(
+                "pairs", left, right, within: within, grace: grace, late: nil, joined: joined)
+        } else {
+            job.join("pairs", left, right, within: within, grace: grace, late: nil, matched: joined)
+        }
+    }
+
+    // MARK: Groups
+
+    private func aggregate(_ grouped: Step, _ job: inout StreamJob) {
+        let groups = job.state("groups", key: Self.raw, value: Self.raw)
+        let distinct =
+            plan.storesDistinctValues ? job.state("distinct", key: Self.raw, value: Self.raw) : nil
+        job.on(grouped) { key, arguments, context in
+            var state = try plan.state(context.get(key, from: groups))
+            try plan.add(arguments, at: context.timestamp, to: &state) {
+                try Self.isFirst($0, of: key, start: 0, in: distinct, context)
+            }
+            try emit(plan.result(of: &state, key: key, window: nil), context)
+            try context.set(state.stored, for: key, in: groups)
+        }
+    }
+
+    private func aggregate(_ grouped: Step, in window: StreamPlan.Window, _ job: inout StreamJob) {
+        let (size, grace) = (
+            Duration.milliseconds(window.size), Duration.milliseconds(window.grace)
+        )
+        let shape =
+            window.advance.map { WindowShape.hopping(size, every: .milliseconds($0)) }
+            ?? .session(gap: size)
+        /// A session ends with its last record.
+        @Sendable func bounds(_ start: Int64, _ end: Int64) -> ClosedRange<Int64> {
+            start...max(start, window.advance == nil ? end - 1 : end)
+        }
+        let windows = job.windows(
+            "groups", shape, grace: grace, late: nil, key: Self.raw, value: Self.raw,
+            combine: { $1 }
+        ) { closed, context in
+            guard window.emitsFinal else { return }
+            var state = try plan.state(closed.value)
+            try emit(
+                plan.result(of: &state, key: closed.key, window: bounds(closed.start, closed.end)),
+                context)
+        }
+        let distinct =
+            plan.storesDistinctValues
+            ? job.state("distinct", key: Self.raw, value: Self.raw, timeToLive: size + grace) : nil
+        job.on(grouped) { key, arguments, context in
+            try context.change(key, in: windows) { span, replaced in
+                var states = try replaced.map { try plan.state($0.value) }
+                for (index, old) in replaced.map(\.span).enumerated() where old != span {
+                    let gone = bounds(old.lowerBound, old.upperBound)
+                    try emit(
+                        plan.result(of: &states[index], key: key, window: gone, isGone: true),
+                        context)
+                }
+                var state = try states.first ?? plan.state(nil)
+                for later in states.dropFirst() { plan.merge(later, into: &state) }
+                try plan.add(arguments, at: context.timestamp, to: &state) {
+                    try Self.isFirst($0, of: key, start: span.lowerBound, in: distinct, context)
+                }
+                if !window.emitsFinal {
+                    try emit(
+                        plan.result(
+                            of: &state, key: key, window: bounds(span.lowerBound, span.upperBound)),
+                        context)
+                }
+                return state.stored
+            }
+        }
+    }
+
+    private static func isFirst(
+        _ value: Bytes, of group: Bytes, start: Int64, in distinct: JobState<Bytes, Bytes>?,
+        _ context: JobContext
+    )
+        throws -> Bool
+    {
+        var writer = ByteWriter(capacity: group.count + value.count + 10)
+        writer.write(raw: group)
+        writer.writeVarlong(start)
+        writer.write(raw: value)
+        let key = writer.finish()
+        guard let distinct, try context.get(key, from: distinct) == nil else { return false }
+        try context.set(Bytes([1]), for: key, in: distinct)
+        return true
+    }
+}
+
+extension JobContext {
+    /// The record's headers, without those that name the schemas of its own bytes.
+    var inheritedHeaders: [LogHeader] {
+        record.hasHeaders
+            ? record.headers.filter { !SQLRecord.schemaHeaders.contains($0.name) } : []
+    }
+
+    func requirePresent(_ time: Int64) throws {
+        guard time > horizon else { return }
+        throw EventLogError(
+            .invalidArgument,
+            "the time \(time) is more than an hour ahead of the clock; a time is in milliseconds since 1970"
+        )
+    }
+}

@@ -1,0 +1,77 @@
+internal import ApusCodecs
+internal import ApusEvents
+internal import ApusPrimitives
+internal import ApusSQL
+internal import LogCore
+
+/// SHOW, DESCRIBE and EXPLAIN.
+extension SQLConnection {
+    nonisolated(nonsending) func answer(_ question: CatalogQuestion) async throws -> [SQLOutput] {
+        switch question {
+        case .sources(let sources, _):
+            let rows = sources.map {
+                [
+                    $0.name, $0.topic, $0.keyFormat.kind.rawValue, $0.valueFormat.kind.rawValue,
+                    $0.window?.kind.rawValue,
+                ]
+            }
+            return Self.table(
+                ["name", "topic", "key_format", "value_format", "window"],
+                rows.map { $0.map(Self.text) })
+        case .source(let source):
+            let rows = source.columns.map {
+                [$0.name, $0.type.description, $0.role.name].map(Self.text)
+            }
+            let writers = session.catalog.writers(of: source)
+            let reports = writers.isEmpty ? [] : try await catalogLog.reports()
+            let sentences = writers.map { query in
+                let status = QueryStatus(of: query, in: reports)
+                return
+                    "\(query.id) writes it (\(status.state)): \(status.deadLetters.counted("dead letter")), "
+                    + "\(status.lateRecords.counted("late record")), \(status.failedExpressions.counted("failed expression"))"
+            }
+            return Self.table(["column", "type", "role"], rows) + sentences.map(SQLOutput.message)
+        case .queries(let queries):
+            let (reports, shown) = (
+                try await catalogLog.reports(),
+                ["id", "sink", "state", "instances", "lag", "reason"]
+            )
+            var rows: [[SQLValue]] = []
+            for query in queries {
+                rows.append(
+                    await facts(of: query, reports).filter { shown.contains($0.key) }.map(\.value))
+            }
+            return Self.table(shown, rows)
+        case .query(let query):
+            let facts = await facts(of: query, try await catalogLog.reports())
+            return Self.table(["property", "value"], facts.map { [.string($0), $1] })
+        }
+    }
+
+    private nonisolated(nonsending) func facts(
+        of query: PersistentQuery, _ reports: [InstanceReport]
+    ) async -> KeyValuePairs<String, SQLValue> {
+        let (status, lag) = (
+            QueryStatus(of: query, in: reports), try? await catalogLog.lag(of: query)
+        )
+        return [
+            "id": .string(query.id), "sources": .array(query.sources.map { .string($0.name) }),
+            "sink": .string(query.sink.name),
+            "state": .string(status.state.rawValue), "instances": .integer(Int64(status.instances)),
+            "lag": lag.map(SQLValue.integer) ?? .null, "reason": Self.text(status.reason),
+            "dead_letters": .integer(Int64(status.deadLetters)),
+            "dead_letter_topic": .string(query.deadLetters),
+            "late_records": .integer(Int64(status.lateRecords)),
+            "failed_expressions": .integer(Int64(status.failedExpressions)),
+            "last_failure": Self.text(status.lastFailure), "job": .string(query.job),
+            "statement": .string(query.text),
+        ]
+    }
+
+    private static func text(_ text: String?) -> SQLValue { text.map(SQLValue.string) ?? .null }
+
+    private static func table(_ columns: [String], _ rows: [[SQLValue]]) -> [SQLOutput] {
+        [.columns(columns)]
+            + (rows.isEmpty ? [] : [.rows(rows.map { SQLRow(columns: columns, values: $0) })])
+    }
+}

@@ -1,0 +1,172 @@
+internal import ApusCodecs
+internal import ApusEvents
+internal import ApusPrimitives
+package import ApusSQL
+internal import LogCore
+
+extension SQLConnection {
+    /// Longer than it takes for a killed instance to count as gone.
+    private static let stopMilliseconds = 4 * InstanceReport.intervalMilliseconds
+
+    /// Runs a statement that writes. Whatever it does before its entry counts can be repeated without harm.
+    package nonisolated(nonsending) func write(_ statement: SQLStatement) async throws -> (
+        Decision, warnings: [String]
+    ) {
+        do {
+            while true {
+                try Task.checkCancellation()
+                let catalog = try await catalogLog.catalog()
+                var decision = try await decide(statement, catalog)
+                try approve(decision, catalog)
+                var warnings = try await prepare(&decision, of: statement)
+                guard let entry = decision.entry else { return (decision, warnings) }
+                guard try await catalogLog.append(entry) else { continue }
+                warnings += try await finish(decision, entry)
+                return (decision, warnings)
+            }
+        } catch let problem as SQLSchemaProblem {
+            throw statement.error("\(problem)")
+        } catch let damage as SQLCatalog.Damage {
+            throw statement.error(
+                "the catalog cannot hold this definition: \(damage)", .unsupported)
+        }
+    }
+
+    private nonisolated(nonsending) func decide(_ statement: SQLStatement, _ catalog: SQLCatalog)
+        async throws -> Decision
+    {
+        var decider = Decider(statement, catalog, catalogLog.runtime.world)
+        while true {
+            do {
+                let decision = try decider.decide()
+                guard decision.isNewQuery, catalog.queries.count >= options.queryLimit else {
+                    return decision
+                }
+                throw statement.error(
+                    "the catalog may have \(options.queryLimit) persistent queries; TERMINATE one, or raise \(options.names.queryLimit)"
+                )
+            } catch let needed as Decider.SubjectNeeded {
+                decider.subjects[needed.subject] =
+                    try await options.registry(for: "a declaration without columns").fields(
+                        ofSubject: needed.subject, format: needed.format, isKey: needed.isKey) ?? []
+            }
+        }
+    }
+
+    /// Does all that comes before the entry. Returns warnings.
+    private nonisolated(nonsending) func prepare(
+        _ decision: inout Decision, of statement: SQLStatement
+    ) async throws -> [String] {
+        var warnings: [String] = []
+        let query = decision.entry?.query
+        if let query { try options.requireRegistry(for: query.sources + [query.sink]) }
+        if decision.isNewQuery, let query {
+            decision.entry?.query?.starts = try await starts(of: query, &warnings)
+        }
+        if let topic = decision.topic, try await !create(topic, for: statement),
+            decision.isNewQuery,
+            try await log.backend.offsets(of: topic.name, at: .earliest)
+                != log.backend.offsets(of: topic.name, at: .latest)
+        {
+            warnings.append(
+                "the topic \(topic.name) has records already, and the results are added to those")
+        }
+        guard let sink = decision.sink else { return warnings }
+        let encoders = try await options.encoders(for: sink, keepsExisting: query?.isInsert ?? true)
+        if decision.rows.isEmpty { return warnings }
+        let records = try decision.rows.map { columns, time in
+            do {
+                let (key, value) = try (
+                    sink.key(of: columns, encoders), sink.value(of: columns, encoders)
+                )
+                return NewRecord(
+                    value.map { RecordBytes($0) }, key: key.map { RecordBytes($0) }, timestamp: time
+                )
+            } catch { throw statement.error("\(error)") }
+        }
+        try await log.append { output in
+            for record in records { output.append(record, to: sink.source.topic) }
+        }
+        return warnings
+    }
+
+    private nonisolated(nonsending) func starts(
+        of query: PersistentQuery, _ warnings: inout [String]
+    ) async throws -> [PersistentQuery.Start] {
+        var starts: [PersistentQuery.Start] = []
+        let backend = try log.backend
+        for source in query.sources {
+            let id = try await backend.describe(source.topic).id
+            if session.followsFromStart || source.isTable
+                || starts.contains(where: { $0.topic == source.topic })
+            {
+                continue
+            }
+            let ends = try await backend.offsets(of: source.topic, at: .latest)
+            guard try await backend.offsets(of: source.topic, at: .earliest) != ends else {
+                continue
+            }
+            starts.append(PersistentQuery.Start(topic: source.topic, topicID: id, offsets: ends))
+            warnings.append(
+                "\(query.id) skips the records that \(source.name) has now; a query that is created after "
+                    + "SET 'auto.offset.reset' = 'earliest' reads them")
+        }
+        return starts
+    }
+
+    /// Returns false if the topic exists.
+    private nonisolated(nonsending) func create(
+        _ topic: Decision.Topic, for statement: SQLStatement
+    ) async throws -> Bool {
+        if let error = EventLogError(checking: topic.name) {
+            throw statement.error("\(error); choose a KAFKA_TOPIC")
+        }
+        if let found = try await log.facts(of: topic.name) {
+            // A topic may have grown since its statement was written.
+            guard let wanted = topic.partitions, wanted > found.partitions else { return false }
+            throw statement.error(
+                "the topic \(topic.name) exists with \(found.partitions.counted("partition")); leave PARTITIONS out"
+            )
+        }
+        var partitions = topic.partitions
+        if partitions == nil, let model = topic.model {
+            partitions = try await log.backend.describe(model).partitions
+        }
+        guard let partitions else {
+            throw statement.error(
+                "there is no topic \(topic.name); to create it, add PARTITIONS to WITH",
+                .unknownTopic)
+        }
+        var request = TopicRequest(topic.name, partitions: partitions)
+        (request.replicas, request.isCompacted) = (topic.replicas, topic.isCompacted)
+        (request.retention, request.model) = (topic.retention, topic.model)
+        try await log.backend.ensure(request)
+        return true
+    }
+
+    /// Waits until no instance runs what the entry has ended or replaced, and then deletes. Returns warnings.
+    private nonisolated(nonsending) func finish(_ decision: Decision, _ entry: CatalogEntry)
+        async throws -> [String]
+    {
+        var warnings: [String] = []
+        if !entry.endedJobs.isEmpty || entry.query != nil && !decision.isNewQuery {
+            let runtime = catalogLog.runtime
+            let deadline = runtime.now.adding(milliseconds: Self.stopMilliseconds)
+            while let late = try await catalogLog.instances(before: entry.revision + 1).first {
+                if runtime.now > deadline {
+                    warnings.append(
+                        "the instance \(late) has not stopped the former query yet, and may still write its results"
+                    )
+                    break
+                }
+                try await runtime.sleep(milliseconds: 200)
+            }
+        }
+        if let topic = decision.deletedTopic { try await log.backend.delete(topic) }
+        if entry.endedJobs.isEmpty { return warnings }
+        do { try await catalogLog.removeRetired() } catch let error as EventLogError {
+            warnings.append("the query's state is left for a running instance to delete: \(error)")
+        }
+        return warnings
+    }
+}

@@ -1,0 +1,87 @@
+internal import ApusCodecs
+package import ApusEvents
+internal import ApusPrimitives
+package import ApusSQL
+internal import LogCore
+
+/// Runs any statement, one after another. Used by one task, whose cancellation stops a statement.
+///
+/// `SQLConnection+Writing.swift` has the statements that write, and `SQLConnection+Questions.swift` those about the catalog.
+package struct SQLConnection {
+    package var catalogLog: CatalogLog
+    package var session: SQLSession
+    /// The log that push queries read, and on which topics are created, deleted and inserted into. nil for the catalog's.
+    package var callersLog: EventLog?
+    /// Is asked before a decision has any effect. It throws to refuse it.
+    package var approve: (Decision, SQLCatalog) throws -> Void = { _, _ in }
+
+    package init(
+        _ catalogLog: CatalogLog, topics: any SQLTopics,
+        isStopped: @escaping () -> Bool = { Task.isCancelled }
+    ) {
+        let (world, options) = (catalogLog.runtime.world, catalogLog.options)
+        self.catalogLog = catalogLog
+        session = SQLSession(
+            topics, clock: world.clock, files: world.files,
+            memory: (options.memoryLimit, options.names.memoryLimit), isStopped: isStopped)
+        (session.catalog, session.schemas) = (SQLCatalog(named: options.catalog), options.schemas)
+    }
+
+    /// The catalog's, with the caller's registry.
+    var options: SQLQueryOptions {
+        var options = catalogLog.options
+        options.schemas = session.schemas
+        return options
+    }
+
+    var log: EventLog { get throws { try callersLog ?? catalogLog.log } }
+
+    /// Reads the catalog, if the statement depends on it.
+    package nonisolated(nonsending) mutating func catchUp(for statement: SQLStatement) async throws
+    {
+        guard statement.readsCatalog else { return }
+        do { session.catalog = try await catalogLog.catalog() } catch let error as EventLogError
+            where error.kind == .denied && statement.mayNameTopics
+        {
+            // Whoever may not read the catalog can still ask topics.
+            session.catalog = SQLCatalog(named: options.catalog)
+        }
+    }
+
+    /// Throws the mistakes that show before any statement runs. A query after one that writes may depend on it.
+    package nonisolated(nonsending) mutating func check(_ statements: [SQLStatement]) async throws {
+        let known = statements.prefix { !$0.writes }
+        if let first = known.first(where: \.readsCatalog) { try await catchUp(for: first) }
+        for statement in known + statements[known.endIndex...].filter({ !$0.readsCatalog }) {
+            try session.check(statement)
+        }
+    }
+
+    package nonisolated(nonsending) mutating func run(
+        _ statement: SQLStatement, _ receive: SQLSession.Receive
+    ) async throws {
+        if statement.writes {
+            let (decision, warnings) = try await write(statement)
+            for output in [.message(decision.message)] + warnings.map(SQLOutput.warning) {
+                try await receive(output)
+            }
+            return
+        }
+        try await catchUp(for: statement)
+        if let question = try CatalogQuestion(statement, session.catalog) {
+            for output in try await answer(question) { try await receive(output) }
+            return
+        }
+        try options.requireRegistry(for: session.declaredSources(of: statement))
+        let failures = ExpressionFailures()
+        guard let plan = try session.streamPlan(of: statement, counting: failures) else {
+            return try await session.run(statement, receive)
+        }
+        guard let log = try? log else {
+            throw statement.error(
+                "on a store that is only read, EMIT goes with neither joins nor windows that close",
+                .unsupported)
+        }
+        try await PushQuery(statement, plan, failures, on: log, options).run(in: session, receive)
+    }
+}

@@ -1,0 +1,98 @@
+internal import ApusPrimitives
+
+/// A stream or a table: a topic with columns.
+package struct DeclaredSource: Sendable, Equatable {
+    package struct Window: Sendable, Equatable {
+        package enum Kind: String, Sendable {
+            case tumbling = "TUMBLING"
+            case hopping = "HOPPING"
+            case session = "SESSION"
+        }
+
+        package let kind: Kind
+        /// In milliseconds. Of sessions, their gap.
+        let size: Int64
+    }
+
+    /// Each row ends with these.
+    static let placeFields = [
+        SQLField("ROWTIME", .bigint), SQLField("ROWPARTITION", .int),
+        SQLField("ROWOFFSET", .bigint),
+    ]
+    static let windowFields = [SQLField("WINDOWSTART", .bigint), SQLField("WINDOWEND", .bigint)]
+
+    package let name: String
+    package let isTable: Bool
+    var isReadOnly = false
+    /// Whether it was created as the result of a query.
+    package var isDerived = false
+    package let topic: String
+    /// The keys come first.
+    package var columns: [SQLColumn]
+    package let keyFormat: SQLFormat
+    package let valueFormat: SQLFormat
+    package var window: Window?
+    /// The column that has each row's time, and its pattern if it is a string.
+    package var timeColumn: String?
+    var timePattern: String?
+    /// The statement that has created it.
+    package var text: String
+
+    /// Such as "the stream ORDERS".
+    package var title: String { "the \(isTable ? "table" : "stream") \(name)" }
+    /// Whether its records cannot be read without their schemas.
+    package var usesRegistry: Bool {
+        ([valueFormat] + (keyCount > 0 ? [keyFormat] : [])).contains {
+            $0.kind.usesRegistry && $0.kind != .jsonSchema
+        }
+    }
+    var keyCount: Int { columns.count { $0.role == .key } }
+
+    /// What each of its rows has.
+    var rowFields: [SQLField] {
+        columns.map(\.field) + (window == nil ? [] : Self.windowFields) + Self.placeFields
+    }
+
+    package func subject(isKey: Bool) -> String { topic + (isKey ? "-key" : "-value") }
+
+    /// Whether it reads the other's records as the other does, with further columns at most.
+    func extends(_ other: DeclaredSource) -> Bool {
+        var shortened = self
+        (shortened.columns, shortened.text) = (
+            Array(columns.prefix(other.columns.count)), other.text
+        )
+        let mayGrow = valueFormat.kind != .delimited && keyCount == other.keyCount
+        return shortened == other && (mayGrow || columns.count == other.columns.count)
+    }
+}
+
+/// A query that runs until it is terminated.
+package struct PersistentQuery: Sendable, Equatable {
+    /// Where it begins in a topic, for as long as the topic has this id.
+    package struct Start: Sendable, Equatable {
+        package let topic: String
+        package let topicID: String
+        package let offsets: [Int64]
+
+        package init(topic: String, topicID: String, offsets: [Int64]) {
+            (self.topic, self.topicID, self.offsets) = (topic, topicID, offsets)
+        }
+    }
+
+    /// Stands for the stages of a query's job and the layout of their state.
+    static let planVersion = 1
+
+    package let id: String
+    /// No other query has ever had it.
+    package let job: String
+    package let text: String
+    /// As they were when it was created, in the order of FROM and JOIN.
+    package let sources: [DeclaredSource]
+    package let sink: DeclaredSource
+    /// Whether it is an INSERT, and so not what defines its sink.
+    package let isInsert: Bool
+    package var starts: [Start] = []
+    var planVersion = Self.planVersion
+
+    package var deadLetters: String { job + "-dead-letters" }
+}

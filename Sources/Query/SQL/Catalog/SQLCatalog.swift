@@ -1,0 +1,92 @@
+package import ApusPrimitives
+
+/// The streams, tables and persistent queries, as the entries of the catalog's topic add up. Performs no I/O.
+///
+/// Only `replay` changes it. An entry counts if it was decided on the revision that it follows. So of two writers that
+/// decide at the same time, the first in the topic wins on every instance, and the other decides again.
+package struct SQLCatalog: Sendable {
+    /// The topic cannot be used as it is.
+    package struct Damage: Error, CustomStringConvertible { package let description: String }
+
+    /// What the names of its topics and groups begin with.
+    package let name: String
+    package private(set) var sources: [DeclaredSource] = []
+    package private(set) var queries: [PersistentQuery] = []
+    /// Queries that have ended, whose state is still there.
+    package private(set) var retired: [PersistentQuery] = []
+    /// Of the entries that have counted.
+    private var tokens: [String] = []
+
+    package init(named name: String) { self.name = name }
+
+    package var revision: Int { tokens.count }
+
+    package func hasAccepted(_ entry: CatalogEntry) -> Bool {
+        tokens.dropFirst(entry.revision).first == entry.token
+    }
+
+    package mutating func replay(_ value: Bytes?) throws(Damage) {
+        guard let entry = try value.flatMap(CatalogEntry.init(stored:)), entry.revision >= revision
+        else { return }
+        guard entry.revision == revision else {
+            throw Damage(
+                description: "entry \(revision) is missing; restore the topic from a backup")
+        }
+        tokens.append(entry.token)
+        retired.removeAll { entry.removedJobs.contains($0.job) }
+        retired += queries.filter { entry.endedJobs.contains($0.job) }
+        queries.removeAll { entry.endedJobs.contains($0.job) || $0.job == entry.query?.job }
+        sources.removeAll { $0.name.exact == (entry.source?.name ?? entry.dropped)?.exact }
+        if let source = entry.source { sources.append(source) }
+        if let query = entry.query { queries.append(query) }
+    }
+
+    /// The queries in rounds, each of which reads only what earlier rounds write.
+    package var queriesInOrder: [[PersistentQuery]] {
+        var (rounds, rest) = ([[PersistentQuery]](), queries)
+        while !rest.isEmpty {
+            let written = rest.map(\.sink.topic)
+            let ready = rest.filter { !$0.sources.contains { written.contains($0.topic) } }
+            rounds.append(ready.isEmpty ? rest : ready)
+            rest.removeAll { query in ready.isEmpty || ready.contains { $0.job == query.job } }
+        }
+        return rounds
+    }
+
+    package func writers(of source: DeclaredSource) -> [PersistentQuery] {
+        queries.filter { $0.sink.name.exact == source.name.exact }
+    }
+
+    package func readers(of source: DeclaredSource) -> [PersistentQuery] {
+        queries.filter { $0.sources.contains { $0.name.exact == source.name.exact } }
+    }
+
+    // MARK: Names
+
+    func source(_ name: Name) -> DeclaredSource? {
+        sources.first { $0.name.exact == name.declared.exact }
+    }
+
+    func source(_ written: Select.Source) -> DeclaredSource? {
+        written.isTopic ? nil : source(written.topic)
+    }
+
+    func requireSource(_ written: PlacedName) throws(SQLError) -> DeclaredSource {
+        if let found = source(written.name) { return found }
+        let name = written.name.declared
+        let other = sources.first { $0.name.uppercased() == name.uppercased() }
+        let hint =
+            other.map { "; did you mean \($0.name.inBackticks)?" }
+            ?? name.hint(among: sources.map(\.name))
+        throw SQLError(
+            "there is no stream or table \(name)\(hint.isEmpty ? "; CREATE STREAM declares one on a topic" : hint)",
+            at: written.place, .unknownTopic)
+    }
+
+    func requireQuery(_ written: PlacedName) throws(SQLError) -> PersistentQuery {
+        if let index = written.name.index(in: queries.map(\.id)) { return queries[index] }
+        throw SQLError(
+            "there is no query \(written.name.text); SHOW QUERIES lists them", at: written.place,
+            .unknownTopic)
+    }
+}

@@ -1,0 +1,170 @@
+internal import ApusPrimitives
+
+/// Where a record stands. Within a partition the offset says which is later, and between partitions the timestamp.
+struct RecordOrigin {
+    var partition = 0
+    var offset: Int64 = 0
+    var timestamp: Int64 = 0
+
+    func isAfter(_ other: RecordOrigin) -> Bool {
+        partition == other.partition
+            ? offset >= other.offset : (timestamp, partition) > (other.timestamp, other.partition)
+    }
+}
+
+/// The state of one aggregate in one group.
+struct Accumulator {
+    /// The distinct values, in the order in which they came, with their counts.
+    private final class Entries {
+        var values: [SQLValue] = []
+        var counts: [SQLValue: Int64] = [:]
+    }
+
+    private var count: Int64 = 0
+    /// The sum, or the value that is kept.
+    private var value = SQLValue.null
+    private var origin = RecordOrigin()
+    private var entries: Entries?
+
+    /// Returns by how many bytes the state has grown. If it throws, the state is unchanged.
+    mutating func add(_ new: SQLValue, to call: AggregateCall, from place: RecordOrigin)
+        throws(Failure) -> Int
+    {
+        if new.isNull, !call.keepsNulls { return 0 }
+        let aggregate = call.aggregate
+        switch aggregate {
+        case .count: count &+= 1
+        case .sum, .average:
+            value = try sum(with: new)
+            count &+= 1
+        case .minimum, .maximum:
+            let beats: Expression.Comparison = aggregate == .minimum ? .less : .greater
+            if try beats.holds(new, value) || value.isNull { return keep(new, place) }
+        case .latest where !call.hasCount, .earliest where !call.hasCount:
+            let wins = aggregate == .latest ? place.isAfter(origin) : !place.isAfter(origin)
+            if exchange(&count, with: 1) == 0 || wins { return keep(new, place) }
+        case .countDistinct, .list, .set, .top, .histogram, .latest, .earliest:
+            let isNew = entries == nil
+            let entries = entries ?? Entries()
+            self.entries = entries
+            return try Self.add(new, to: entries, aggregate, most: call.mostEntries)
+                + (isNew ? 200 : 0)
+        }
+        return 0
+    }
+
+    /// A sum of integers that outgrows them goes on as a decimal.
+    private func sum(with new: SQLValue) throws(Failure) -> SQLValue {
+        if case .integer(let left) = value, case .integer(let right) = new {
+            let (sum, overflow) = left.addingReportingOverflow(right)
+            return overflow
+                ? try Expression.Arithmetic.add.apply(.decimal(SQLDecimal(left)), new)
+                : .integer(sum)
+        }
+        guard new.family == SQLValue.integer(0).family else { throw .expected("a number", new) }
+        return value.isNull ? new : try Expression.Arithmetic.add.apply(value, new)
+    }
+
+    private mutating func keep(_ new: SQLValue, _ place: RecordOrigin) -> Int {
+        defer { (value, origin) = (new, place) }
+        return new.weight - value.weight
+    }
+
+    private static func add(_ new: SQLValue, to entries: Entries, _ aggregate: Aggregate, most: Int)
+        throws(Failure) -> Int
+    {
+        if aggregate == .latest || aggregate == .earliest {
+            entries.values.append(new)
+            if entries.values.count <= most { return new.weight }
+            return new.weight - entries.values.remove(at: aggregate == .latest ? 0 : most).weight
+        }
+        if aggregate == .top {
+            if let first = entries.values.first { _ = try first.compare(new) }
+            let place = entries.values.lastIndex { $0.order(new) >= 0 }.map { $0 + 1 } ?? 0
+            if place >= most { return 0 }
+            entries.values.insert(new, at: place)
+            return new.weight
+                - (entries.values.count > most ? entries.values.removeLast().weight : 0)
+        }
+        if aggregate != .list, let index = entries.counts.index(forKey: new) {
+            entries.counts.values[index] &+= 1
+            return 0
+        }
+        if aggregate != .countDistinct {
+            guard entries.values.count < most else {
+                throw Failure("\(aggregate.rawValue) keeps only its first \(most) entries")
+            }
+            entries.values.append(new)
+        }
+        if aggregate != .list { entries.counts[new] = 1 }
+        // A table is partly empty, and is there twice while it grows.
+        return new.weight + 96
+    }
+
+    func result(of call: AggregateCall) -> SQLValue {
+        switch call.aggregate {
+        case .count: .integer(count)
+        case .sum: value.isNull ? 0 : value
+        case .average: value.double.map { .double($0 / Double(count)) } ?? .null
+        case .minimum, .maximum, .latest, .earliest:
+            call.hasCount ? .array(entries?.values ?? []) : value
+        case .countDistinct: .integer(Int64(entries?.counts.count ?? 0))
+        case .list, .set, .top: .array(entries?.values ?? [])
+        case .histogram:
+            .object(
+                (entries?.values ?? []).map {
+                    SQLMember($0.description, .integer(entries?.counts[$0] ?? 0))
+                })
+        }
+    }
+}
+
+/// For persistent queries, in which the order of arrival says which value is later.
+extension Accumulator {
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        (count, value) = (try reader.readVarlong(), try PackedValues.read(from: &reader))
+        guard case let entryCount = try PackedValues.count(from: &reader), entryCount > 0 else {
+            return
+        }
+        let entries = Entries()
+        for _ in 0..<entryCount {
+            let (value, times) = (try PackedValues.read(from: &reader), try reader.readVarlong())
+            entries.values.append(value)
+            if times > 0 { entries.counts[value] = times }
+        }
+        self.entries = entries
+    }
+
+    func write(to writer: inout ByteWriter) {
+        writer.writeVarlong(count)
+        PackedValues.write(value, to: &writer)
+        guard let entries else { return writer.writeVarlong(0) }
+        // COUNT_DISTINCT adds to the counts only.
+        let all =
+            entries.counts.count > entries.values.count
+            ? entries.counts.keys.sorted { $0.order($1) < 0 } : entries.values
+        writer.writeVarlong(Int64(all.count))
+        for value in all {
+            PackedValues.write(value, to: &writer)
+            writer.writeVarlong(entries.counts[value] ?? 0)
+        }
+    }
+
+    /// Takes in the stored state of a later session. If it throws, it has taken in all that there is room for.
+    mutating func merge(_ later: Accumulator, as call: AggregateCall) throws(Failure) {
+        if let theirs = later.entries {
+            var failure: Failure?
+            for value in theirs.values {
+                do throws(Failure) { _ = try add(value, to: call, from: origin) } catch {
+                    failure = error
+                }
+                entries?.counts[value]? &+= (theirs.counts[value] ?? 1) - 1
+            }
+            if let failure { throw failure }
+        } else if later.count > 0 || !later.value.isNull {
+            let total = count &+ later.count
+            _ = try add(later.value, to: call, from: origin)
+            count = total
+        }
+    }
+}

@@ -1,0 +1,119 @@
+package import ApusPrimitives
+
+/// What is stored for one group, or for one group in one window.
+package struct GroupState {
+    /// The latest time of its rows.
+    fileprivate var time: Int64 = 0
+    /// Whether the result has a row for it.
+    fileprivate var isShown = false
+    fileprivate var accumulators: [Accumulator] = []
+
+    package var stored: Bytes {
+        var writer = ByteWriter(capacity: 64)
+        writer.writeVarlong(time)
+        writer.write(isShown)
+        for accumulator in accumulators { accumulator.write(to: &writer) }
+        return writer.finish()
+    }
+}
+
+extension StreamPlan {
+    private var calls: [Plan.Grouping.Call] { plan.grouping?.calls ?? [] }
+
+    /// Whether each distinct value has a key of its own in the state. Sessions merge, so they keep theirs together.
+    package var storesDistinctValues: Bool { calls.contains { isCountedOutside($0.aggregate) } }
+
+    private func isCountedOutside(_ call: AggregateCall) -> Bool {
+        call.aggregate == .countDistinct && (window == nil || window?.advance != nil)
+    }
+
+    private func storedForm(of call: AggregateCall) -> AggregateCall {
+        var call = call
+        if isCountedOutside(call) { call.aggregate = .count }
+        return call
+    }
+
+    /// A row's group and the arguments of its aggregates; nil if it goes into no group.
+    package func grouped(_ row: [SQLValue]) throws -> (key: Bytes, arguments: Bytes)? {
+        guard holds(plan.filter, row), let keys = plan.grouping?.keys else { return nil }
+        var values: [SQLValue] = []
+        values.reserveCapacity(keys.count + calls.count)
+        try evaluate(keys, row, into: &values)
+        if values.contains(where: \.isNull) { return nil }
+        try evaluate(calls.lazy.map(\.argument), row, into: &values)
+        return (
+            PackedValues.pack(values[..<keys.count], asKey: true),
+            PackedValues.pack(values[keys.count...])
+        )
+    }
+
+    /// - Parameter stored: nil for a new group.
+    package func state(_ stored: Bytes?) throws(DecodeError) -> GroupState {
+        guard let stored else { return GroupState(accumulators: calls.map { _ in Accumulator() }) }
+        var reader = ByteReader(stored)
+        var state = GroupState(time: try reader.readVarlong(), isShown: try reader.readBool())
+        state.accumulators.reserveCapacity(calls.count)
+        for _ in calls.indices { state.accumulators.append(try Accumulator(from: &reader)) }
+        try reader.expectEnd()
+        return state
+    }
+
+    /// - Parameter isFirst: notes a distinct value, and returns whether it is new to the group.
+    package func add(
+        _ arguments: Bytes, at time: Int64, to state: inout GroupState,
+        isFirst: (Bytes) throws -> Bool
+    ) throws {
+        var reader = ByteReader(arguments)
+        state.time = max(state.time, time)
+        let calls = calls
+        for index in calls.indices {
+            let (value, call) = (try PackedValues.read(from: &reader), calls[index].aggregate)
+            if isCountedOutside(call),
+                try value.isNull
+                    || !isFirst(PackedValues.pack([.integer(Int64(index)), value], asKey: true))
+            {
+                continue
+            }
+            do throws(Failure) {
+                _ = try state.accumulators[index].add(
+                    value, to: storedForm(of: call), from: RecordOrigin())
+            } catch {
+                note(error, at: calls[index].argument.place)
+            }
+        }
+    }
+
+    package func merge(_ later: GroupState, into state: inout GroupState) {
+        state.time = max(state.time, later.time)
+        for (index, call) in calls.enumerated() {
+            do throws(Failure) {
+                try state.accumulators[index].merge(later.accumulators[index], as: call.aggregate)
+            } catch {
+                note(error, at: call.argument.place)
+            }
+        }
+    }
+
+    /// The group's row, or its deletion if it had one and should have none; nil if there is neither.
+    ///
+    /// - Parameter isGone: for a session that has become part of another.
+    package func result(
+        of state: inout GroupState, key: Bytes, window: ClosedRange<Int64>?, isGone: Bool = false
+    ) throws
+        -> StreamResult?
+    {
+        var row = try PackedValues.unpack(key)
+        guard row.count == plan.grouping?.keys.count else { throw PackedValues.damage }
+        row.append(window.map { .integer($0.lowerBound) } ?? .null)
+        row.append(window.map { .integer($0.upperBound) } ?? .null)
+        let calls = calls
+        for index in calls.indices {
+            row.append(state.accumulators[index].result(of: storedForm(of: calls[index].aggregate)))
+        }
+        let isShown = !isGone && holds(plan.grouping?.having, row)
+        guard exchange(&state.isShown, with: isShown) || isShown else { return nil }
+        var result = try result(of: row, isDeletion: !isShown)
+        (result.window, result.time) = (window, state.time)
+        return result
+    }
+}

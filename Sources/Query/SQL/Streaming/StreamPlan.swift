@@ -1,0 +1,230 @@
+package import ApusPrimitives
+
+/// What the handlers of a query's stream job compute. Performs no I/O, and keeps no state.
+///
+/// A row is the rows of the sources that have been joined so far, one after another.
+///
+/// It is safe to send. Compiled expressions have caches, but a plan serves one job, and each expression is evaluated by
+/// only one of its stages.
+package final class StreamPlan: @unchecked Sendable {
+    package struct Join: Sendable, Equatable {
+        package let isLeft: Bool
+        /// In milliseconds. nil for a table.
+        package let within: Int64?
+        package let grace: Int64
+    }
+
+    /// In milliseconds.
+    package struct Window: Sendable, Equatable {
+        package let size: Int64
+        /// nil for sessions.
+        package let advance: Int64?
+        package let grace: Int64
+        package let emitsFinal: Bool
+    }
+
+    /// What the values of one row may take in memory.
+    private static let mostRowBytes = 64 << 20
+
+    package let sources: [SourceCoder]
+    package let joins: [Join]
+    package let window: Window?
+    /// nil for a push query.
+    package let sink: SourceCoder?
+    /// Whether each result has the key of its record.
+    package let keepsKeys: Bool
+    package let limit: Int
+    let plan: Plan
+    let outputs: [Clause]
+    /// The expressions whose values are in its state.
+    private let stored: [[Expression]]
+    private let failures: ExpressionFailures
+
+    init(
+        _ binder: Binder, sink: DeclaredSource?, _ surroundings: Surroundings,
+        _ failures: ExpressionFailures = ExpressionFailures()
+    )
+        throws(SQLError)
+    {
+        let select = binder.written
+        (plan, self.failures) = (try binder.plan(surroundings), failures)
+        plan.partFailures.note = failures.add
+        (sources, limit) = (plan.sources.compactMap(\.coder), plan.limit)
+        self.sink = try sink.map { sink throws(SQLError) in try SourceCoder(sink, at: select.place)
+        }
+        joins = select.joins.map {
+            Join(isLeft: $0.isLeft, within: $0.within, grace: $0.grace ?? millisecondsInDay)
+        }
+        window = select.window.map {
+            Window(
+                size: $0.size, advance: $0.advance,
+                grace: $0.grace ?? (select.emitsFinal ? 0 : millisecondsInDay),
+                emitsFinal: select.emitsFinal)
+        }
+        keepsKeys = joins.isEmpty && !select.isGrouped && select.partitioning.isEmpty
+        outputs = plan.outputs.compactMap {
+            if case .column(_, let clause) = $0 { clause } else { nil }
+        }
+        stored = [
+            binder.joinKeys.flatMap { [$0.probe.expression, $0.key.expression] },
+            binder.groups.map(\.expression),
+            plan.grouping?.calls.map(\.written) ?? [],
+        ]
+    }
+
+    package convenience init(
+        _ query: PersistentQuery, in world: World,
+        counting failures: ExpressionFailures = ExpressionFailures()
+    )
+        throws(SQLError)
+    {
+        guard query.planVersion == PersistentQuery.planVersion,
+            let select = try SQLStatement.parse(query.text).first?.persistentSelect,
+            select.sources.count == query.sources.count, !query.sources.isEmpty
+        else {
+            throw SQLError(
+                "a later release has created \(query.id); upgrade this program", at: TextPlace(),
+                .unsupported)
+        }
+        let binder = try Binder(select, sources: query.sources, isStreaming: true)
+        try binder.requireStreamable()
+        try binder.convert(binder.arrangeColumns(), to: query.sink)
+        try self.init(binder, sink: query.sink, Surroundings(world), failures)
+    }
+
+    package var isGrouped: Bool { plan.grouping != nil }
+    package var hasState: Bool { isGrouped || !joins.isEmpty }
+    package var columnNames: [String] { plan.columnNames }
+
+    /// What keeps it from going on with the other's state and positions; nil if nothing does.
+    func difference(from old: StreamPlan) -> String? {
+        func same(_ part: Int) -> Bool {
+            stored[part].elementsEqual(old.stored[part]) { $0.matches($1) }
+        }
+        let differences: KeyValuePairs = [
+            "its sources": !sources.elementsEqual(old.sources) { $0.source.extends($1.source) },
+            "the columns of its joined sources": !joins.isEmpty
+                && sources.map(\.width) != old.sources.map(\.width),
+            "its joins": joins != old.joins || !same(0), "its window": window != old.window,
+            "its GROUP BY": !same(1), "its aggregates": !same(2),
+        ]
+        return differences.first(where: \.value)?.key
+    }
+
+    // MARK: Rows
+
+    /// Appends the clauses' values. One that fails is null.
+    func evaluate(_ clauses: some Sequence<Clause>, _ row: Row, into values: inout [SQLValue])
+        throws(Failure)
+    {
+        var bytes = 0
+        values.reserveCapacity(values.count + clauses.underestimatedCount)
+        for clause in clauses {
+            let value = value(clause, row)
+            bytes += value.weight
+            if bytes > Self.mostRowBytes {
+                throw Failure("a row has more than \(Self.mostRowBytes >> 20) MiB")
+            }
+            values.append(value)
+        }
+    }
+
+    func value(_ clause: Clause, _ row: Row) -> SQLValue {
+        do throws(Failure) { return try clause.evaluate(row) } catch {
+            note(error, at: clause.place)
+            return .null
+        }
+    }
+
+    func note(_ failure: Failure, at place: TextPlace) { failures.add(failure, at: place) }
+
+    func holds(_ condition: Clause?, _ row: Row) -> Bool {
+        condition.map { value($0, row).boolean == true } ?? true
+    }
+
+    /// The key by which a row looks for its partners; nil if the row can have no result.
+    package func probe(of row: [SQLValue], in join: Int) -> Bytes? {
+        let key = value(plan.joins[join].probes[0], row)
+        return key.isNull && !joins[join].isLeft
+            ? nil : PackedValues.pack(CollectionOfOne(key), asKey: true)
+    }
+
+    /// The key of a row of the join's own source; nil if it is null.
+    package func key(of own: [SQLValue], in join: Int) -> Bytes? {
+        let key = value(
+            plan.joins[join].keys[0], repeatElement(.null, count: width(through: join)) + own)
+        return key.isNull ? nil : PackedValues.pack(CollectionOfOne(key), asKey: true)
+    }
+
+    package func row(joining left: Bytes, _ right: Bytes?, in join: Int) throws(DecodeError)
+        -> [SQLValue]
+    {
+        let partner =
+            try right.map(PackedValues.unpack)
+            ?? Row(repeating: .null, count: sources[join + 1].width)
+        let row = try PackedValues.unpack(left) + partner
+        guard row.count == width(through: join + 1) else { throw PackedValues.damage }
+        return row
+    }
+
+    private func width(through source: Int) -> Int {
+        sources[...source].reduce(0) { $0 + $1.width }
+    }
+
+    /// Gives the results of a row in a query without groups.
+    package func results(of row: [SQLValue], hasValue: Bool, _ emit: (StreamResult) throws -> Void)
+        throws
+    {
+        let isTable = sources[0].source.isTable
+        guard hasValue, holds(plan.filter, row) else {
+            if isTable || plan.filter == nil && plan.explosions.isEmpty {
+                try emit(result(of: row, isDeletion: true))
+            }
+            return
+        }
+        if plan.explosions.isEmpty { return try emit(result(of: row)) }
+        var values: [SQLValue] = []
+        try evaluate(plan.explosions.map(\.array), row, into: &values)
+        var row = row + values
+        try plan.explode(values.map { (try? $0.elements()) ?? [] }, in: &row) {
+            try emit(result(of: $0))
+        }
+    }
+
+    func result(of row: Row, isDeletion: Bool = false) throws(Failure) -> StreamResult {
+        var result = StreamResult(isDeletion: isDeletion)
+        try evaluate(
+            outputs.prefix(isDeletion ? sink?.keyCount ?? 0 : .max), row, into: &result.columns)
+        return result
+    }
+}
+
+/// A row of a streaming query's result.
+package struct StreamResult {
+    /// The keys come first. A deletion has only those.
+    package var columns: [SQLValue] = []
+    package let isDeletion: Bool
+    /// From WINDOWSTART to WINDOWEND.
+    package var window: ClosedRange<Int64>?
+    /// nil for that of the record.
+    package var time: Int64?
+}
+
+/// Counts the expressions that have failed in a query. Callable from any thread.
+package final class ExpressionFailures: Sendable {
+    private let state = Guarded<(count: Int, last: (TextPlace, Failure)?)>((0, nil))
+
+    package init() {}
+
+    package var summary: (count: Int, last: String?) {
+        state.withLock { state in (state.count, state.last.map { "\($0): \($1)" }) }
+    }
+
+    fileprivate func add(_ failure: Failure, at place: TextPlace) {
+        state.withLock { $0 = ($0.count + 1, (place, failure)) }
+    }
+}
+
+extension Surroundings {
+    init(_ world: World) { self.init(files: world.files) { world.clock.wall().rawValue } }
+}
