@@ -25,6 +25,7 @@ enum CommandLineTool {
         Subject(
             "EventLog and stream jobs",
             [EventLayerScenario(), WindowedCountScenario(), JoinScenario()]),
+        Subject("SQL", [SQLScenario()]),
         Subject("Metadata and balancing", [MetadataScaleScenario(), BalancePlanScenario()]),
         Subject(
             "Growth", [ConnectionGrowthScenario(), PartitionGrowthScenario(), OldDataScenario()]),

@@ -34,8 +34,8 @@ struct JobBench: Sendable {
         "-XX:+UseSerialGC", "-Xmx128m", "-XX:-UseDynamicNumberOfCompilerThreads",
     ]
 
-    private let servers: String
-    private let path: String
+    let servers: String
+    let path: String
 
     static func with(
         _ bench: Workbench, _ body: (JobBench) throws(BenchmarkFailed) -> [Figure]
@@ -48,16 +48,18 @@ struct JobBench: Sendable {
         }
     }
 
-    /// Creates a topic with `count` records whose value is 1. `record` gives the key and the time of each.
+    /// Creates a topic with `count` records. `record` gives the key and the time of each.
     func fill(
-        _ name: String, count: Int, _ record: @escaping @Sendable (Int) -> (String, Int64)
+        _ name: String, count: Int, value: @escaping @Sendable (Int) -> String = { _ in "1" },
+        _ record: @escaping @Sendable (Int) -> (String, Int64)
     ) throws(BenchmarkFailed) {
         try create(name)
         try blocking {
             try await withKafka(servers) { kafka in
                 let topic = KafkaTopic<String, String>(name, key: .utf8, value: .utf8)
-                for (key, time) in (0..<count).lazy.map(record) {
-                    try await kafka.enqueue("1", key: key, to: topic, timestamp: time)
+                for number in 0..<count {
+                    let (key, time) = record(number)
+                    try await kafka.enqueue(value(number), key: key, to: topic, timestamp: time)
                 }
             }
         }
@@ -118,7 +120,7 @@ struct JobBench: Sendable {
     }
 
     /// Returns the first line that the command prints.
-    private func run(_ command: [String], _ name: String) throws(BenchmarkFailed) -> String {
+    func run(_ command: [String], _ name: String) throws(BenchmarkFailed) -> String {
         let child = try ChildProcess(
             command[0], Array(command.dropFirst()), errors: "\(path)/\(name).log")
         guard child.wait() == 0 else {
@@ -127,7 +129,7 @@ struct JobBench: Sendable {
         return child.readLine() ?? ""
     }
 
-    private func create(_ name: String) throws(BenchmarkFailed) {
+    func create(_ name: String) throws(BenchmarkFailed) {
         try blocking {
             try await withKafka(servers) {
                 try await $0.log.ensure(
@@ -136,8 +138,8 @@ struct JobBench: Sendable {
         }
     }
 
-    private func check(_ output: String, of work: Work) throws(BenchmarkFailed) {
-        let values = try blocking {
+    func countsByValue(of output: String) throws(BenchmarkFailed) -> [String: Int] {
+        try blocking {
             try await withKafka(servers) { kafka in
                 // Waits for markers that follow the last commit.
                 let ends = try await kafka.admin.offsets(of: output, at: .latest)
@@ -148,6 +150,10 @@ struct JobBench: Sendable {
                 }
             }
         }
+    }
+
+    private func check(_ output: String, of work: Work) throws(BenchmarkFailed) {
+        let values = try countsByValue(of: output)
         let expected = ["\(work.value)": work.results]
         guard values == expected else {
             throw BenchmarkFailed(

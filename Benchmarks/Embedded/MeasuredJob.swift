@@ -1,6 +1,6 @@
 internal import ApusEventsClient
 
-/// A stream job that is measured in a process of its own. `StreamsJobs.java` has the same jobs.
+/// A stream job that is measured in a process of its own. `StreamsJobs.java` has the first three too.
 enum MeasuredJob: String {
     /// A count by key and minute.
     case count
@@ -9,6 +9,8 @@ enum MeasuredJob: String {
     /// The sum of two records with the same key, at most 10 seconds apart. The second input's name ends
     /// with `-right`.
     case join
+    /// See `OrderTotals`.
+    case totals
 
     static let command = "run-job"
 
@@ -52,6 +54,8 @@ enum MeasuredJob: String {
         case .rekeyedCount:
             let rekeyed = job.rekey("new", input, key: .utf8) { key, _ in "new-" + key }
             count(rekeyed, to: output, in: &job)
+        case .totals:
+            OrderTotals.declare(from: input, to: output, in: &job)
         case .join:
             job.join(
                 "pairs", input, Self.topic(input.name + "-right"), within: .seconds(10),

@@ -137,8 +137,8 @@ func statusField(_ key: String, in path: String) -> Double {
 }
 
 /// The start of a file that has no size of its own, as those of `/proc`.
-func readStatusFile(_ path: String) -> String? {
-    let storage = ByteStorage(capacity: 16 << 10)
+func readStatusFile(_ path: String, capacity: Int = 16 << 10) -> String? {
+    let storage = ByteStorage(capacity: capacity)
     do throws(FileError) {
         let file = try PosixFileSystem().open(path, .read)
         let count = unsafe try file.read(into: storage.unsafeMutable, at: 0)

@@ -22,10 +22,12 @@ struct Workbench: Sendable {
         return String(decoding: bytes, as: UTF8.self)
     }()
 
-    var broker: String {
-        if let brokerPath { return brokerPath }
+    var broker: String { brokerPath ?? Self.sibling("brokerd") }
+
+    /// The path of a program beside this one.
+    static func sibling(_ name: String) -> String {
         let folder = Self.executable.lastIndex(of: "/").map { Self.executable[..<$0] }
-        return (folder ?? ".") + "/brokerd"
+        return (folder ?? ".") + "/" + name
     }
 
     func scaled(_ amount: Int) -> Int { max(1, Int(Double(amount) * scale)) }
