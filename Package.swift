@@ -307,7 +307,7 @@ let testTargets: [Target] = [
         ["BrokerHarness", "EventsClient", "Gateway", "SchemaFoundation", "apus"]),
     tests("Registry/GatewayHTTPTests", ["BrokerHarness", "Gateway"]),
     tests("Registry/GatewayTests", ["BrokerHarness", "Gateway"]),
-    tests("Events/EventsTests", ["EventsNode", "LogShapes"]),
+    tests("Events/EventsTests", ["EventsNode", "EventsSQL", "LogShapes"]),
     tests("Query/SQLTests", ["EventsSQL"]),
     tests("ApusTests", ["BrokerHarness", "LogShapes", "apus"]),
     tests(

@@ -76,10 +76,12 @@ struct TidyTests {
     func concurrency() {
         let below = written.filter { file in
             !["Client", "apus", "LogCore"].contains(file.module) && !file.module.hasPrefix("Events")
-                && !["SchemaClient", "Administration", "ClusterBackup"].contains(file.module)
+                && !["SchemaClient", "SchemaSQL", "Administration", "ClusterBackup"].contains(
+                    file.module)
                 && file.path != "Sources/Base/Codecs/CodecPreparation.swift"
                 && file.path != "Sources/Base/Codecs/CodecError.swift"
                 && file.path != "Sources/Query/SQL/Running/SQLSession.swift"
+                && file.path != "Sources/Query/SQL/Formats/SQLSchemas.swift"
                 // The gateway is a program on the client's API.
                 && (file.module != "Gateway" || file.components.contains("Machine"))
                 && !file.components.contains("Embedded")

@@ -70,8 +70,11 @@ import Testing
                 "id may differ within a group"
             ),
             ("SELECT FORMAT_TIMESTAMP(0, 'yyyy', '../zoneinfo/UTC')", "names no time zone"),
-            ("CREATE STREAM s (a INT)", "CREATE is not supported"),
-            ("SELECT * FROM t WINDOW SESSION (5 SECONDS)", "a SESSION window is not supported"),
+            ("CREATE STREAM s (a INT)", "query only reads"),
+            (
+                "SELECT * FROM t WINDOW SESSION (5 SECONDS)",
+                "a SESSION window without EMIT is not supported"
+            ),
             ("SELECT " + String(repeating: "ABS(", count: 5000), "at most 32 deep"),
             ("SELECT 1" + String(repeating: "+1", count: 5000), "at most 100 levels"),
         ])

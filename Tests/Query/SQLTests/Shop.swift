@@ -36,3 +36,55 @@ struct Shop {
         }
     }
 }
+
+extension Shop {
+    /// Has the streams `o` and `p` and the table `c`, each of a key `k` and the values `g` and `n`.
+    static func declared() async throws -> Shop {
+        let shop = try Shop()
+        for (kind, name, key) in [
+            ("STREAM", "o", "KEY"), ("STREAM", "p", "KEY"), ("TABLE", "c", "PRIMARY KEY"),
+        ] {
+            try await shop.log.execute(
+                sql: "CREATE \(kind) \(name) (k STRING \(key), g STRING, n INT) "
+                    + "WITH (KAFKA_TOPIC = '\(name)', VALUE_FORMAT = 'DELIMITED', PARTITIONS = 1)")
+        }
+        return shop
+    }
+
+    /// Appends records such as `o 5 key value`, with their topics and times, and runs all queries after each.
+    func feed(_ records: String...) async throws {
+        for parts in records.map({ $0.split(separator: " ").map { $0 == "-" ? nil : String($0) } })
+        {
+            let topic = EventTopic<String?, String?>(parts[0]!, key: .utf8, value: .utf8)
+            try await log.append(parts[3], key: parts[2], to: topic, timestamp: Int64(parts[1]!))
+            try await log.run(sql: "", until: .end)
+        }
+    }
+
+    func records(_ name: String) async throws -> [LogRecord] {
+        let topic = EventTopic<RecordBytes?, RecordBytes?>(
+            name, key: .recordBytes, value: .recordBytes)
+        return try await log.read(topic, until: .end) {
+            try await $0.reduce(into: []) { $0.append($1.raw) }
+        }
+    }
+
+    /// Each record of a stream or a table, as a row.
+    func changes(_ name: String) async throws -> [String] {
+        var rows: [String] = []
+        let text =
+            "SET 'auto.offset.reset' = 'earliest'; SELECT * FROM \(name) EMIT CHANGES LIMIT \(try await records(name).count)"
+        try await log.query(text, onWarning: { _ in }) {
+            rows.append($0.values.map(\.description).joined(separator: ","))
+        }
+        return rows
+    }
+
+    /// The statements' messages and warnings, or their error.
+    @discardableResult func execute(_ text: String) async -> String {
+        do {
+            let result = try await log.execute(sql: text)
+            return (result.messages + result.warnings).joined(separator: "\n")
+        } catch { return "\(error)" }
+    }
+}

@@ -4,7 +4,7 @@ internal import ApusSQL
 
 /// Targets that run SQL. A statement or a record may be refused, but must not stop the process.
 enum SQLTargets {
-    static let all: [FuzzTarget] = [statements, records]
+    static let all: [FuzzTarget] = [statements, records] + SQLDefinitionTargets.all
 
     private static let values = [
         #"{"a":1,"b":"x\u00e9\n","c":[1,2.5e3,null],"d":{"e":true},"t":1700000000000}"#,

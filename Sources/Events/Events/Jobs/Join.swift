@@ -112,7 +112,11 @@ private struct JoinRules: Sendable {
         let (time, ownKey) = (context.timestamp, encode(key) ?? rawKey)
         context.samplePlacement(of: rawKey, encodedAs: ownKey, in: inputs[side])
         if try context.setAsideIfFromFuture(in: late) { return }
-        if time < timers.now - grace { return try context.setAside(in: late, by: timers) }
+        let isLenient = context.job.hasKafkasGrace
+        if time < timers.now - grace - (isLenient ? records.within : 0) {
+            try context.setAside(in: late, by: timers)
+            guard isLenient else { return }
+        }
         context.effects.advance(timers, to: time)
         var own = JoinRecords.Record(time: time, value: codecs.storableValue(of: record))
         let hasFormer = timers.upgradeTime.map { time <= $0 + records.within } ?? false

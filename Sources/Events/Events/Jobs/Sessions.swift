@@ -74,7 +74,8 @@ extension WindowRules {
         of rawKey: Bytes, _ timers: Timers, _ context: JobContext, _ change: WindowChange
     ) throws {
         let (time, gap) = (context.timestamp, shape.size)
-        if time < timers.now - grace { return try context.setAside(in: late, by: timers) }
+        let allowed = context.job.hasKafkasGrace ? grace + gap : grace
+        if time < timers.now - allowed { return try context.setAside(in: late, by: timers) }
         let stateKey = keys(.sessions, nil, rawKey)
         var sessions = try OpenSessions(try context.state().get(stateKey))
         let start = sessions.all.firstIndex { $0.last + gap >= time } ?? sessions.all.count

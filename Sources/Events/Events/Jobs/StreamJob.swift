@@ -87,6 +87,9 @@ public struct StreamJob: Sendable {
     package var timeReaders: [String: TimeReader] = [:]
     /// By topic: this stage skips the records before these offsets, for as long as the topic has this id.
     package var starts: [String: (topicID: String, offsets: [Int64])] = [:]
+    /// Whether sessions and joins count the grace from the end of a record's gap or span, as Kafka Streams does. Such a
+    /// record meets only what is still stored, and a left join gives even a late one a result.
+    package var hasKafkasGrace = false
     /// Its caches are so many times smaller than usual.
     package var memoryDivisor = 1
     var board = JobBoard()

@@ -19,8 +19,8 @@ extension CatalogLog {
         let (topic, partitions) = (
             query.sink.topic, try await backend.describe(query.sink.topic).partitions
         )
-        var builder = QueryJob(plan) { result, hasKey, context in
-            var key = hasKey || !plan.keepsKeys ? try sink.key(of: result.columns, encoders) : nil
+        var builder = QueryJob(plan) { result, context in
+            var key = result.hasKey ? try sink.key(of: result.columns, encoders) : nil
             var (partition, value, time): (Int?, Bytes?, Int64) = (
                 nil, nil, result.time ?? context.timestamp
             )
@@ -52,7 +52,7 @@ extension CatalogLog {
 
     /// The query's job without its output, to ask about its topics.
     private func outline(of query: PersistentQuery) throws -> StreamJob {
-        var builder = QueryJob(try StreamPlan(query, in: runtime.world)) { _, _, _ in }
+        var builder = QueryJob(try StreamPlan(query, in: runtime.world)) { _, _ in }
         builder.starts = query.starts
         return builder.job(named: query.job, deadLetters: query.deadLetters)
     }

@@ -41,7 +41,7 @@ struct PushQuery: Sendable {
         store = try LogStore.inMemory(
             capacity: min(options.memoryLimit, 1 << 50) + 4 << 20, options: settings)
         (scratch, inputs) = (store.log(in: runtime), plan.sources.indices.map { "source-\($0)" })
-        var builder = QueryJob(plan) { result, _, context in
+        var builder = QueryJob(plan) { result, context in
             if result.isDeletion { return }
             try context.append(
                 NewRecord(RecordBytes(PackedValues.pack(result.columns))), to: Self.rowsTopic)
@@ -196,7 +196,7 @@ struct PushQuery: Sendable {
                 job: Self.jobName, lateRecords: now.lateRecords, deadLetters: now.deadLetters)
             (status.failedExpressions, status.lastFailure) = failures.summary
             for sentence in status.warnings(
-                since: exchange(&seen, with: status), letters: "of the last, \(reason)")
+                since: exchange(&seen, with: status), letters: "the last reason is: \(reason)")
             {
                 try await receive(.warning("the query \(sentence)"))
             }

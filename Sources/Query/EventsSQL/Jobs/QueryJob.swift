@@ -9,8 +9,7 @@ internal import LogCore
 /// Each input of a join or of a grouping passes a re-key step, even if it has the right key already. So results do not
 /// depend on how producers encode or place their keys, nor on the topics' numbers of partitions.
 struct QueryJob: Sendable {
-    /// Gets a result, and whether its record had a key.
-    typealias Emit = @Sendable (StreamResult, _ hasKey: Bool, JobContext) throws -> Void
+    typealias Emit = @Sendable (StreamResult, JobContext) throws -> Void
     private typealias TakeRow =
         @Sendable ([SQLValue], (hasKey: Bool, hasValue: Bool), JobContext) throws -> Void
     private typealias Step = EventTopic<Bytes, Bytes>
@@ -39,8 +38,8 @@ struct QueryJob: Sendable {
         )
         guard plan.isGrouped else {
             addRows(joining: plan.joins.count, to: &job) { row, has, context in
-                try plan.results(of: row, hasValue: has.hasValue) {
-                    try emit($0, hasKey: has.hasKey, context)
+                try plan.results(of: row, hasKey: has.hasKey, hasValue: has.hasValue) {
+                    try emit($0, context)
                 }
             }
             return job
@@ -59,9 +58,9 @@ struct QueryJob: Sendable {
         return job
     }
 
-    private func emit(_ result: StreamResult?, hasKey: Bool = true, _ context: JobContext) throws {
+    private func emit(_ result: StreamResult?, _ context: JobContext) throws {
         guard let result else { return }
-        try write(result, hasKey, context)
+        try write(result, context)
         try Self.requireRoom(context)
     }
 
@@ -147,11 +146,15 @@ struct QueryJob: Sendable {
             }
         }
         let grace = Duration.milliseconds(join.grace)
+        job.hasKafkasGrace = true
         if join.isLeft {
             job.leftJoin(
                 "pairs", left, right, within: within, grace: grace, late: nil, joined: joined)
         } else {
-            job.join("pairs", left, right, within: within, grace: grace, late: nil, matched: joined)
+            // No result waits for the end, so each record is kept for all partners that are on time.
+            job.join(
+                "pairs", left, right, within: within, grace: grace + within, late: nil,
+                matched: joined)
         }
     }
 
@@ -178,6 +181,7 @@ struct QueryJob: Sendable {
         let shape =
             window.advance.map { WindowShape.hopping(size, every: .milliseconds($0)) }
             ?? .session(gap: size)
+        job.hasKafkasGrace = true
         /// A session ends with its last record.
         @Sendable func bounds(_ start: Int64, _ end: Int64) -> ClosedRange<Int64> {
             start...max(start, window.advance == nil ? end - 1 : end)

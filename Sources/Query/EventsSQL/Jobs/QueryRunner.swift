@@ -243,7 +243,7 @@ package final class QueryRunner: Sendable {
             let (status, before) = (slot.status, seen.first { $0.job == slot.query.job })
             for sentence in status.warnings(
                 since: before,
-                letters: "their reasons are in the headers of \(slot.query.deadLetters)")
+                letters: "the reasons are in the headers of \(slot.query.deadLetters)")
             {
                 warn("the query \(slot.query.id) \(sentence)")
             }
@@ -280,7 +280,8 @@ extension QueryStatus {
         }
         if hasGrown(\.lateRecords) {
             sentences.append(
-                "has left out \(lateRecords.counted("record")) that came after the grace period")
+                "has got \(lateRecords.counted("record")) after the grace period, too late for a window or a join"
+            )
         }
         if hasGrown(\.failedExpressions) {
             sentences.append(

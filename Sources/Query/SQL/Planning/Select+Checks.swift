@@ -27,7 +27,7 @@ extension Select {
     func requireNoJob() throws(SQLError) {
         if let feature = featureOfJobs {
             throw .unsupported(
-                "\(feature) on \(emitPlace == nil ? "records up to an end" : "a topic")",
+                "\(feature) \(emitPlace == nil ? "without EMIT" : "on a topic")",
                 at: emitPlace ?? window?.place ?? place,
                 "use EMIT on streams that CREATE STREAM has declared")
         }

@@ -31,13 +31,13 @@ package final class StreamPlan: @unchecked Sendable {
     package let window: Window?
     /// nil for a push query.
     package let sink: SourceCoder?
-    /// Whether each result has the key of its record.
-    package let keepsKeys: Bool
     package let limit: Int
     let plan: Plan
     let outputs: [Clause]
     /// The expressions whose values are in its state.
     private let stored: [[Expression]]
+    /// Whether each result has the key of its record, and whether PARTITION BY reads its value.
+    private let keepsKeys: Bool, keyNeedsValue: Bool
     private let failures: ExpressionFailures
 
     init(
@@ -62,6 +62,16 @@ package final class StreamPlan: @unchecked Sendable {
                 emitsFinal: select.emitsFinal)
         }
         keepsKeys = joins.isEmpty && !select.isGrouped && select.partitioning.isEmpty
+        keyNeedsValue = binder.partitioning.contains { term in
+            let column = term.expression.first { node in
+                if case .declared(_, let index, _) = node.kind {
+                    index >= binder.sources[0].keyCount
+                } else {
+                    false
+                }
+            }
+            return column != nil
+        }
         outputs = plan.outputs.compactMap {
             if case .column(_, let clause) = $0 { clause } else { nil }
         }
@@ -93,7 +103,6 @@ package final class StreamPlan: @unchecked Sendable {
     }
 
     package var isGrouped: Bool { plan.grouping != nil }
-    package var hasState: Bool { isGrouped || !joins.isEmpty }
     package var columnNames: [String] { plan.columnNames }
 
     /// What keeps it from going on with the other's state and positions; nil if nothing does.
@@ -172,9 +181,13 @@ package final class StreamPlan: @unchecked Sendable {
     }
 
     /// Gives the results of a row in a query without groups.
-    package func results(of row: [SQLValue], hasValue: Bool, _ emit: (StreamResult) throws -> Void)
-        throws
-    {
+    package func results(
+        of row: [SQLValue], hasKey: Bool, hasValue: Bool, _ take: (StreamResult) throws -> Void
+    ) throws {
+        func emit(_ result: consuming StreamResult) throws {
+            result.hasKey = keepsKeys ? hasKey : hasValue || !keyNeedsValue
+            try take(result)
+        }
         let isTable = sources[0].source.isTable
         guard hasValue, holds(plan.filter, row) else {
             if isTable || plan.filter == nil && plan.explosions.isEmpty {
@@ -204,6 +217,8 @@ package struct StreamResult {
     /// The keys come first. A deletion has only those.
     package var columns: [SQLValue] = []
     package let isDeletion: Bool
+    /// If not, its key is null as a whole.
+    package var hasKey = true
     /// From WINDOWSTART to WINDOWEND.
     package var window: ClosedRange<Int64>?
     /// nil for that of the record.
