@@ -13,3 +13,12 @@ let result = try await log.query(
     [.integer(least)])
 for row in result.rows { print(row["customer"], row["total"].integer ?? 0) }
 for warning in result.warnings { print(warning) }
+
+try await log.run(
+    sql: """
+        SET 'auto.offset.reset' = 'earliest';
+        CREATE STREAM sales (customer STRING, cents BIGINT)
+          WITH (KAFKA_TOPIC = 'sales', VALUE_FORMAT = 'JSON');
+        CREATE TABLE totals AS SELECT customer, SUM(cents) AS total FROM sales GROUP BY customer;
+        """, until: .end)
+print(try await log.query("SELECT total FROM totals WHERE customer = ?", ["ann"]).rows)
