@@ -1,5 +1,5 @@
 internal import ApusPrimitives
-internal import LogCore
+package import LogCore
 
 /// The store in which a process keeps its copies of a cluster's state, a topic for each partition. All
 /// of it can be read from the cluster again, so what is damaged is discarded.
@@ -7,7 +7,7 @@ internal import LogCore
 /// A copy holds only committed records, and a checkpoint that is written after them, so reading on from
 /// the checkpoint is right after any crash. Its *source* says what it is a copy of, and includes the
 /// topic's id. An empty source is that of a topic without an id.
-struct CopyStore: Sendable {
+package struct CopyStore: Sendable {
     /// How far a copy has the state topic.
     struct Checkpoint {
         fileprivate static let key = RecordBytes(StateKey.job(.checkpoint))
@@ -85,8 +85,31 @@ struct CopyStore: Sendable {
         }
     }
 
+    /// Uses a temporary directory if another reader has the one of this name.
+    package static func forReader(named name: String, of log: EventLog) async throws -> CopyStore {
+        do { return try await CopyStore(named: name, of: log) } catch let error as EventLogError
+            where error.kind == .fenced
+        {
+            var log = log
+            log.stateDirectory = nil
+            return try await CopyStore(named: name, of: log)
+        }
+    }
+
+    /// Runs work that blocks on the store's threads.
+    package func perform<Success: Sendable>(_ body: @escaping @Sendable () throws -> Success)
+        async throws -> Success
+    {
+        try await store.perform(body)
+    }
+
+    /// For a copy without a checkpoint, which lasts only as long as its process.
+    package func append(_ records: [NewRecord], to log: LogPartition) async throws {
+        try await write(records, nil, of: .empty, to: log)
+    }
+
     /// The partitions that have a copy.
-    var partitions: [Int] {
+    package var partitions: [Int] {
         store.topics().filter { $0.name.hasPrefix(Self.topicPrefix) }
             .compactMap { Int($0.name.dropFirst(Self.topicPrefix.count)) }
     }
@@ -104,7 +127,7 @@ struct CopyStore: Sendable {
     }
 
     /// Whether the topic still has every deletion that a copy lacks which was complete at this time.
-    func trusts(_ completeAt: Int64) -> Bool {
+    package func trusts(_ completeAt: Int64) -> Bool {
         completeAt > runtime.wallTime - Retention.trustedLag.wholeMilliseconds
     }
 
@@ -129,7 +152,7 @@ struct CopyStore: Sendable {
     }
 
     /// Replaces the partition's copy with an empty one. Blocks.
-    func begin(_ partition: Int) throws -> LogPartition {
+    package func begin(_ partition: Int) throws -> LogPartition {
         try discard(partition)
         var settings = TopicSettings.state
         // Nobody reads the copy in order, so nobody needs to see its deletions.
@@ -138,11 +161,11 @@ struct CopyStore: Sendable {
     }
 
     /// Blocks.
-    func discard(_ partition: Int) throws {
+    package func discard(_ partition: Int) throws {
         do { try store.deleteTopic(Self.topic(of: partition)) } catch LogStoreError.unknownTopic {}
     }
 
-    func close() async {
+    package func close() async {
         // What an unclean close loses is read again from the cluster.
         try? await store.close()
         guard let temporary else { return }

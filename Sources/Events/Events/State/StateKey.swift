@@ -1,4 +1,4 @@
-internal import ApusPrimitives
+package import ApusPrimitives
 
 /// The keys of a job's state topic: a state's name, a zero, a `Kind`, a number if the kind has one,
 /// and the program's key. Numbers are big-endian, of 8 bytes. Stored states depend on this layout.
@@ -108,7 +108,7 @@ extension Bytes {
     }
 
     /// Numbers of 8 bytes, and then `rest`.
-    init(numbers: Int64..., rest: Bytes = .empty) {
+    package init(numbers: Int64..., rest: Bytes = .empty) {
         var writer = ByteWriter(capacity: 8 * numbers.count + rest.count)
         for number in numbers { writer.write(number) }
         writer.write(raw: rest)

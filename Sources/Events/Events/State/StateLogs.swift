@@ -1,5 +1,5 @@
 internal import ApusPrimitives
-internal import LogCore
+package import LogCore
 
 /// The local logs from which a job reads its state.
 ///
@@ -150,10 +150,10 @@ struct StateLogs: Sendable {
 
 /// The last record of the state topic that a copy has. A cluster that has lost records, as after an
 /// unclean election, has another at that offset. One that compaction has removed costs a new copy.
-struct LastCopied: Equatable {
+package struct LastCopied: Equatable, Sendable {
     private static let key = RecordBytes(StateKey.job(.lastCopied))
 
-    let offset: Int64
+    package let offset: Int64
     private let checksum: UInt32
 
     init(_ record: NewRecord, at offset: Int64) {
@@ -162,7 +162,7 @@ struct LastCopied: Equatable {
         checksum = parts.reduce(0) { CRC32C.checksum($1 ?? .empty, continuing: $0) }
     }
 
-    init(_ record: LogRecord) {
+    package init(_ record: LogRecord) {
         self.init(
             NewRecord(record.value, key: record.key, timestamp: record.timestamp), at: record.offset
         )

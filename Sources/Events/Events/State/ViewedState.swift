@@ -44,15 +44,7 @@ final class ViewedState: Sendable {
         }
         // No job has this character in its name, and a state's name may not fit a directory.
         let name = "\(stage)@\(String(CRC32C.checksum(prefix), radix: 16))"
-        var opened: CopyStore
-        do { opened = try await CopyStore(named: name, of: log) } catch let error as EventLogError
-            where error.kind == .fenced
-        {
-            // Another view of this state has the directory.
-            var log = log
-            log.stateDirectory = nil
-            opened = try await CopyStore(named: name, of: log)
-        }
+        let opened = try await CopyStore.forReader(named: name, of: log)
         (store, copies) = (opened.store, opened)
     }
 

@@ -1,3 +1,5 @@
+package import ApusPrimitives
+
 /// A compiled expression, and where it was written.
 struct Clause {
     let evaluate: Evaluate
@@ -22,6 +24,12 @@ package struct SQLScan: Sendable {
     package var needsValues = false
     /// Whether the records are wanted as they are stored, with their headers.
     package var isDeclared = false
+    /// The declared table, if the read ends. Only each key's newest row matters then.
+    package var table: SourceCoder?
+    /// No record of the table with another key is wanted. nil if the keys' bytes are not certain.
+    package var keys: [Bytes]?
+
+    package var isTable: Bool { table != nil }
 }
 
 /// Passes on the failures of parts of expressions, which become null while the rest is computed.

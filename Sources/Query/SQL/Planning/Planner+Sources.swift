@@ -88,6 +88,10 @@ extension Planner {
             if plan.sources.isEmpty, !source.isTable {
                 for condition in select.filter?.conjuncts ?? [] { try narrow(&scan, by: condition) }
             }
+            if source.isTable, !plan.follows, let coder {
+                scan.table = coder
+                if index == 0 { scan.keys = coder.keys(allowedBy: select.filter?.conjuncts ?? []) }
+            }
             if coder?.source.timeColumn != nil { scan.firstTime = nil }
             plan.sources.append(
                 Plan.Source(written: source, fields: fields, scan: scan, coder: coder))
