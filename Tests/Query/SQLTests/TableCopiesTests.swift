@@ -49,11 +49,14 @@ import Testing
         (settings.compaction.deletedKeyRetention, settings.compaction.dirtyRatio) = (.zero, 0)
         settings.segmentAge = .milliseconds(1)
         try topic.update(settings)
-        for _ in 0..<1000
-        where try topic.partition(0).read(from: .earliest).contains(where: { $0.value == nil }) {
+        for _ in 0..<1000 {
+            if try topic.partition(0).read(from: .earliest).allSatisfy({ $0.value != nil }) {
+                return
+            }
             try write(["f 9"])
             try store.runHousekeeping()
         }
+        Issue.record("compaction has kept a tombstone")
     }
 
     /// Expects the rows that the topic gives. Returns how many records the query has read.
@@ -126,6 +129,10 @@ import Testing
         #expect(try await pull("t WHERE k = 'a'", copies) == 25)
         #expect(copies.bytes == 0)
         await copies.close()
+
+        let small = TableCopies(store.log, limit: (100, "limit"))
+        #expect(try await pull("u WHERE k = 'a'", small) == 5)
+        await small.close()
 
         var log = store.log
         log.stateDirectory = "/dev/null/state"

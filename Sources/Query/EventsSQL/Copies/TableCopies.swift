@@ -8,6 +8,7 @@ package import ApusSQL
 /// table for which there is no room is read from its topic.
 ///
 /// Bound: `mostCopies` beside those in use, whose segments pass the limit by one fetch each at most.
+/// The files of a deleted copy stay for up to two minutes. While they pass the limit too, no copy begins.
 package final class TableCopies: SQLTopics, Sendable {
     private struct Held {
         let copy: TableCopy
@@ -25,6 +26,10 @@ package final class TableCopies: SQLTopics, Sendable {
         var nextNumber = 0
         /// By topic: until when it gets no copy, in milliseconds since 1970.
         var pauses: [String: Int64] = [:]
+        /// The deleted copies whose files may still be there.
+        var leftovers: [(bytes: Int, until: Int64)] = []
+        /// A store stays offline after an I/O error, so it is opened again for the next copy.
+        var hasFailed = false
         var isClosed = false
 
         mutating func change(_ copy: TableCopy, _ body: (inout Held) -> Void) {
@@ -92,7 +97,9 @@ package final class TableCopies: SQLTopics, Sendable {
             return try await copy.caughtUp(in: openStore()) { size in
                 state.update { $0.change(copy) { $0.bytes = size } }
                 if size <= limit.bytes { await evict() }
-                if bytes > limit.bytes { throw CopyFailure.tooLarge }
+                guard bytes > limit.bytes else { return }
+                // An old copy has tombstones and expired rows that a new one may not get.
+                throw copy.wasComplete ? CopyFailure.outdated : .tooLarge
             }
         } catch let error as EventLogError
             where [.unknownTopic, .offsetOutOfRange].contains(error.kind)
@@ -104,12 +111,14 @@ package final class TableCopies: SQLTopics, Sendable {
     private func openStore() async throws -> CopyStore {
         let (open, isOpener) = try await state.wait { state -> (CopyStore?, Bool)? in
             if state.isOpening { return nil }
-            state.isOpening = state.store == nil && !state.isClosed
+            state.isOpening = (state.store == nil || state.hasFailed) && !state.isClosed
             return (state.store, state.isOpening)
         }
-        if let open { return open }
+        if let open, !isOpener { return open }
         guard isOpener else { throw CopyFailure.outdated }
         defer { state.update { $0.isOpening = false } }
+        state.update { ($0.store, $0.hasFailed) = (nil, false) }
+        _ = await log.backend.runtime.task { await open?.close() }.result
         // No job or view has a name that begins with this character.
         let store = try await CopiedRecords.onDisk {
             try await CopyStore.forReader(named: "@tables", of: log)
@@ -133,6 +142,8 @@ package final class TableCopies: SQLTopics, Sendable {
             }) {
                 held = state.held.remove(at: index)
             } else {
+                state.leftovers.removeAll { $0.until <= now }
+                if state.leftovers.reduce(0, { $0 + $1.bytes }) > limit.bytes { return nil }
                 held = Held(
                     copy: TableCopy(state.nextNumber, of: table, in: log, trustedLag: trustedLag))
                 state.nextNumber += 1
@@ -162,6 +173,10 @@ package final class TableCopies: SQLTopics, Sendable {
                 state.pauses[source.topic] = now + (held.bytes > limit.bytes ? 3_600_000 : 60_000)
                 return "the copies need more than \(limit.bytes) bytes; raise \(limit.setting)"
             case .disk(let error):
+                if (error as? EventLogError)?.kind != .tooLarge {
+                    state.hasFailed = true
+                    for index in state.held.indices { state.held[index].isRetired = true }
+                }
                 state.pauses[source.topic] = now + 60_000
                 return "its copy has failed: \(error)"
             }
@@ -174,6 +189,7 @@ package final class TableCopies: SQLTopics, Sendable {
 
     /// Of the copies that nobody reads, deletes the retired ones, and the least recently used beyond the limits.
     private func evict() async {
+        let now = log.backend.runtime.wallTime
         let (numbers, store) = state.update { state in
             var numbers: [Int] = []
             while true {
@@ -184,6 +200,7 @@ package final class TableCopies: SQLTopics, Sendable {
                     state.held.firstIndex { $0.readers == 0 && $0.isRetired }
                     ?? state.held.firstIndex { $0.readers == 0 && isFull }
                 guard let index else { return (numbers, state.store) }
+                state.leftovers.append((state.held[index].bytes, now + 120_000))
                 numbers.append(state.held.remove(at: index).copy.number)
             }
         }

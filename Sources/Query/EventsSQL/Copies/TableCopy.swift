@@ -27,6 +27,7 @@ final class TableCopy: Sendable {
 
     private struct State {
         var progress: Progress?
+        var wasComplete = false
         var isUpdating = false
         /// How many updates have begun.
         var begun = 0
@@ -45,6 +46,8 @@ final class TableCopy: Sendable {
         (self.number, self.table, self.log, self.trustedLag) = (number, table, log, trustedLag)
     }
 
+    var wasComplete: Bool { state.value.wasComplete }
+
     /// Returns when the copy has all that was committed before the call.
     ///
     /// - Parameter didGrow: gets its size in bytes after each write.
@@ -61,7 +64,7 @@ final class TableCopy: Sendable {
         defer { state.update { $0.isUpdating = false } }
         do {
             let contents = try await update(in: store, didGrow)
-            state.update { $0.last = ($0.begun, .success(contents)) }
+            state.update { ($0.last, $0.wasComplete) = (($0.begun, .success(contents)), true) }
             return contents
         } catch {
             if error is CopyFailure || !Task.isCancelled {
