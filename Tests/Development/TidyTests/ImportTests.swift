@@ -74,7 +74,7 @@ struct ImportTests {
             ("EventsClient", ["Server"]),
             ("EventsSQL", ["Client", "Networking"]),
             ("brokerd", ["SQL"]),
-            ("gatewayd", ["LogEngine", "Metadata"]),
+            ("gatewayd", ["Metadata", "Server"]),
             ("apus", ["Coordination", "Replication", "GroupsAndTransactions"]),
             ("Server", ["Client", "Daemon", "Arguments"]),
             ("EventsNode", ["Daemon", "Arguments"]),
