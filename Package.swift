@@ -231,8 +231,9 @@ let sources: [Target] = [
     module(
         "Registry/Gateway",
         [
-            "AccessControl", "Arguments", "Client", "HTTP", "JSONText", "Networking", "Primitives",
-            "RecordFormat", "SchemaClient", "Schemas", "Security", "WireProtocol",
+            "AccessControl", "Arguments", "Client", "Events", "EventsClient", "EventsSQL", "HTTP",
+            "JSONText", "LogCore", "Networking", "Primitives", "RecordFormat", "SQL",
+            "SchemaClient", "SchemaSQL", "Schemas", "Security", "WireProtocol",
         ]),
 
     program("brokerd", ["Daemon", "Primitives"]),

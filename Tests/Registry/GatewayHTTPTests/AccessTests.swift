@@ -20,7 +20,7 @@ import Testing
         func wall() -> Timestamp { PosixClock().wall() }
     }
 
-    private static let broker = [
+    static let broker = [
         "listeners=SASL_PLAINTEXT://127.0.0.1:0",
         "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,OAUTHBEARER",
         "sasl.oauthbearer.expected.audience=apus",
@@ -32,12 +32,12 @@ import Testing
         "listener.name.sasl_plaintext.plain.sasl.jaas.config=a.PlainLoginModule required "
             + #"username="gateway" password="g" user_gateway="g" user_ada="a:1" user_bob="b";"#,
     ]
-    private static let client = [
+    static let client = [
         "security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN",
         "sasl.username": "gateway",
         "sasl.password": "g",
     ]
-    private static let (ada, bob) = (Site.basic("ada", "a:1"), Site.basic("bob", "b"))
+    static let (ada, bob) = (Site.basic("ada", "a:1"), Site.basic("bob", "b"))
     private static let schema = #"{"schema":"\"int\""}"#
 
     /// A token for alice, signed with this algorithm.
@@ -47,7 +47,7 @@ import Testing
         return "Authorization: Bearer \(try #require(line?.split(separator: " ").last))"
     }
 
-    private func allow(
+    func allow(
         _ user: String, _ operations: [ACL.Operation], _ site: Site, topic: String = "t",
         isPrefix: Bool = false
     ) async throws {

@@ -43,14 +43,19 @@ struct OpenRequest: Sendable {
 
     func respond(_ response: HTTPResponse) { exchange.respond(finish(response)) }
 
-    /// Sends a response in pieces. If `body` throws, its error is the last piece.
-    func flow(
-        contentType: String, lastPiece: (RegistryError) -> Bytes, _ body: () async throws -> Void
-    ) async {
+    /// Sends the head of a response that comes in pieces.
+    func begin(contentType: String) {
         var response = HTTPResponse(.ok, contentType: contentType)
         // Otherwise nginx holds the pieces back.
         response.fields = ["X-Accel-Buffering: no"]
         exchange.begin(finish(response))
+    }
+
+    /// Sends a response in pieces. If `body` throws, its error is the last piece.
+    func flow(
+        contentType: String, lastPiece: (RegistryError) -> Bytes, _ body: () async throws -> Void
+    ) async {
+        begin(contentType: contentType)
         do { try await body() } catch {
             exchange.write(lastPiece(RegistryError(answering: error))) { _ in }
         }

@@ -9,7 +9,7 @@ internal import Synchronization
 
 /// Where a request came in, and from whom.
 struct Arrival: Sendable {
-    enum Part: String, Sendable, CaseIterable { case registry, records }
+    enum Part: String, Sendable, CaseIterable { case registry, records, sql }
 
     let part: Part
     let address: String
@@ -22,14 +22,14 @@ struct Caller: Sendable {
     let address: String
     /// Nil for a caller of the registry who has shown neither a password nor a token.
     let client: UserClient?
-    /// Nil if every subject is open to everybody.
-    let rights: (any SubjectRights)?
+    /// Nil if every subject and topic is open to everybody.
+    let rights: UserRights?
 }
 
 /// Decides who a caller is. Callable from any thread.
 ///
 /// Invariant: no caller gets the gateway's own principal. If the gateway logs in at the brokers, callers of the
-/// records' routes have to log in too, whatever `authentication.method` says.
+/// records' routes and of SQL have to log in too, whatever `authentication.method` says.
 final class Admission: Sendable {
     let logins: UserLogins
     /// Nil unless everybody has to log in.
@@ -51,15 +51,12 @@ final class Admission: Sendable {
         let needsLogin = settings.authentication == .login
         rights = needsLogin ? ClusterRights(own.cluster, policy: policy, log: world.log) : nil
         recordsNeedLogin = needsLogin || own.mechanism != nil
-        let names = ["keystore.location", "keystore.certificate.chain"]
-        let hasCertificate = (names + ["certificate.location", "certificate.pem"]).contains {
-            settings.kafkaProperties["ssl.\($0)"]?.isEmpty == false
-        }
-        anonymous = Mutex(recordsNeedLogin || hasCertificate ? nil : try logins.anonymousClient())
+        anonymous = Mutex(
+            recordsNeedLogin || settings.hasClientCertificate ? nil : try logins.anonymousClient())
     }
 
     func needsLogin(for part: Arrival.Part) -> Bool {
-        part == .records ? recordsNeedLogin : rights != nil
+        part == .registry ? rights != nil : recordsNeedLogin
     }
 
     /// The caller, if neither a wait nor an error stands in the way. Otherwise ask `admit`.
@@ -103,7 +100,7 @@ final class Admission: Sendable {
 
     private func callerWithoutCredential(_ arrival: Arrival) throws -> Caller {
         guard needsLogin(for: arrival.part) else {
-            let client = arrival.part == .records ? anonymous.withLock { $0 } : nil
+            let client = arrival.part == .registry ? nil : anonymous.withLock { $0 }
             return Caller(address: arrival.address, client: client, rights: nil)
         }
         guard arrival.part == .registry, let subject = arrival.certificate else {

@@ -90,7 +90,7 @@ final class ClusterRights: Sendable {
     }
 }
 
-/// What one user may do with subjects, each of which follows its `SubjectTopic`.
+/// What one user may do with topics, and with subjects, each of which follows its `SubjectTopic`.
 struct UserRights: SubjectRights {
     let principal: Principal
     let host: ClientHost
@@ -115,7 +115,11 @@ struct UserRights: SubjectRights {
         {
             topic = name
         }
-        return policy.allows(operation, of: principal, from: host, .topic(topic), by: rules)
+        return allows(operation, topic: topic)
+    }
+
+    func allows(_ operation: AccessOperation, topic: String) -> Bool {
+        policy.allows(operation, of: principal, from: host, .topic(topic), by: rules)
     }
 
     var allowsCluster: Bool {

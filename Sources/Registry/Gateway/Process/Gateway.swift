@@ -54,14 +54,19 @@ final class Gateway: Sendable {
         let watch = ClusterWatch(
             cluster: kafka.cluster, registry: registry, status: status, settings: settings,
             log: world.log)
+        let loadingParts = Guarded(server.sql == nil ? 1 : 2)
+        let loaded: @Sendable () -> Void = {
+            if loadingParts.withLock({ exchange(&$0, with: $0 - 1) }) == 1 { ready() }
+        }
         following = Task {
             await withTaskGroup(of: String?.self) { tasks in
                 tasks.addTask { await watch.run() }
                 if let registry {
-                    tasks.addTask { await registry.run(loaded: ready)?.description }
+                    tasks.addTask { await registry.run(loaded: loaded)?.description }
                 } else {
-                    ready()
+                    loaded()
                 }
+                if let sql = server.sql { tasks.addTask { await sql.run(started: loaded) } }
                 if let reason = await tasks.next() ?? nil { failed(reason) }
                 tasks.cancelAll()
             }
@@ -70,6 +75,7 @@ final class Gateway: Sendable {
 
     var registryURLs: [String] { Self.urls(settings.registry, server.registryEndpoints) }
     var recordsURLs: [String] { Self.urls(settings.records, server.recordsEndpoints) }
+    var sqlURLs: [String] { Self.urls(settings.sql.listeners, server.sqlEndpoints) }
 
     private static func urls(_ listeners: [GatewayListener], _ bound: [Endpoint]) -> [String] {
         zip(listeners, bound).map { "\($0.isEncrypted ? "https" : "http")://\($1)" }
@@ -82,8 +88,15 @@ final class Gateway: Sendable {
         network.shutdown(drainMilliseconds: Self.drainMilliseconds)
         status.include(nil)
         following.cancel()
-        wait { [following, kafka] in
+        wait { [following, kafka, server] in
+            // While the cluster is away, only closing their client ends the queries' last commits.
+            let impatience = Task {
+                try await Task.sleep(for: .seconds(5))
+                try await server.sql?.kafka.close()
+            }
             await following.value
+            impatience.cancel()
+            await server.sql?.close()
             try? await kafka.close()
         }
     }

@@ -56,7 +56,10 @@ package enum GatewayProcess {
             failure.withLock { $0 = reason }
             signals.raise()
         }
-        let parts = [("registry", gateway.registryURLs), ("records", gateway.recordsURLs)].filter {
+        let parts = [
+            ("registry", gateway.registryURLs), ("records", gateway.recordsURLs),
+            ("sql", gateway.sqlURLs),
+        ].filter {
             !$1.isEmpty
         }
         .map { (name: $0, urls: $1.joined(separator: ",")) }

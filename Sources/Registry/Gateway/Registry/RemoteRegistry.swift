@@ -5,7 +5,7 @@ internal import ApusSchemas
 /// The registry at `schema.registry.url`. It sees only the gateway's login, so the caller's rights
 /// are checked here.
 struct RemoteRegistry: RecordSchemas {
-    private let client: SchemaRegistry
+    let client: SchemaRegistry
     private let isReadOnly: Bool
 
     /// Connects when it is first used.
@@ -59,7 +59,7 @@ struct RemoteRegistry: RecordSchemas {
         return RegisteredSchema(id: id, subject: subject, version: version, schema: schema)
     }
 
-    private func require(_ action: SubjectAction, _ name: String, _ rights: (any SubjectRights)?)
+    func require(_ action: SubjectAction, _ name: String, _ rights: (any SubjectRights)?)
         async throws
     {
         let subject = Subject(name)

@@ -16,6 +16,9 @@ final class GatewayServer: Sendable {
 
     let registryEndpoints: [Endpoint]
     let recordsEndpoints: [Endpoint]
+    let sqlEndpoints: [Endpoint]
+    /// Nil if SQL is off. The server's owner runs it.
+    let sql: SQLInstance?
     private let listeners: [any Listener]
     private let serving: Serving
     private let tls: TLSContext?
@@ -29,6 +32,7 @@ final class GatewayServer: Sendable {
     ) throws {
         let wanted: [(part: Arrival.Part, listener: GatewayListener)] =
             settings.registry.map { (.registry, $0) } + settings.records.map { (.records, $0) }
+            + settings.sql.listeners.map { (.sql, $0) }
         let isEncrypted = wanted.contains { $0.listener.isEncrypted }
         let tlsSettings = isEncrypted ? try Self.tlsSettings(settings, world.files) : nil
         try Self.checkLogins(
@@ -52,12 +56,18 @@ final class GatewayServer: Sendable {
                 bound.append(
                     try network.bind(to: listener.endpoint, name: part.rawValue, options: options))
             }
+            let plain = zip(settings.registry, bound).first { !$0.0.isEncrypted }?.1.endpoint
+            sql =
+                settings.sql.isOn
+                ? try SQLInstance(settings, ownRegistry: plain, world: world) : nil
         } catch {
             for listener in bound { listener.close() }
             throw error
         }
         registryEndpoints = bound.prefix(settings.registry.count).map(\.endpoint)
-        recordsEndpoints = bound.suffix(settings.records.count).map(\.endpoint)
+        recordsEndpoints = bound.dropFirst(settings.registry.count).prefix(settings.records.count)
+            .map(\.endpoint)
+        sqlEndpoints = bound.suffix(settings.sql.listeners.count).map(\.endpoint)
         (listeners, self.serving, cluster) = (bound, serving, kafka.cluster)
 
         if let rights = serving.admission.rights { watchers.start { await rights.follow() } }
@@ -69,9 +79,14 @@ final class GatewayServer: Sendable {
                 certificates.reload(log: world.log) { try Self.tlsSettings(settings, world.files) }
             }
         }
+        status.watch(sql)
+        let sqlRoutes = sql.map {
+            SQLRoutes($0, settings, serving.admission, world) { status.isClusterReachable }
+        }
         for (listener, part) in zip(bound, wanted.map(\.part)) {
             let sources = SourceRules(settings, needsLogin: serving.admission.needsLogin(for: part))
-            let service = GatewayService(part: part, sources: sources, serving: serving)
+            let service = GatewayService(
+                part: part, sources: sources, serving: serving, sql: part == .sql ? sqlRoutes : nil)
             listener.accept { HTTPConnection($0, service: service, clock: serving.clock) }
         }
     }
@@ -135,12 +150,23 @@ final class GatewayServer: Sendable {
                     + "set security.protocol to SASL_SSL or SASL_PLAINTEXT, with the gateway's own login"
             )
         }
+        let (logsIn, followsRights) = (kafka.mechanism != nil, settings.authentication == .login)
+        if settings.sql.isOn, logsIn || followsRights || settings.hasClientCertificate,
+            !(logsIn && followsRights)
+        {
+            throw Misconfigured(
+                description:
+                    "persistent queries run as the gateway, so it has to check the rights of SQL's callers: "
+                    + "set authentication.method to BASIC, and name a SASL listener in bootstrap.servers"
+            )
+        }
         guard settings.authentication == nil else { return }
         // A gateway that logs in itself always asks the callers of the records' routes to log in. But
         // those routes also read and register schemas, and nobody would check the rights for that.
         let hasSchemas = !settings.registry.isEmpty || settings.recordsUseSchemas
         let open =
             settings.registry + (kafka.mechanism == nil || hasSchemas ? settings.records : [])
+            + settings.sql.listeners
         for endpoint in open.map(\.endpoint)
         where endpoint.host != "localhost" && !NumericAddress.isLoopback(endpoint.host) {
             let gap =
@@ -153,8 +179,10 @@ final class GatewayServer: Sendable {
     }
 
     var metrics: [GatewayMetric] {
-        let all = serving.meters.metrics(
-            logins: serving.admission.logins, streams: serving.streams.inUse)
+        let all =
+            serving.meters.metrics(
+                logins: serving.admission.logins, streams: serving.streams.inUse)
+            + (sql?.metrics ?? [])
         guard let end = tls?.certificateEnd else { return all }
         let expiry = GatewayMetric(
             name: "apus_gateway_certificate_expiry_timestamp_seconds",

@@ -4,7 +4,7 @@ internal import ApusJSONText
 internal import ApusNetworking
 internal import ApusPrimitives
 
-/// What the listeners of both parts share.
+/// What the listeners of all parts share.
 struct Serving: Sendable {
     let admission: Admission
     let status: StatusRoutes
@@ -40,6 +40,8 @@ struct GatewayService: HTTPService {
     let part: Arrival.Part
     let sources: SourceRules
     let serving: Serving
+    /// Nil on the listeners of the other parts.
+    let sql: SQLRoutes?
 
     func respond(
         to request: HTTPRequest, on connection: any Connection,
@@ -73,12 +75,16 @@ struct GatewayService: HTTPService {
 
     func takeOver(_ head: HTTPRequest) -> ((HTTPExchange) -> Void)? {
         let stream = part == .records ? serving.recordRoutes.stream(for: head) : nil
-        guard stream != nil || head.bodyLength ?? .max > Self.bodyLimit else { return nil }
+        let queries = SQLRoutes.isQuery(head) ? sql : nil
+        guard stream != nil || queries != nil || head.bodyLength ?? .max > Self.bodyLimit else {
+            return nil
+        }
         return { exchange in
             let (origin, early) = screen(head)
             let open = OpenRequest(exchange: exchange) { finish($0, for: origin) }
             if let early { return open.respond(early) }
             let arrival = arrival(of: head, on: exchange.connection)
+            if let queries { return serve(queries, open, arrival) }
             if let stream { serve(stream, open, arrival) } else { collect(open, arrival) }
         }
     }
@@ -148,6 +154,19 @@ struct GatewayService: HTTPService {
         if stream.endsWithPeer { open.exchange.whenPeerLeaves { task?.cancel() } }
     }
 
+    private func serve(_ routes: SQLRoutes, _ open: OpenRequest, _ arrival: Arrival) {
+        let task = start(in: serving.streamTasks, open.respond) {
+            try await routes.query(open, for: serving.admission.admit(open.head, arrival)) {
+                let memory = Allowance.Share(of: serving.bodies)
+                return (
+                    try await open.collect(
+                        limit: serving.bodyLimit, memory: memory, clock: serving.clock), memory
+                )
+            }
+        }
+        open.exchange.whenPeerLeaves { task?.cancel() }
+    }
+
     // MARK: The routes
 
     private static func isForConsole(_ request: HTTPRequest) -> Bool {
@@ -157,6 +176,7 @@ struct GatewayService: HTTPService {
     private func route(
         _ request: HTTPRequest, _ caller: Caller, _ complete: @escaping Completion
     ) async throws {
+        if let sql { return complete(try await sql.respond(to: request, for: caller)) }
         guard part == .registry, let registry = serving.registry,
             let routes = serving.registryRoutes
         else { return complete(try await serving.recordRoutes.respond(to: request, for: caller)) }
@@ -179,6 +199,7 @@ struct GatewayService: HTTPService {
     // MARK: After the routes
 
     private func response(for error: any Error) -> HTTPResponse {
+        if part == .sql { return SQLRefusal(error).response }
         let error = RegistryError(answering: error)
         return part == .registry
             ? error.response : HTTPResponse(error.json, status: error.httpStatus)

@@ -8,6 +8,7 @@ final class StatusRoutes: Sendable {
 
     private let cluster = Guarded(ClusterState.reachable)
     private let registry: Registry?
+    private let sql = Guarded<SQLInstance?>(nil)
     private let files: any FileSystem
     private let others = Guarded<(@Sendable () -> [GatewayMetric])?>(nil)
 
@@ -15,6 +16,11 @@ final class StatusRoutes: Sendable {
 
     /// Adds the metrics of a part that is created later. nil lets go of it.
     func include(_ metrics: (@Sendable () -> [GatewayMetric])?) { others.withLock { $0 = metrics } }
+
+    /// Makes health depend on the instance too.
+    func watch(_ instance: SQLInstance?) { sql.withLock { $0 = instance } }
+
+    var isClusterReachable: Bool { cluster.withLock { $0 } == .reachable }
 
     /// Returns whether the state has changed.
     @discardableResult func note(_ state: ClusterState) -> Bool {
@@ -36,6 +42,9 @@ final class StatusRoutes: Sendable {
     private var health: (HTTPStatus, String) {
         let state = cluster.withLock { $0 }
         if state == .replaced { return (.unavailable, "replaced") }
+        if state == .reachable, sql.withLock({ $0 })?.isWorking == false {
+            return (.unavailable, "sql")
+        }
         guard let registry else {
             return state == .reachable ? (.ok, "ok") : (.unavailable, "unreachable")
         }

@@ -11,11 +11,22 @@ enum ForeignSettings {
     static let remotePrefix = "schema.registry."
 
     /// The settings in the variables. Ours come last, and so count over the others.
-    static func properties(in variables: [String: String]) -> [Property] {
+    static func properties(in variables: [String: String], isContainer: Bool) -> [Property] {
+        let others = properties(in: variables, after: [recordsPrefix, registryPrefix])
+        let sql =
+            isContainer && others.isEmpty
+            ? properties(in: variables, after: [KSQLVariables.prefix]) : []
+        return KSQLVariables.translated(sql) + others
+            + properties(in: variables, after: [ownPrefix])
+    }
+
+    private static func properties(in variables: [String: String], after prefixes: [String])
+        -> [Property]
+    {
         let sorted = variables.filter { !ServiceLink.matches($0.key, $0.value) }.sorted {
             $0.key < $1.key
         }
-        return [recordsPrefix, registryPrefix, ownPrefix].flatMap { prefix in
+        return prefixes.flatMap { prefix in
             sorted.compactMap { name, value -> Property? in
                 // That one tells clients where the registry is.
                 guard name.hasPrefix(prefix), name != "SCHEMA_REGISTRY_URL" else { return nil }
@@ -45,6 +56,7 @@ enum ForeignSettings {
         switch key {
         case "bootstrap.servers", "client.id": return clientPrefix + key
         case "avro.compatibility.level": return "schema.compatibility.level"
+        case "sql.listener": return "sql.listeners"
         default: return key
         }
     }

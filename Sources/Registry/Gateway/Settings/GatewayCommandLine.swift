@@ -48,7 +48,7 @@ enum GatewayCommandLine {
                 problems.append("\(path) cannot be read: \(error)")
             }
         }
-        properties += ForeignSettings.properties(in: variables)
+        properties += ForeignSettings.properties(in: variables, isContainer: isContainer)
         for text in overrides {
             let key = text.prefix { $0 != "=" }
             guard !key.isEmpty, key.endIndex < text.endIndex else {
@@ -70,7 +70,7 @@ enum GatewayCommandLine {
             [("bootstrap.servers", "the cluster (127.0.0.1:9092)")]
             + GatewayKey.all.map { ($0.name, $0.help) }
             + [
-                ("schema.registry.url", "another registry, from which records get their schemas"),
+                ("schema.registry.url", "another registry, from which records and SQL get schemas"),
                 ("kafkastore.*", "a property of the Kafka client, such as security.protocol"),
                 ("ssl.*", "the key store and trust store of https listeners, by Kafka's names"),
             ]
@@ -83,6 +83,7 @@ enum GatewayCommandLine {
             Serves a schema registry and records over HTTP, for any Kafka cluster. Once it serves, a line
             that starts with "ready" goes to standard output; the log goes to standard error. SIGTERM
             stops it. The variables APUS_GATEWAY_*, SCHEMA_REGISTRY_* and KAFKA_REST_* are settings too.
+            With sql.listeners, or in a container with ksqlDB's KSQL_* variables, it serves SQL.
 
               gateway.properties     settings in Kafka's file syntax
               --override key=value   a setting that counts over the file and the variables

@@ -20,7 +20,7 @@ struct GatewayKey: Sendable {
         (self.name, self.help, self.read) = (name, help, read)
     }
 
-    static let all = serving + access + limits + registry
+    static let all = serving + access + limits + registry + sql
 
     private static let serving = [
         Self("listeners", "the registry's URLs; empty for none (http://127.0.0.1:8081)") {
@@ -131,6 +131,49 @@ struct GatewayKey: Sendable {
             $1.writeMilliseconds = Int64(try number($0, in: 200...1_200_000))
         },
     ]
+
+    private static let sql = [
+        Self("sql.listeners", "the URLs for ksqlDB's routes; SQL is off without one") {
+            $1.sql.listeners = try listeners($0)
+        },
+        Self("sql.catalog", "instances with the same one share their queries (_apus-sql)") {
+            $1.sql.catalog = try shortName($0)
+        },
+        Self("sql.instance", "a name that this process keeps across restarts") {
+            $1.sql.instance = $0.isEmpty ? nil : try shortName($0, limit: 100)
+        },
+        Self("sql.state.dir", "for copies of state and tables (a temporary directory)") {
+            $1.sql.stateDirectory = $0.isEmpty ? nil : $0
+        },
+        Self("sql.queries.file", "definitions that are applied at each start") {
+            $1.sql.queriesFile = $0.isEmpty ? nil : $0
+        },
+        Self("sql.auto.offset.reset", "where queries begin: earliest or latest (latest)") {
+            guard ["earliest", "latest"].contains($0.lowercased()) else {
+                throw Expected(text: "earliest or latest")
+            }
+            $1.sql.followsFromStart = $0.lowercased() == "earliest"
+        },
+        Self("sql.max.queries", "persistent queries in the catalog (32)") {
+            $1.sql.maximumQueries = try number($0, in: 0...1 << 16)
+        },
+        Self("sql.max.transient.queries", "push and pull queries at a time (64)") {
+            $1.sql.maximumTransientQueries = try number($0, in: 0...1 << 16)
+        },
+        Self("sql.query.memory.bytes", "memory for each of those (33554432)") {
+            $1.sql.queryMemoryBytes = try number($0, in: 1 << 20...1 << 40)
+        },
+        Self("sql.copies.bytes", "disk for the tables that pull queries read (10737418240)") {
+            $1.sql.copiesBytes = try number($0, in: 1 << 20...1 << 50)
+        },
+    ]
+
+    private static func shortName(_ text: String, limit: Int = 60) throws -> String {
+        guard text.allSatisfy(\.isLegalInTopic), (1...limit).contains(text.count) else {
+            throw Expected(text: "up to \(limit) letters, digits, dots, dashes and underscores")
+        }
+        return text
+    }
 
     private static func flag(_ text: String) throws -> Bool {
         guard let flag = ConfigurationText.boolean(text) else {

@@ -8,6 +8,28 @@ struct GatewayListener: Sendable, Equatable {
     var isEncrypted: Bool
 }
 
+/// The `sql.*` settings.
+struct SQLSettings: Sendable, Unprintable {
+    static let defaultCatalog = "_apus-sql"
+
+    var listeners: [GatewayListener] = []
+    var catalog = defaultCatalog
+    var maximumQueries = 32
+    var maximumTransientQueries = 64
+    var queryMemoryBytes = 32 << 20
+    var copiesBytes = 10 << 30
+    var stateDirectory: String?
+    var instance: String?
+    var followsFromStart = false
+    var queriesFile: String?
+    /// Whether callers may not send statements, as on a ksqlDB server that has a queries file.
+    var isHeadless = false
+    /// As `remoteRegistry`, but also if it names this gateway.
+    var registry: [String: String] = [:]
+
+    var isOn: Bool { !listeners.isEmpty }
+}
+
 /// The settings of a gateway, checked. `GatewayKey.all` has their names.
 ///
 /// It holds passwords, so it does not print.
@@ -25,6 +47,15 @@ struct GatewaySettings: Sendable, Unprintable {
     var kafka = KafkaSettings("127.0.0.1:9092")
     /// What `kafka` was read from, for the clients of users.
     var kafkaProperties = ["bootstrap.servers": "127.0.0.1:9092"]
+    /// Whether the gateway shows a certificate to the brokers.
+    var hasClientCertificate: Bool {
+        [
+            "keystore.location", "keystore.certificate.chain", "certificate.location",
+            "certificate.pem",
+        ].contains {
+            kafkaProperties["ssl.\($0)"]?.isEmpty == false
+        }
+    }
 
     // MARK: Serving
 
@@ -35,6 +66,7 @@ struct GatewaySettings: Sendable, Unprintable {
     var records = [
         GatewayListener(endpoint: Endpoint(host: "127.0.0.1", port: 8082), isEncrypted: false)
     ]
+    var sql = SQLSettings()
     /// Whether records may use schemas although the registry has no listener.
     var recordsUseSchemas = false
     /// `schema.registry.url` with its login and TLS, by the names of Confluent's serializers.

@@ -33,7 +33,8 @@ struct LoadedSettings {
             take(ConfigurationText.trim(property.value), of: key, property, given: given)
         }
         readClient(given)
-        if settings.registry.isEmpty, settings.records.isEmpty {
+        readSQL(given)
+        if settings.registry.isEmpty, settings.records.isEmpty, !settings.sql.isOn {
             problems.append(
                 "listeners and records.listeners are both empty: there is nothing to serve")
         }
@@ -43,6 +44,26 @@ struct LoadedSettings {
         }
         if isContainer, settings.authentication == nil { waiveLogin() }
         checkRemoteRegistry()
+    }
+
+    private mutating func readSQL(_ given: [String: Property]) {
+        guard settings.sql.isOn else {
+            if given["sql.listeners"] == nil,
+                let key = given.keys.filter({ $0.hasPrefix("sql.") }).min()
+            {
+                warnings.append("\(key) has no effect without sql.listeners")
+            }
+            return
+        }
+        settings.sql.registry = settings.remoteRegistry
+        if settings.isReadOnly, settings.remoteRegistry["schema.registry.url"]?.isEmpty == false {
+            problems.append("SQL registers schemas at schema.registry.url, which read.only forbids")
+        }
+        settings.sql.isHeadless =
+            settings.sql.queriesFile != nil
+            && given["sql.queries.file"]?.origin.hasPrefix(KSQLVariables.prefix) == true
+        // Otherwise schema.registry.url would start a registry that nothing uses.
+        if settings.records.isEmpty { settings.recordsUseSchemas = false }
     }
 
     /// A gateway that is itself the named registry needs no login or trust store to reach it.
@@ -81,6 +102,12 @@ struct LoadedSettings {
         let isProxy = origins.contains { $0.hasPrefix(ForeignSettings.recordsPrefix) }
         if isRegistry, !isProxy { settings.records = [] }
         if isProxy, !isRegistry { settings.registry = [] }
+        if origins.contains(where: { $0.hasPrefix(KSQLVariables.prefix) }) {
+            (settings.registry, settings.records) = ([], [])
+            settings.sql.listeners = [
+                GatewayListener(endpoint: Endpoint(host: "0.0.0.0", port: 8088), isEncrypted: false)
+            ]
+        }
     }
 
     /// If the brokers want no login, a gateway without one gives nobody more than they do.
@@ -159,7 +186,7 @@ struct LoadedSettings {
         let guards = ["read.only", "mode.mutability", "kafkastore.topic", "super.users"]
         let mustBeKnown =
             isOurs || isOfClient || ForeignSettings.isProtective(key)
-            || guards.contains(meant ?? "")
+            || guards.contains(meant ?? "") || KSQLVariables.isProtective(property)
         // The proxy's files pass these to Java's serializers, which have many more settings.
         let isOfSerializer = key.hasPrefix("client.") || key.hasPrefix("producer.")
         if mustBeKnown, !isOfSerializer {

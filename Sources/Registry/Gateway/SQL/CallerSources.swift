@@ -1,0 +1,97 @@
+internal import ApusClient
+internal import ApusEvents
+internal import ApusEventsClient
+internal import ApusEventsSQL
+internal import ApusPrimitives
+internal import ApusSQL
+internal import ApusSchemaSQL
+internal import LogCore
+
+/// The topics as one caller may read them: tables from the instance's copies, and the rest with the caller's client.
+struct CallerTopics: SQLTopics {
+    private static let batchRecords = 64
+
+    let kafka: Kafka
+    let rights: SQLRights
+    let copies: TableCopies
+    /// Called when a push query has its start, so that it will see every record that is written from then on.
+    var following: () -> Void = {}
+
+    nonisolated(nonsending) func names() async throws -> [String]? {
+        try await kafka.cluster.describe(topics: nil).topics.map(\.name)
+    }
+
+    nonisolated(nonsending) func read(_ scan: SQLScan, _ take: Take) async throws {
+        try rights.require(.read, [scan.topic])
+        // A query notices between two batches that it is stopped, and one row can be costly.
+        try await readBatches(scan) { records in
+            for start in stride(from: 0, to: max(records.count, 1), by: Self.batchRecords) {
+                guard try await take(Array(records[start...].prefix(Self.batchRecords))) else {
+                    return false
+                }
+            }
+            return true
+        }
+    }
+
+    private nonisolated(nonsending) func readBatches(_ scan: SQLScan, _ take: Take) async throws {
+        if scan.isTable { return try await copies.read(scan, take) }
+        guard scan.follows, scan.startsAtEnd else {
+            if scan.follows { following() }
+            return try await LogTopics(kafka.log).read(scan, take)
+        }
+        let ends = try await kafka.log.backend.offsets(of: scan.topic, at: .latest)
+        following()
+        try await kafka.log.readBatches(of: scan.topic, from: ends, until: .cancelled) { records in
+            try await take(records.map { SQLRecord($0, withHeaders: scan.isDeclared) })
+        }
+    }
+}
+
+/// The registry's subjects as one caller may use them.
+final class CallerSchemas: SQLSchemas {
+    let registry: RemoteRegistry
+    let rights: UserRights?
+    /// Whether the caller may read a schema, by its id.
+    private let readable = Guarded<[Int32: Bool]>([:])
+
+    init(registry: RemoteRegistry, rights: UserRights?) {
+        (self.registry, self.rights) = (registry, rights)
+    }
+
+    private var all: RegistrySchemas { RegistrySchemas(registry.client) }
+
+    func decode(_ bytes: Bytes, header: Bytes?, format: SQLFormat) throws -> SQLValue {
+        try all.decode(bytes, header: header, format: format)
+    }
+
+    func fields(ofSubject subject: String, format: SQLFormat, isKey: Bool) async throws
+        -> [SQLField]?
+    {
+        try await registry.require(.read, subject, rights)
+        return try await all.fields(ofSubject: subject, format: format, isKey: isKey)
+    }
+
+    func encoder(
+        for type: SQLType, subject: String, format: SQLFormat, isKey: Bool, keepsExisting: Bool
+    ) async throws -> SQLSchemaEncoder {
+        try await registry.require(.register, subject, rights)
+        return try await all.encoder(
+            for: type, subject: subject, format: format, isKey: isKey, keepsExisting: keepsExisting)
+    }
+
+    /// For PRINT: the decoded value, if its bytes begin with the id of a schema that the caller may read.
+    func decoded(_ value: SQLValue) async -> SQLValue? {
+        guard case .bytes(let bytes) = value, bytes.count > 5, bytes[0] == 0 else { return nil }
+        let id = bytes[1...4].reduce(Int32(0)) { $0 << 8 | Int32($1) }
+        // Binary numbers look like ids too.
+        if readable.withLock({ $0[id] == nil && $0.count < 1000 }) {
+            let schema = try? await registry.schema(id: id, subject: nil, rights: rights)
+            readable.withLock { $0[id] = schema != nil }
+        }
+        guard readable.withLock({ $0[id] }) == true else { return nil }
+        return [SQLFormat(.avro), SQLFormat(.protobuf)].compactMap {
+            try? decode(Bytes(bytes), header: nil, format: $0)
+        }.first
+    }
+}

@@ -1,0 +1,232 @@
+internal import ApusClient
+internal import ApusEventsSQL
+internal import ApusJSONText
+internal import ApusPrimitives
+internal import ApusSQL
+
+/// The objects with which ksqlDB responds to statements. They show only what the caller may describe.
+struct SQLEntities {
+    typealias Entity = (type: String, members: JSONMembers)
+
+    let catalog: SQLCatalog
+    let catalogLog: CatalogLog
+    /// The caller's.
+    let cluster: Cluster
+    let rights: SQLRights
+
+    // MARK: Commands
+
+    /// Nil for INSERT VALUES.
+    func entity(of decision: Decision, _ statement: SQLStatement) -> Entity? {
+        guard decision.rows.isEmpty else { return nil }
+        let (name, query) = (decision.subject?.name ?? "_", decision.entry?.query?.id)
+        let kind = decision.subject?.isTable == true ? "Table" : "Stream"
+        var (id, message) = (
+            "\(kind.lowercased())/`\(name)`/create",
+            query.map { "Created query with ID \($0)" } ?? "\(kind) created"
+        )
+        if statement.verb == "DROP" {
+            (id, message) = ("\(kind.lowercased())/\(name)/drop", decision.message)
+        } else if statement.verb == "TERMINATE" {
+            let ended = catalog.queries.first { [$0.job] == decision.entry?.endedJobs }
+            (id, message) = ("terminate/\(ended?.id ?? "ALL")/execute", "Query terminated.")
+        }
+        let members: JSONMembers = [
+            "commandId": .string(id),
+            "commandStatus": Self.success(
+                decision.entry == nil ? decision.message : message, query),
+            "commandSequenceNumber": .integer(decision.entry?.revision ?? catalog.revision - 1),
+        ]
+        return ("currentStatus", members)
+    }
+
+    /// A command is complete when it gets its response, so this only says whether its effect still holds.
+    func status(_ kind: String, _ written: String, _ action: String) -> JSONValue? {
+        let source = catalog.sources.first {
+            [$0.name, "`\($0.name)`"].contains(written) && kind == ($0.isTable ? "table" : "stream")
+                && rights.allows(.describe, $0.topic)
+        }
+        switch (kind, action, source) {
+        case (_, "create", let source?):
+            return Self.success(
+                "\(source.title) exists", catalog.writers(of: source).last(where: rights.shows)?.id)
+        case ("stream", "drop", nil), ("table", "drop", nil):
+            return Self.success("there is no such \(kind)", nil)
+        case ("terminate", "execute", _)
+        where !catalog.queries.contains { $0.id == written && rights.shows($0) }:
+            return Self.success("there is no such query", nil)
+        default: return nil
+        }
+    }
+
+    private static func success(_ message: String, _ query: String?) -> JSONValue {
+        ["status": "SUCCESS", "message": .string(message), "queryId": .optional(query)]
+    }
+
+    // MARK: Questions
+
+    func topics(_ names: Set<String>) async throws -> Entity {
+        let topics = try await cluster.describe(topics: nil).topics.filter {
+            names.contains($0.name)
+        }
+        let list = topics.sorted { $0.name < $1.name }.map { topic -> JSONValue in
+            [
+                "name": .string(topic.name),
+                "replicaInfo": .array(topic.partitions.map { .integer($0.replicas.count) }),
+            ]
+        }
+        return ("kafka_topics", ["topics": .array(list)])
+    }
+
+    func answer(_ question: CatalogQuestion) async throws -> Entity {
+        let (name, value): (String, JSONValue)
+        switch question {
+        case .sources(let sources, let areTables):
+            name = areTables ? "tables" : "streams"
+            value = .array(
+                sources.filter { rights.allows(.describe, $0.topic) }.map {
+                    Self.json($0, with: ["isWindowed": .bool($0.window != nil)])
+                })
+        case .queries(let queries):
+            (name, value) = ("queries", list(queries, try await catalogLog.reports()))
+        case .source(let source):
+            try rights.require(.describe, [source.topic])
+            (name, value) = ("sourceDescription", try await description(of: source))
+        case .query(let query):
+            try rights.require(.describe, ([query.sink] + query.sources).map(\.topic))
+            (name, value) = (
+                "queryDescription", description(of: query, try await catalogLog.reports())
+            )
+        }
+        return (name, [name: value])
+    }
+
+    private static func json(_ source: DeclaredSource, with more: JSONMembers) -> JSONValue {
+        var members: JSONMembers = [
+            "type": source.isTable ? "TABLE" : "STREAM", "name": .string(source.name),
+            "topic": .string(source.topic),
+            "keyFormat": .string(source.keyFormat.kind.rawValue),
+            "valueFormat": .string(source.valueFormat.kind.rawValue),
+        ]
+        for member in more { members[member.name] = member.value }
+        return .object(members)
+    }
+
+    private func description(of source: DeclaredSource) async throws -> JSONValue {
+        let (reports, writers) = (try await catalogLog.reports(), catalog.writers(of: source))
+        // A source can outlive its topic.
+        let partitions = (try? await TopicRoutes.describe(source.topic, cluster))?.partitions ?? []
+        let counts = writers.filter(rights.shows).map { query in
+            let status = QueryStatus(of: query, in: reports)
+            return
+                "\(query.id): \(status.deadLetters.counted("dead letter")) in \(query.deadLetters), "
+                + "\(status.lateRecords.counted("late record")), \(status.failedExpressions.counted("failed expression"))"
+        }
+        let showsText =
+            !source.isDerived || rights.user == nil
+            || writers.contains { !$0.isInsert && rights.shows($0) }
+        return Self.json(
+            source,
+            with: [
+                "windowType": .optional(source.window?.kind.rawValue),
+                "fields": Self.fields(of: source),
+                "readQueries": list(catalog.readers(of: source), reports),
+                "writeQueries": list(writers, reports),
+                "timestamp": .string(source.timeColumn ?? ""), "statistics": "",
+                "errorStats": .string(counts.joined(separator: "\n")), "extended": false,
+                "partitions": .integer(partitions.count),
+                "replication": .integer(partitions.first?.replicas.count ?? 0),
+                "statement": .string(showsText ? source.text + ";" : ""),
+                "queryOffsetSummaries": [],
+                "sourceConstraints": [], "clusterStatistics": [], "clusterErrorStats": [],
+            ])
+    }
+
+    private func list(_ queries: [PersistentQuery], _ reports: [InstanceReport]) -> JSONValue {
+        .array(
+            queries.filter(rights.shows).map { query in
+                let status = QueryStatus(of: query, in: reports)
+                return [
+                    "queryString": .string(query.text + ";"), "sinks": [.string(query.sink.name)],
+                    "sinkKafkaTopics": [.string(query.sink.topic)], "id": .string(query.id),
+                    "statusCount": [Self.state(status): .integer(status.instances)],
+                    "queryType": "PERSISTENT",
+                    "state": .string(Self.state(status)),
+                ]
+            })
+    }
+
+    private func description(of query: PersistentQuery, _ reports: [InstanceReport]) -> JSONValue {
+        let status = QueryStatus(of: query, in: reports)
+        // The texts of failures quote records.
+        let mayRead = query.sources.allSatisfy { rights.allows(.read, $0.topic) }
+        let errors = [status.reason, status.lastFailure].compactMap(\.self).map {
+            text -> JSONValue in
+            [
+                "errorMessage": .string(
+                    mayRead ? text : "the reason needs Read on the query's sources"),
+                "type": "UNKNOWN", "timestamp": 0,
+            ]
+        }
+        return [
+            "id": .string(query.id), "statementText": .string(query.text + ";"),
+            "windowType": .optional(query.sink.window?.kind.rawValue),
+            "fields": Self.fields(of: query.sink),
+            "sources": .array(query.sources.map { .string($0.name) }),
+            "sinks": [.string(query.sink.name)],
+            "topology": "", "executionPlan": "", "overriddenProperties": [:],
+            "ksqlHostQueryStatus": [:],
+            "queryType": "PERSISTENT", "queryErrors": .array(errors), "tasksMetadata": [],
+            "consumerGroupId": .string(query.job), "state": .string(Self.state(status)),
+        ]
+    }
+
+    private static func state(_ status: QueryStatus) -> String {
+        status.state == .failed ? "ERROR" : status.state == .stopped ? "UNRESPONSIVE" : "RUNNING"
+    }
+
+    private static func fields(of source: DeclaredSource) -> JSONValue {
+        .array(
+            source.columns.map { column in
+                var field: JSONMembers = [
+                    "name": .string(column.name), "schema": column.type.ksqlSchema,
+                ]
+                if column.role != .value { field["type"] = .string(column.role.name.uppercased()) }
+                if case .header(let key?) = column.role { field["headerKey"] = .string(key) }
+                return .object(field)
+            })
+    }
+}
+
+extension SQLType {
+    var ksqlName: String {
+        switch self {
+        case .int: "INTEGER"
+        case .array(let element): "ARRAY<\(element.ksqlName)>"
+        case .map(let value): "MAP<STRING, \(value.ksqlName)>"
+        case .structure(let fields): "STRUCT<\(fields.map(\.ksqlText).joined(separator: ", "))>"
+        default: description
+        }
+    }
+
+    fileprivate var ksqlSchema: JSONValue {
+        var schema: JSONMembers = [
+            "type": .string(String(ksqlName.prefix(while: \.isLetter))), "fields": .null,
+            "memberSchema": .null,
+        ]
+        switch self {
+        case .array(let member), .map(let member): schema["memberSchema"] = member.ksqlSchema
+        case .structure(let fields):
+            schema["fields"] = .array(
+                fields.map { ["name": .string($0.name), "schema": $0.type.ksqlSchema] })
+        case .decimal(let precision, let scale):
+            schema["parameters"] = ["precision": .integer(precision), "scale": .integer(scale)]
+        default: break
+        }
+        return .object(schema)
+    }
+}
+
+extension SQLField {
+    var ksqlText: String { "`\(name.replacing("`", with: "``"))` \(type.ksqlName)" }
+}

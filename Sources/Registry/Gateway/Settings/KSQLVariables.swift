@@ -1,0 +1,83 @@
+internal import ApusPrimitives
+
+/// The variables of a ksqlDB server, as compose files have them.
+enum KSQLVariables {
+    static let prefix = "KSQL_"
+
+    /// By ksqlDB's names, without `ksql.streams.`.
+    private static let names = [
+        "listeners": "sql.listeners", "auto.offset.reset": "sql.auto.offset.reset",
+        "consumer.auto.offset.reset": "sql.auto.offset.reset",
+        "state.dir": "sql.state.dir", "ksql.queries.file": "sql.queries.file",
+        "ksql.query.persistent.active.limit": "sql.max.queries",
+    ]
+    private static let shared = [
+        "bootstrap.servers", "host.name", "authentication.", "access.control.",
+    ]
+    private static let needless = [
+        "config.dir", "log4j.", "heap.opts", "jvm.", "jmx.", "gc.", "cub.", "classpath",
+        "application.id",
+        "cache.max.bytes.buffering", "commit.interval.ms", "processing.guarantee",
+        "num.stream.threads",
+        "connect.", "ksql.logging.", "ksql.advertised.listener", "confluent.support.",
+    ]
+
+    /// The same settings under the gateway's names. None if the variables are not a server's, such as KSQL_URL.
+    static func translated(_ properties: [Property]) -> [Property] {
+        let given = properties.map {
+            (key: String($0.key.trimmingPrefix("ksql.streams.")), property: $0)
+        }
+        func has(_ key: String, with text: String) -> Bool {
+            given.contains { $0.key == key && $0.property.value.lowercased().contains(text) }
+        }
+        guard given.contains(where: { ["listeners", "bootstrap.servers"].contains($0.key) }) else {
+            return []
+        }
+        // The ssl.* settings are those of both the listeners and the client.
+        let clientUsesTLS =
+            has("security.protocol", with: "ssl") || has("bootstrap.servers", with: "ssl://")
+        let tlsPrefixes =
+            (has("listeners", with: "https:") ? [""] : [])
+            + (clientUsesTLS ? [ForeignSettings.clientPrefix] : [])
+        return given.flatMap { key, property -> [Property] in
+            guard key == "ksql.service.id" || key == "service.id" else {
+                return keys(for: key, tlsPrefixes).map {
+                    Property(key: $0, value: property.value, origin: property.origin)
+                }
+            }
+            // The id alone could be how the names of the user's topics begin.
+            let suffix = ["", "default_"].contains(property.value) ? "" : "_" + property.value
+            return [
+                Property(
+                    key: "sql.catalog", value: SQLSettings.defaultCatalog + suffix,
+                    origin: property.origin)
+            ]
+        }
+    }
+
+    private static func keys(for key: String, _ tlsPrefixes: [String]) -> [String] {
+        if let name = names[key] { return [name] }
+        if needless.contains(where: key.hasPrefix) { return [] }
+        if shared.contains(where: key.hasPrefix) || key.hasPrefix("ssl.client.auth") {
+            return [key]
+        }
+        if key.hasPrefix("ssl.") { return tlsPrefixes.map { $0 + key } }
+        if key == "security.protocol" || key.hasPrefix("sasl.") {
+            return [ForeignSettings.clientPrefix + key]
+        }
+        let bare = String(key.trimmingPrefix("ksql."))
+        // No setting of the gateway begins with "ksql.", so the rest is reported as unknown.
+        return [bare.hasPrefix(ForeignSettings.remotePrefix) ? bare : "ksql." + bare]
+    }
+
+    /// Whether an unknown variable restricts callers in ksqlDB. KSQL_OPTS can hold any setting.
+    static func isProtective(_ property: Property) -> Bool {
+        guard property.origin.hasPrefix(prefix) else { return false }
+        let text = property.key == "ksql.opts" ? property.value : property.key
+        return ForeignSettings.isProtective(text)
+            || [
+                "sasl.", "access.validator", "readonly.topics", "denylist", "queries.enable",
+                "values.enabled", "queries.file",
+            ].contains { text.contains($0) }
+    }
+}

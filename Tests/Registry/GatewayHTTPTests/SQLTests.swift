@@ -1,0 +1,106 @@
+import ApusClient
+import ApusJSONText
+import ApusPrimitives
+import ApusTestSupport
+import Testing
+
+@testable import ApusGateway
+
+@Suite("SQL over HTTP") struct SQLRouteTests {
+    private static let columns = "(k STRING KEY, n INT) WITH (VALUE_FORMAT = 'JSON', KAFKA_TOPIC ="
+
+    private func post(_ text: String, to path: String, _ login: String, _ site: Site) async throws
+        -> (Answer, Wire)
+    {
+        let name = ["query-stream": "sql", "close-query": "queryId"][path] ?? "ksql"
+        let body = JSONValue.object([name: .string(text)]).compact
+        let wire = try await site.open(
+            "POST /\(path)", [login, "Content-Length: \(body.utf8.count)"],
+            at: site.gateways.last?.sqlURLs.first)
+        wire.send(body)
+        return (try await wire.answer(), wire)
+    }
+
+    @Test("statements and queries have their caller's rights, and each row is one chunk")
+    func statements() async throws {
+        try await Site.with(broker: AccessTests.broker, client: AccessTests.client) { site in
+            let (ada, bob) = (AccessTests.ada, AccessTests.bob)
+            try await AccessTests().allow("ada", [.read, .write, .create], site, topic: "*")
+            try await AccessTests().allow("bob", [.read], site)
+            try await AccessTests().allow("bob", [.write, .create], site, topic: "B")
+            await #expect(throws: GatewayServer.Misconfigured.self) {
+                try await site.startGateway { $0.sql.listeners = $0.records }
+            }
+            try await site.startGateway {
+                ($0.sql.listeners, $0.authentication) = ($0.records, .login)
+            }
+            let cases: [(login: String, text: String, code: Int, shows: String)] = [
+                (Site.json, "SHOW STREAMS", 40100, "generic_error"),
+                (
+                    ada, "CREATE STREAM s \(Self.columns) 't', PARTITIONS = 1)", 200,
+                    "stream/`S`/create"
+                ),
+                (ada, "CREATE TABLE c AS SELECT k, SUM(n) AS n FROM s GROUP BY k", 200, "CTAS_C_1"),
+                (ada, "DESCRIBE s", 200, "INTEGER"),
+                (ada, "DESCRIBE t", 40001, "statement_error"),
+                (ada, "SELECT * FROM c", 40002, "/query"),
+                (ada, "DROP TABLE c DELETE TOPIC", 40301, "Delete"),
+                (
+                    ada, "CREATE STREAM r WITH (KAFKA_TOPIC = '_schemas') AS SELECT * FROM s",
+                    40301, "registry"
+                ),
+                (bob, "SHOW TABLES", 200, #""tables":[]"#),
+                (bob, "SHOW QUERIES", 200, #""queries":[]"#),
+                (bob, "EXPLAIN CTAS_C_1", 40301, "Describe"),
+                (bob, "CREATE STREAM d \(Self.columns) 'C')", 40301, "Read"),
+                (bob, "CREATE TABLE b AS SELECT * FROM c", 40301, "Read"),
+                (bob, "CREATE STREAM d AS SELECT * FROM s", 40301, "Write"),
+                (bob, "INSERT INTO s VALUES ('a', 1)", 40301, "Write"),
+                (bob, "TERMINATE ALL", 40301, "Write"),
+                (bob, "DROP TABLE c", 40301, "Write"),
+            ]
+            for (login, text, code, shows) in cases {
+                let answer = try await post(text, to: "ksql", login, site).0
+                #expect(
+                    answer.code == code && answer.body.contains(shows), "\(text): \(answer.body)")
+            }
+
+            let push = try await post("SELECT * FROM c EMIT CHANGES", to: "query-stream", ada, site)
+                .1
+            let id =
+                try await JSONValue(parsing: push.chunk(with: "queryId"))["queryId"]?.text ?? ""
+            _ = try await post("INSERT INTO s VALUES ('a', 2)", to: "ksql", ada, site)
+            #expect(try await push.chunk(with: "[") == "[\"a\",2]\n")
+            let pull = try await post("SELECT * FROM c WHERE k = 'a'", to: "query", ada, site).1
+            #expect(try await pull.chunk(with: "columns") == #"{"row":{"columns":["a",2]}}]\#n"#)
+            #expect(try await post("SELECT * FROM c", to: "query", bob, site).0.code == 40301)
+            #expect(try await post(id, to: "close-query", bob, site).0.code == 40000)
+            #expect(try await post(id, to: "close-query", ada, site).0.code == 200)
+            #expect(try await push.chunk(with: "[") == "")
+            try await post("PRINT t", to: "query", bob, site).1.close()
+            try await site.ask("GET /metrics", until: "apus_sql_transient_queries 0")
+        }
+    }
+
+    @Test(
+        "KSQL_ variables count only in a container that has no others, and a protective one must be known",
+        arguments: [
+            ("KSQL_HOST_NAME", true, "sql"), ("KSQL_KSQL_SCHEMA_REGISTRY_URL", true, "sql"),
+            ("KSQL_KSQL_CONNECT_URL", true, "sql"), ("KSQL_AUTHENTICATION_ROLES", true, "refused"),
+            ("KSQL_KSQL_READONLY_TOPICS", true, "refused"),
+            ("SCHEMA_REGISTRY_HOST_NAME", true, "registry"),
+            ("KSQL_AUTHENTICATION_ROLES", false, "registry records"),
+        ])
+    func variables(name: String, isContainer: Bool, parts: String) {
+        let line = GatewayCommandLine(
+            isContainer ? ["--container"] : [],
+            variables: ["KSQL_BOOTSTRAP_SERVERS": "b:1", name: "x"], files: PosixFileSystem())
+        guard case .run(let settings, _) = line else { return #expect(parts == "refused") }
+        let all = [
+            ("registry", settings.registry), ("records", settings.records),
+            ("sql", settings.sql.listeners),
+        ]
+        #expect(all.filter { !$1.isEmpty }.map(\.0).joined(separator: " ") == parts)
+        #expect(!settings.recordsUseSchemas)
+    }
+}
