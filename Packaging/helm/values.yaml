@@ -43,6 +43,8 @@ gateway:
   # With auth: its own user, and a Secret with that user's password under the key password. If empty, it is admin.
   user: ""
   secret: ""
+  # Whether it also serves SQL on port 8088, and runs the persistent queries.
+  sql: false
   # Further settings, by name.
   settings: {}
   resources:

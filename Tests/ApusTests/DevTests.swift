@@ -78,6 +78,16 @@ struct DevTests {
         #expect(try place.content("broker.log").count > 0)
     }
 
+    @Test("--sql adds a registry and SQL, which take no settings from the command's variables")
+    func sql() throws {
+        let script = #"echo "$SCHEMA_REGISTRY_URL" && echo "$KSQL_URL""#
+        let run = try Run("--sql", "sh", "-c", script, variables: ["KSQL_LISTENERS": "nonsense"])
+            .end()
+        let urls = Set(run.output.split(separator: "\n"))
+        #expect(run.code == 0 && run.errors == "")
+        #expect(urls.count == 2 && urls.allSatisfy { $0.hasPrefix("http://127.0.0.1:") })
+    }
+
     @Test("--schemas adds a registry, which takes no settings from the command's variables")
     func schemas() throws {
         let script = #""$0" schema list && echo "$SCHEMA_REGISTRY_URL $SCHEMA_REGISTRY_BASIC_AUTH""#

@@ -29,6 +29,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has read two schemas with one id. Stop any other registry that writes to its topic."
 
+      - alert: ApusSQLQueryFailed
+        # A query that keeps failing is not in that state during its retries.
+        expr: max_over_time(apus_sql_queries{state="failed"}[2m]) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has a persistent query that keeps failing, so its results fall behind. Its log says which one and why."
+
       - alert: ApusGatewayErrors
         expr: sum by (job, instance) (rate(apus_gateway_responses_total{status=~"5.."}[5m])) / sum by (job, instance) (rate(apus_gateway_responses_total[5m])) > 0.05
         for: 5m

@@ -23,6 +23,10 @@
 {{- $_ := set $settings "kafkastore.ssl.truststore.location" "/etc/apus/tls/ca.crt" }}
 {{- $_ := set $settings "ssl.keystore.location" "/etc/apus/tls/tls-combined.pem" }}
 {{- end }}
+{{- if $gateway.sql }}
+{{- $_ := set $settings "sql.listeners" (printf "%s://0.0.0.0:8088" $scheme) }}
+{{- $_ := set $settings "sql.state.dir" "/var/lib/apus-gateway" }}
+{{- end }}
 {{- range $key, $value := $gateway.settings }}
 {{- $_ := set $settings $key (kindIs "float64" $value | ternary (toJson $value) $value) }}
 {{- end }}
@@ -36,6 +40,9 @@ spec:
   ports:
     - {name: registry, port: 8081}
     - {name: records, port: 8082}
+    {{- if $gateway.sql }}
+    - {name: sql, port: 8088}
+    {{- end }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -79,6 +86,9 @@ spec:
           ports:
             - {name: registry, containerPort: 8081}
             - {name: records, containerPort: 8082}
+            {{- if $gateway.sql }}
+            - {name: sql, containerPort: 8088}
+            {{- end }}
           readinessProbe:
             httpGet: {path: /health, port: registry, scheme: {{ upper $scheme }}}
             periodSeconds: 2
@@ -88,11 +98,17 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          {{- if .Values.tls.secret }}
           volumeMounts:
+            - {name: state, mountPath: /var/lib/apus-gateway}
+            - {name: temporary, mountPath: /tmp}
+            {{- if .Values.tls.secret }}
             - {name: tls, mountPath: /etc/apus/tls}
+            {{- end }}
       volumes:
+        - {name: state, emptyDir: {}}
+        - {name: temporary, emptyDir: {}}
+        {{- if .Values.tls.secret }}
         - name: tls
           secret: {secretName: {{ .Values.tls.secret | quote }}}
-          {{- end }}
+        {{- end }}
 {{- end }}

@@ -1,8 +1,11 @@
 internal import ApusPrimitives
 
-/// A broker, and perhaps a schema registry, that live as long as one command. They take free ports,
+/// A broker, and perhaps a gateway, that live as long as one command. They take free ports,
 /// and a directory that goes with them.
 struct DevCluster {
+    /// What runs beside the broker.
+    enum Services { case none, registry, registryAndSQL }
+
     /// What a test wants that Kafka does not do by itself: a new group reads at once.
     private static let settings = [
         "listeners=PLAINTEXT://127.0.0.1:0", "group.initial.rebalance.delay.ms=0",
@@ -13,14 +16,16 @@ struct DevCluster {
     private var registry: DevDaemon?
 
     /// `HOST:PORT`
-    private var address: String { String(broker?.announced.split(separator: "/").last ?? "") }
+    private var address: String {
+        String(broker?.announced.first?.split(separator: "/").last ?? "")
+    }
 
     /// Returns when both serve.
     ///
     /// - Parameters:
     ///   - settings: the broker's, as `key=value`. They count over those that it has by itself.
     ///   - log: a file for the broker's log that stays; nil for one that goes with the broker.
-    init(_ settings: [String], log: String?, hasSchemas: Bool, _ signals: ChildSignals)
+    init(_ settings: [String], log: String?, services: Services, _ signals: ChildSignals)
         throws(DevDaemon.NotStarted)
     {
         let parent = PosixProcess.variable("TMPDIR") ?? "/tmp"
@@ -32,20 +37,25 @@ struct DevCluster {
             let all = ["log.dirs=\(directory)/data"] + Self.settings + settings
             broker = try DevDaemon(
                 "brokerd", all, in: directory, log: log ?? "\(directory)/log", signals)
-            if hasSchemas { registry = try startRegistry(signals) }
+            if services != .none { registry = try startGateway(services, signals) }
         } catch {
             end()
             throw error
         }
     }
 
-    private func startRegistry(_ signals: ChildSignals) throws(DevDaemon.NotStarted) -> DevDaemon {
-        let settings = [
+    private func startGateway(_ services: Services, _ signals: ChildSignals) throws(DevDaemon
+        .NotStarted) -> DevDaemon
+    {
+        var settings = [
             "bootstrap.servers=\(address)", "listeners=http://127.0.0.1:0", "records.listeners=",
         ]
+        if services == .registryAndSQL {
+            settings += ["sql.listeners=http://127.0.0.1:0", "sql.state.dir=\(directory)/sql"]
+        }
         // These are meant for the command, and the gateway would take them for settings.
         let hidden = PosixProcess.variables().keys.filter { name in
-            ["SCHEMA_REGISTRY_", "KAFKA_REST_"].contains { name.hasPrefix($0) }
+            ["SCHEMA_REGISTRY_", "KAFKA_REST_", "KSQL_"].contains { name.hasPrefix($0) }
         }
         // A gateway waits for ever for a broker that wants a login.
         return try DevDaemon(
@@ -53,12 +63,15 @@ struct DevCluster {
             patience: 60_000, signals)
     }
 
-    /// Tells the commands that this process starts where the broker and the registry are.
+    /// Tells the commands that this process starts where the broker and the gateway are.
     func nameInEnvironment() {
         PosixProcess.setVariable(ClusterOptions.variable, to: address)
         // registry=http://127.0.0.1:8081
-        if let url = registry?.announced.split(separator: "=").last {
-            PosixProcess.setVariable("SCHEMA_REGISTRY_URL", to: String(url))
+        for (label, variable) in [("registry=", "SCHEMA_REGISTRY_URL"), ("sql=", "KSQL_URL")] {
+            guard let word = registry?.announced.first(where: { $0.hasPrefix(label) }) else {
+                continue
+            }
+            PosixProcess.setVariable(variable, to: String(word.dropFirst(label.count)))
         }
         let configuration = "\(directory)/kcat.conf"
         guard let file = try? PosixFileSystem().open(configuration, .replace),

@@ -5,14 +5,14 @@ internal import ApusPrimitives
 struct DevCommand {
     private static let options = [
         Option("--override", "KEY=VALUE", repeats: true), Option("--log", "FILE"),
-        Option("--schemas"), Option("--help"),
+        Option("--schemas"), Option("--sql"), Option("--help"),
     ]
 
     private let command: [String]
     private let settings: [String]
     /// Where the broker's log stays; else it goes with the broker.
     private let log: String?
-    private let hasSchemas: Bool
+    private let services: DevCluster.Services
 
     /// Called while the process has one thread, as it waits for signals.
     static func run(_ arguments: ArraySlice<String>, _ shell: Shell) -> ExitCode {
@@ -37,14 +37,15 @@ struct DevCommand {
         }
         settings = try options.pairs("--override").map { "\($0.name)=\($0.value)" }
         log = options.text("--log")
-        hasSchemas = options.has("--schemas")
+        services =
+            options.has("--sql") ? .registryAndSQL : options.has("--schemas") ? .registry : .none
     }
 
     private func run(_ shell: Shell) -> ExitCode {
         let signals = ChildSignals()
         let cluster: DevCluster
         do throws(DevDaemon.NotStarted) {
-            cluster = try DevCluster(settings, log: log, hasSchemas: hasSchemas, signals)
+            cluster = try DevCluster(settings, log: log, services: services, signals)
         } catch {
             if case .because(let reason) = error { shell.errors.write("apus dev: \(reason)\n") }
             return error.code
@@ -86,6 +87,8 @@ struct DevCommand {
           --log FILE              keeps the broker's log
           --schemas               also starts a schema registry (gatewayd), and names it
                                   in the variable SCHEMA_REGISTRY_URL
+          --sql                   as --schemas, and also runs persistent queries and
+                                  serves ksqlDB's HTTP API at the address in KSQL_URL
 
           $ apus dev -- npm test
           $ apus dev -- kcat -L

@@ -17,8 +17,8 @@ struct DevDaemon {
 
     private let log: String
     private let process: ChildProcess
-    /// The first address in its line "ready …", with what stands before it.
-    private(set) var announced = ""
+    /// The words after "ready" in its first line, each up to its first comma.
+    private(set) var announced: [String] = []
 
     /// Starts the program next to `apus`, or else the one on PATH. Returns when it is ready.
     ///
@@ -58,15 +58,15 @@ struct DevDaemon {
     private func ready(
         _ name: String, in output: String, _ patience: Int64?, _ signals: ChildSignals
     )
-        throws(NotStarted) -> String
+        throws(NotStarted) -> [String]
     {
         let deadline = patience.map { PosixClock().monotonic().adding(milliseconds: $0) }
         while true {
             let hasEnded = process.exitCode() != nil
             // ready PLAINTEXT://127.0.0.1:9092,… node.id=1 …
             let words = Self.lines(of: output).first?.split(separator: " ")
-            if let first = words?.dropFirst().first?.split(separator: ",").first {
-                return String(first)
+            if let words, words.count > 1 {
+                return words.dropFirst().map { String($0.prefix { $0 != "," }) }
             }
             if hasEnded { throw .because(lastLine) }
             if let deadline, PosixClock().monotonic() > deadline {

@@ -15,11 +15,16 @@ struct PackagingTests {
         #expect(try Set(wanted).subtracting(lines(name)) == [])
     }
 
-    @Test("the gateway's unit has the controller's restrictions, and can write no file")
+    @Test("the gateway's unit has the controller's restrictions, and can write only its state")
     func gateway() throws {
         let restrictions = try lines("apus-controller.service").drop { $0 != "ProtectHome=yes" }
         #expect(
-            try Set(restrictions + ["ProtectSystem=strict"]).subtracting(
+            try Set(
+                restrictions + [
+                    "ProtectSystem=strict", "StateDirectory=apus-gateway",
+                    "StateDirectoryMode=0750",
+                ]
+            ).subtracting(
                 lines("apus-gateway.service")) == [])
     }
 
