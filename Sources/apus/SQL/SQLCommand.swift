@@ -166,7 +166,8 @@ struct SQLCommand: ClusterCommand {
             session: session)
         guard let text else { return await script.prompt() }
         let code = try await script.run(text, as: stop == nil ? .script : .definitions)
-        guard let stop, code == .success, !shell.stop.isMade else { return code }
+        guard let stop, code == .success else { return code }
+        if shell.stop.isMade { return stop == .end ? .failed : .success }
         return try await home.runQueries(until: stop)
     }
 

@@ -24,11 +24,15 @@ struct SQLScript {
             let writes = statements.contains(where: \.writes)
             sql.catalogLog = try await home.catalogLog(writes: writes)
             if role == .definitions {
-                try await sql.catalogLog.catalog().requireRepeatable(statements)
+                try await sql.start(with: statements) { [session] output in
+                    if case .message(let sentence) = output { session.note(sentence) }
+                    if case .warning(let sentence) = output { session.note("warning: \(sentence)") }
+                }
+                return .success
             }
             try await sql.check(statements)
             let known =
-                writes && role != .definitions ? try await sql.catalogLog.catalog().queries : nil
+                writes ? try await sql.catalogLog.catalog().queries : nil
             for statement in statements { try await run(statement, countsRows: role == .prompt) }
             if let known,
                 try await sql.catalogLog.catalog().queries.contains(where: { !known.contains($0) }),

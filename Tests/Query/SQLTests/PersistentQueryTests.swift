@@ -116,6 +116,40 @@ import Testing
         }
     }
 
+    @Test("an old file undoes no later change, and a faulty one changes nothing")
+    func oldFiles() async throws {
+        func start(_ factor: Int, _ more: String = "") async throws {
+            try await shop.log.run(
+                sql:
+                    "CREATE OR REPLACE STREAM a AS SELECT k, n * \(factor) FROM o; INSERT INTO p WITH (QUERY_ID = 'i') SELECT * FROM o; \(more)",
+                until: .end)
+        }
+        try await start(1)
+        try await start(2)
+        try await define("TERMINATE i")
+        try await start(1)
+        await #expect(throws: SQLError.self) {
+            try await start(3, "CREATE STREAM b AS SELECT nothing FROM o")
+        }
+        try await shop.feed("o 0 k x,5")
+        #expect(try await shop.changes("A") == ["k,10"])
+        #expect(try await shop.records("p").isEmpty)
+    }
+
+    @Test("lost positions repeat no result, and added partitions move no key")
+    func accidents() async throws {
+        try await define(
+            "CREATE STREAM a AS SELECT * FROM o; CREATE TABLE t AS SELECT k, COUNT(*) FROM o GROUP BY k"
+        )
+        try await shop.feed("o 0 a x,1")
+        try await shop.log.backend.setPositions(of: job("CSAS_A_3"), in: "o", to: [0])
+        for topic in ["o", "T"] { try await shop.log.backend.grow(topic, to: 7) }
+        try await shop.feed("o 0 a x,2")
+        #expect(try await shop.records("o").map(\.partition) != [0, 0])
+        #expect(try await shop.changes("A") == ["a,x,1", "a,x,2"])
+        #expect(try await shop.records("T").map(\.partition) == [0, 0])
+    }
+
     @Test("what would go wrong later is refused at once")
     func refusals() async throws {
         try await define(

@@ -90,6 +90,8 @@ public struct StreamJob: Sendable {
     /// Whether sessions and joins count the grace from the end of a record's gap or span, as Kafka Streams does. Such a
     /// record meets only what is still stored, and a left join gives even a late one a result.
     package var hasKafkasGrace = false
+    /// Whether it has a state for its positions even if it declares none, so that they outlast its group's offsets.
+    package var storesPositions = false
     /// Its caches are so many times smaller than usual.
     package var memoryDivisor = 1
     var board = JobBoard()

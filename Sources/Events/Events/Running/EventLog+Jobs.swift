@@ -37,9 +37,12 @@ extension EventLog {
         for stage in job.stages {
             for input in stage.inputs {
                 do {
+                    let (start, id) = (
+                        stage.starts[input.topic], try await backend.describe(input.topic).id
+                    )
                     sum += try await lag(
                         of: stage.name, in: input.topic,
-                        from: stage.starts[input.topic]?.offsets ?? [])
+                        from: start?.topicID == id ? start?.offsets ?? [] : [])
                 } catch let error as EventLogError
                     where error.kind == .unknownTopic && input.isOfStep
                 {

@@ -168,9 +168,13 @@ final class JobRunner: Worker, @unchecked Sendable {
             throw StepFailure(error: translating(failure.error), subject: failure.subject)
         }
         try await backend.persist {
-            try await remedy()
+            do { try await remedy() } catch {
+                stage.job.board.update(post) { ($0.phase, $0.reason) = (.waiting, "\(error)") }
+                throw error
+            }
             return true
         }
+        publish(.running)
         epoch?.rounds.failure = nil
     }
 
@@ -181,7 +185,8 @@ final class JobRunner: Worker, @unchecked Sendable {
         if logs != nil,
             let lane = inbox.lanes.first(where: { $0.place.partition >= stage.partitions })
         {
-            throw stage.isStaged ? JobStage.Outdated() : stage.grownError(of: lane.place.topic)
+            throw stage.isStaged || stage.mayGrow
+                ? JobStage.Outdated() : stage.grownError(of: lane.place.topic)
         }
         // Another instance has the others, and would write the same partition of the state.
         if logs != nil, inbox.lanes.count != numbers.count * stage.job.inputs.count {

@@ -53,12 +53,12 @@ struct JobStage: Sendable {
     /// The ordinary inputs of all steps upstream.
     var upstreamInputs: [String] { steps.flatMap { $0.ordinaryInputs + $0.upstreamInputs } }
     var isStaged: Bool { isStep || !job.steps.isEmpty }
-    var hasState: Bool { isStaged || !job.states.isEmpty }
+    var hasState: Bool { isStaged || job.storesPositions || !job.states.isEmpty }
     /// Itself, and then all stages upstream.
     var all: [JobStage] { [self] + steps.flatMap(\.all) }
 
     /// Nothing in its state belongs to a key, so its keys may move to other partitions.
-    var mayGrow: Bool { isStep && job.states.isEmpty && steps.isEmpty }
+    var mayGrow: Bool { (isStep || job.storesPositions) && job.states.isEmpty && steps.isEmpty }
 
     /// The partitions of ordinary inputs whose records can reach this partition.
     func origins(of partition: Int) -> [Place] {
@@ -217,7 +217,7 @@ extension StreamJob {
     /// The topics of its steps, and of all states.
     package var ownTopics: [String] {
         let names = stages.map(\.name)
-        if names.count == 1, states.isEmpty { return [] }
+        if names.count == 1, states.isEmpty, !storesPositions { return [] }
         return names.dropFirst() + names.map(StateLogs.topic)
     }
 

@@ -16,9 +16,15 @@ extension CatalogLog {
         guard let sink = plan.sink else { preconditionFailure("a persistent query has a sink") }
         try options.requireRegistry(for: query.sources)
         let encoders = try await options.encoders(for: sink, keepsExisting: query.isInsert)
-        let (topic, partitions) = (
-            query.sink.topic, try await backend.describe(query.sink.topic).partitions
-        )
+        let topic = query.sink.topic
+        guard let all = try await log.facts(of: topic)?.partitions else {
+            let policy = query.sink.isTable ? " with cleanup.policy=compact" : ""
+            throw EventLogError(
+                .unknownTopic,
+                "its topic \(topic) does not exist; create it\(policy) to go on without the earlier results"
+            )
+        }
+        let partitions = min(max(query.sinkPartitions ?? all, 1), all)
         var builder = QueryJob(plan) { result, context in
             var key = result.hasKey ? try sink.key(of: result.columns, encoders) : nil
             var (partition, value, time): (Int?, Bytes?, Int64) = (
@@ -27,19 +33,20 @@ extension CatalogLog {
             if key == nil, sink.source.isTable {
                 throw EventLogError(.invalidArgument, "a row of a table needs a key")
             }
-            if let window = result.window, let plain = key {
-                // So that a key's windows stay together.
-                (key, partition) = (
-                    sink.key(plain, in: window),
-                    backend.partition(of: RecordBytes(plain), among: partitions)
-                )
+            if let plain = key, result.window != nil || partitions < all {
+                // By the key alone, so that its windows stay together.
+                partition = backend.partition(of: RecordBytes(plain), among: partitions)
+                if let window = result.window { key = sink.key(plain, in: window) }
             }
             if !result.isDeletion {
-                (value, time) = try (
-                    sink.value(of: result.columns, encoders),
-                    sink.time(in: result.columns[...]) ?? time
-                )
-                try context.requirePresent(time)
+                value = try sink.value(of: result.columns, encoders)
+                do {
+                    let own = try sink.time(in: result.columns[...]) ?? time
+                    try context.requirePresent(own)
+                    time = own
+                } catch  where plan.isGrouped {
+                    // A dead letter would take the record out of its group, so the result keeps the group's time.
+                }
             }
             let record = NewRecord(
                 value.map { RecordBytes($0) }, key: key.map { RecordBytes($0) },
@@ -67,6 +74,28 @@ extension CatalogLog {
         return log
     }
 
+    /// What an error of the query's job means to somebody who has only SQL.
+    func explanation(of error: any Error, in query: PersistentQuery) -> String {
+        let text = String("\(error)".printable.prefix(1000))
+        let ending = query.isInsert ? "TERMINATE \(query.id)" : "DROP \(query.sink.title)"
+        let (cause, again) = (
+            text.prefix { $0 != ";" }, "to begin again, \(ending) and repeat its statement"
+        )
+        guard (error as? EventLogError)?.kind == .offsetOutOfRange else {
+            return text.contains("log.reset") ? "\(cause); \(again)" : text
+        }
+        guard (try? log)?.backend.store == nil, let job = try? outline(of: query) else {
+            return "\(cause); \(again)"
+        }
+        let commands = Set(query.sources.map(\.topic)).sorted().flatMap { topic in
+            job.stages(reading: topic).map {
+                "apus group reset-offsets \($0) --topic \(topic) --to-earliest --execute"
+            }
+        }
+        return
+            "\(cause); to go on without those records, stop the instances and run \(commands.joined(separator: " and "))"
+    }
+
     /// How many offsets of its sources the query has not read.
     func lag(of query: PersistentQuery) async throws -> Int64 {
         try await log.lag(of: outline(of: query))
@@ -86,8 +115,10 @@ extension CatalogLog {
                 try await remove(query)
                 entry.removedJobs.append(query.job)
             } catch {
-                // That kind means that a member is still in one of its groups.
-                if (error as? EventLogError)?.kind != .invalidArgument { failure = error }
+                // A member is still in one of its groups, or another instance is deleting the same.
+                if ![.invalidArgument, .unknownTopic].contains((error as? EventLogError)?.kind) {
+                    failure = error
+                }
             }
         }
         if !entry.removedJobs.isEmpty { _ = try await append(entry) }
@@ -96,8 +127,7 @@ extension CatalogLog {
 
     private func remove(_ query: PersistentQuery) async throws {
         let (job, log) = (try outline(of: query), try log(for: query))
-        // Without state the positions stay. An instance that was cut off would otherwise write all results again.
-        if !job.ownTopics.isEmpty { try await log.reset(job) }
+        try await log.reset(job)
         guard let letters = try await log.facts(of: query.deadLetters),
             try await log.backend.ends(
                 of: query.deadLetters, partitions: letters.partitions, includingOpen: true

@@ -32,6 +32,7 @@ struct QueryJob: Sendable {
 
     func job(named name: String, deadLetters: String) -> StreamJob {
         var job = StreamJob(name)
+        job.storesPositions = true
         // A broker's default refuses later timestamps, so the job could never commit their results.
         (job.deadLetters, job.skipsFailedRecords, job.futureTolerance) = (
             deadLetters, true, .seconds(3600)

@@ -63,12 +63,15 @@ package final class QueryRunner: Sendable {
     package var problem: String? { catalogProblem.value }
 
     /// Throws if it cannot start. With a stop point it also throws a query's error.
-    package func run(until stop: StopPoint) async throws {
+    ///
+    /// - Parameter started: is called once it has reported and read the catalog.
+    package func run(until stop: StopPoint, started: () -> Void = {}) async throws {
         // Before the catalog is read, so that whoever ends a query from then on waits for this instance.
         try await catalogLog.publish(report(isRunning: true))
         var failure: (any Error)?
         do {
             let catalog = try await catalogLog.catalog()
+            started()
             try await withThrowingTaskGroup { group in
                 group.addTask { try await self.keepReporting() }
                 group.addTask {
@@ -91,12 +94,29 @@ package final class QueryRunner: Sendable {
 
     private func runToEnd(_ catalog: SQLCatalog) async throws {
         adopt(catalog)
+        // The topics that are not at their end, because a query that leads to them has failed.
+        var (unfinished, failure): (Set<String>, (any Error)?) = ([], nil)
         for round in catalog.queriesInOrder {
-            try await withThrowingTaskGroup { group in
-                for query in round { group.addTask { try await self.attempt(query, until: .end) } }
-                try await group.waitForAll()
+            await withTaskGroup(of: (String, any Error)?.self) { group in
+                for query in round {
+                    if query.sources.contains(where: { unfinished.contains($0.topic) }) {
+                        unfinished.insert(query.sink.topic)
+                        continue
+                    }
+                    group.addTask {
+                        do { try await self.attempt(query, until: .end) } catch {
+                            return (query.sink.topic, error)
+                        }
+                        return nil
+                    }
+                }
+                for await case (let topic, let error)? in group {
+                    unfinished.insert(topic)
+                    failure = failure ?? error
+                }
             }
         }
+        if let failure { throw failure }
     }
 
     private func follow(_ first: SQLCatalog) async throws {
@@ -164,7 +184,7 @@ package final class QueryRunner: Sendable {
             update(query) { $0.job = job }
             try await catalogLog.log(for: query).run(job, until: stop)
         } catch  where !Task.isCancelled {
-            let reason = Self.reason(for: error, in: query)
+            let reason = catalogLog.explanation(of: error, in: query)
             if reason != slot.past.reason {
                 warn(
                     "the query \(query.id) has failed\(stop.isAtEnd ? "" : ", and keeps trying"): \(reason)"
@@ -184,15 +204,6 @@ package final class QueryRunner: Sendable {
                 change(&slots[index])
             }
         }
-    }
-
-    /// A job's advice is for Swift programs.
-    private static func reason(for error: any Error, in query: PersistentQuery) -> String {
-        let text = String("\(error)".printable.prefix(1000))
-        guard text.contains("log.reset") || (error as? EventLogError)?.kind == .offsetOutOfRange
-        else { return text }
-        let ending = query.isInsert ? "TERMINATE \(query.id)" : "DROP \(query.sink.title)"
-        return "\(text.prefix { $0 != ";" }); to begin again, \(ending) and repeat its statement"
     }
 
     private func keepRemoving() async throws {
@@ -220,7 +231,9 @@ package final class QueryRunner: Sendable {
     private func keepReporting() async throws {
         var (last, lastTime): (InstanceReport?, MonotonicTime) = (nil, runtime.now)
         var seen: [QueryStatus] = []
-        defer { warnOfCounts(since: seen) }
+        var hasWarned = false
+        // The totals.
+        defer { warnOfCounts(since: []) }
         while true {
             try await runtime.sleep(milliseconds: Self.pollMilliseconds)
             seen = warnOfCounts(since: seen)
@@ -230,9 +243,12 @@ package final class QueryRunner: Sendable {
                 || report.queries.map(\.state) != last?.queries.map(\.state)
             guard isUrgent || age >= (report == last ? InstanceReport.intervalMilliseconds : 3000)
             else { continue }
-            // What keeps a report from being written also stops the queries, which say so.
-            if (try? await catalogLog.publish(report)) != nil {
-                (last, lastTime) = (report, runtime.now)
+            do {
+                try await catalogLog.publish(report)
+                (last, lastTime, hasWarned) = (report, runtime.now, false)
+            } catch {
+                if Task.isCancelled || exchange(&hasWarned, with: true) { continue }
+                warn("cannot report, so others take this instance for stopped: \(error)")
             }
         }
     }

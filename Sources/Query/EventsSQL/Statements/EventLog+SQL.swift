@@ -75,9 +75,9 @@ extension EventLog {
         let (statements, catalogLog) = (
             try SQLStatement.parse(text), try CatalogLog(.log(self), options)
         )
-        try await catalogLog.catalog().requireRepeatable(statements)
-        for warning in try await collect(statements, options).warnings {
-            backend.reportStall(warning)
+        var connection = SQLConnection(catalogLog, topics: LogTopics(self))
+        try await connection.start(with: statements) {
+            if case .warning(let sentence) = $0 { backend.reportStall(sentence) }
         }
         try await QueryRunner(catalogLog) { backend.reportStall($0) }.run(until: stop)
     }

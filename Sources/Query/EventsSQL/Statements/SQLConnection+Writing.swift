@@ -12,17 +12,29 @@ extension SQLConnection {
     package nonisolated(nonsending) func write(_ statement: SQLStatement) async throws -> (
         Decision, warnings: [String]
     ) {
+        var warnings: [String] = []
         do {
             while true {
                 try Task.checkCancellation()
                 let catalog = try await catalogLog.catalog()
                 var decision = try await decide(statement, catalog)
                 try approve(decision, catalog)
-                var warnings = try await prepare(&decision, of: statement)
-                guard let entry = decision.entry else { return (decision, warnings) }
+                if let topic = decision.deletedTopic, !decision.isFirstStep {
+                    // An earlier attempt may have been interrupted while it waited.
+                    if warnings.isEmpty, catalog.retired.contains(where: { $0.sink.topic == topic })
+                    {
+                        warnings += try await waitForInstances(toReach: catalog.revision)
+                    }
+                    guard try await catalogLog.catalog().revision == catalog.revision else {
+                        continue
+                    }
+                    try await log.backend.delete(topic)
+                }
+                let own = try await prepare(&decision, of: statement)
+                guard let entry = decision.entry else { return (decision, warnings + own) }
                 guard try await catalogLog.append(entry) else { continue }
-                warnings += try await finish(decision, entry)
-                return (decision, warnings)
+                warnings += try await own + finish(decision, entry)
+                if !decision.isFirstStep { return (decision, warnings) }
             }
         } catch let problem as SQLSchemaProblem {
             throw statement.error("\(problem)")
@@ -36,6 +48,7 @@ extension SQLConnection {
         async throws -> Decision
     {
         var decider = Decider(statement, catalog, catalogLog.runtime.world)
+        decider.startScript = startScript
         while true {
             do {
                 let decision = try decider.decide()
@@ -57,19 +70,18 @@ extension SQLConnection {
     private nonisolated(nonsending) func prepare(
         _ decision: inout Decision, of statement: SQLStatement
     ) async throws -> [String] {
-        var warnings: [String] = []
+        var warnings = decision.warning.map { [$0] } ?? []
         let query = decision.entry?.query
         if let query { try options.requireRegistry(for: query.sources + [query.sink]) }
         if decision.isNewQuery, let query {
             decision.entry?.query?.starts = try await starts(of: query, &warnings)
         }
-        if let topic = decision.topic, try await !create(topic, for: statement),
-            decision.isNewQuery,
-            try await log.backend.offsets(of: topic.name, at: .earliest)
-                != log.backend.offsets(of: topic.name, at: .latest)
-        {
-            warnings.append(
-                "the topic \(topic.name) has records already, and the results are added to those")
+        if let topic = decision.topic, try await !create(topic, for: statement) {
+            warnings += try await self.warnings(forExisting: topic, isNewSink: decision.isNewQuery)
+        }
+        if decision.isNewQuery, let sink = query?.sink, sink.isTable {
+            decision.entry?.query?.sinkPartitions = try await log.backend.describe(sink.topic)
+                .partitions
         }
         guard let sink = decision.sink else { return warnings }
         let encoders = try await options.encoders(for: sink, keepsExisting: query?.isInsert ?? true)
@@ -114,6 +126,30 @@ extension SQLConnection {
         return starts
     }
 
+    private nonisolated(nonsending) func warnings(
+        forExisting topic: Decision.Topic, isNewSink: Bool
+    ) async throws -> [String] {
+        var clauses: [String] = []
+        let (backend, name) = (try log.backend, topic.name)
+        if isNewSink,
+            try await backend.offsets(of: name, at: .earliest)
+                != backend.offsets(of: name, at: .latest)
+        {
+            clauses.append("has records already, and the results are added to those")
+        }
+        if topic.isCompacted, topic.retention == -1 {
+            if try await backend.deletesRecords(name) {
+                clauses.append(
+                    "deletes old records, so the table loses rows; set its cleanup.policy to compact"
+                )
+            }
+        } else if topic.retention != nil {
+            clauses.append(
+                "exists, and keeps its own retention; to change that, set its retention.ms")
+        }
+        return clauses.map { "the topic \(name) \($0)" }
+    }
+
     /// Returns false if the topic exists.
     private nonisolated(nonsending) func create(
         _ topic: Decision.Topic, for statement: SQLStatement
@@ -144,25 +180,35 @@ extension SQLConnection {
         return true
     }
 
-    /// Waits until no instance runs what the entry has ended or replaced, and then deletes. Returns warnings.
+    /// Returns a warning if it has given up.
+    private nonisolated(nonsending) func waitForInstances(toReach revision: Int) async throws
+        -> [String]
+    {
+        let runtime = catalogLog.runtime
+        let deadline = runtime.now.adding(milliseconds: Self.stopMilliseconds)
+        while let late = try await catalogLog.instances(before: revision).first {
+            if session.isStopped() { throw CancellationError() }
+            if runtime.now > deadline {
+                return [
+                    "the instance \(late) has not stopped the former query yet, and may still write its results"
+                ]
+            }
+            try await runtime.sleep(milliseconds: 200)
+        }
+        return []
+    }
+
+    /// Waits until no instance runs what the entry has ended or replaced, and deletes ended state. Returns warnings.
     private nonisolated(nonsending) func finish(_ decision: Decision, _ entry: CatalogEntry)
         async throws -> [String]
     {
         var warnings: [String] = []
-        if !entry.endedJobs.isEmpty || entry.query != nil && !decision.isNewQuery {
-            let runtime = catalogLog.runtime
-            let deadline = runtime.now.adding(milliseconds: Self.stopMilliseconds)
-            while let late = try await catalogLog.instances(before: entry.revision + 1).first {
-                if runtime.now > deadline {
-                    warnings.append(
-                        "the instance \(late) has not stopped the former query yet, and may still write its results"
-                    )
-                    break
-                }
-                try await runtime.sleep(milliseconds: 200)
-            }
+        // An instance that starts must not wait for its own predecessor.
+        if !entry.endedJobs.isEmpty
+            || entry.query != nil && !decision.isNewQuery && startScript == nil
+        {
+            warnings = try await waitForInstances(toReach: entry.revision + 1)
         }
-        if let topic = decision.deletedTopic { try await log.backend.delete(topic) }
         if entry.endedJobs.isEmpty { return warnings }
         do { try await catalogLog.removeRetired() } catch let error as EventLogError {
             warnings.append("the query's state is left for a running instance to delete: \(error)")

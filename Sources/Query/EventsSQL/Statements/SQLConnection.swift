@@ -12,6 +12,9 @@ package struct SQLConnection {
     package var session: SQLSession
     /// The log that push queries read, and on which topics are created, deleted and inserted into. nil for the catalog's.
     package var callersLog: EventLog?
+    /// The statements, if they run at each start of an instance.
+    private(set) var startScript: [SQLStatement]?
+    private var isCatalogDenied = false
     /// Is asked before a decision has any effect. It throws to refuse it.
     package var approve: (Decision, SQLCatalog) throws -> Void = { _, _ in }
 
@@ -39,13 +42,25 @@ package struct SQLConnection {
     /// Reads the catalog, if the statement depends on it.
     package nonisolated(nonsending) mutating func catchUp(for statement: SQLStatement) async throws
     {
+        isCatalogDenied = false
         guard statement.readsCatalog else { return }
         do { session.catalog = try await catalogLog.catalog() } catch let error as EventLogError
             where error.kind == .denied && statement.mayNameTopics
         {
             // Whoever may not read the catalog can still ask topics.
-            session.catalog = SQLCatalog(named: options.catalog)
+            (session.catalog, isCatalogDenied) = (SQLCatalog(named: options.catalog), true)
         }
+    }
+
+    /// Runs the definitions with which an instance starts.
+    package nonisolated(nonsending) mutating func start(
+        with statements: [SQLStatement], _ receive: SQLSession.Receive
+    ) async throws {
+        try await Decider.checkForStart(statements, catalogLog.catalog(), catalogLog.runtime.world)
+        try await check(statements)
+        startScript = statements
+        defer { startScript = nil }
+        for statement in statements { try await run(statement, receive) }
     }
 
     /// Throws the mistakes that show before any statement runs. A query after one that writes may depend on it.
@@ -68,6 +83,12 @@ package struct SQLConnection {
             return
         }
         try await catchUp(for: statement)
+        if isCatalogDenied {
+            try await receive(
+                .warning(
+                    "this user may not read the catalog, so names mean topics; in single quotes they always do"
+                ))
+        }
         if let question = try CatalogQuestion(statement, session.catalog) {
             for output in try await answer(question) { try await receive(output) }
             return

@@ -151,6 +151,7 @@ extension PersistentQuery {
             "sources": .array(sources.map(\.json)),
             "sink": sink.json, "isInsert": .bool(isInsert), "starts": .array(starts),
             "planVersion": .integer(planVersion),
+            "sinkPartitions": sinkPartitions.map { .integer($0) } ?? .null,
         ]
     }
 
@@ -159,6 +160,7 @@ extension PersistentQuery {
             json.read("id", \.text), json.read("job", \.text), json.read("text", \.text)
         )
         sources = try json.read("sources", \.elements).map(DeclaredSource.init(json:))
+        sinkPartitions = json["sinkPartitions"]?.int
         sink = try json.read("sink", DeclaredSource.init(json:))
         (isInsert, planVersion) = try (
             json.read("isInsert", \.flag), json.read("planVersion", \.int)

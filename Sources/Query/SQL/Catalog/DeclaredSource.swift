@@ -92,6 +92,8 @@ package struct PersistentQuery: Sendable, Equatable {
     /// Whether it is an INSERT, and so not what defines its sink.
     package let isInsert: Bool
     package var starts: [Start] = []
+    /// How many partitions of a table it writes, so that no key moves if the topic grows.
+    package var sinkPartitions: Int?
     var planVersion = Self.planVersion
 
     package var deadLetters: String { job + "-dead-letters" }

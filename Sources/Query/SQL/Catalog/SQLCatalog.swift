@@ -8,12 +8,16 @@ package struct SQLCatalog: Sendable {
     /// The topic cannot be used as it is.
     package struct Damage: Error, CustomStringConvertible { package let description: String }
 
+    private static let mostFormer = 1000
+
     /// What the names of its topics and groups begin with.
     package let name: String
     package private(set) var sources: [DeclaredSource] = []
     package private(set) var queries: [PersistentQuery] = []
     /// Queries that have ended, whose state is still there.
     package private(set) var retired: [PersistentQuery] = []
+    /// The latest statements that no longer hold, each with the name of what it has created or inserted into.
+    private var former: [(name: ExactString, text: String, isInsert: Bool)] = []
     /// Of the entries that have counted.
     private var tokens: [String] = []
 
@@ -33,12 +37,30 @@ package struct SQLCatalog: Sendable {
                 description: "entry \(revision) is missing; restore the topic from a backup")
         }
         tokens.append(entry.token)
+        noteFormer(in: entry)
         retired.removeAll { entry.removedJobs.contains($0.job) }
         retired += queries.filter { entry.endedJobs.contains($0.job) }
         queries.removeAll { entry.endedJobs.contains($0.job) || $0.job == entry.query?.job }
         sources.removeAll { $0.name.exact == (entry.source?.name ?? entry.dropped)?.exact }
         if let source = entry.source { sources.append(source) }
         if let query = entry.query { queries.append(query) }
+    }
+
+    private mutating func noteFormer(in entry: CatalogEntry) {
+        for source in sources
+        where source.name.exact == (entry.source?.name ?? entry.dropped)?.exact {
+            former.append((source.name.exact, source.text, false))
+        }
+        for query in queries where query.isInsert && entry.endedJobs.contains(query.job) {
+            former.append((query.sink.name.exact, query.text, true))
+        }
+        former.removeAll { $0.isInsert && $0.name == entry.dropped?.exact }
+        former.removeFirst(max(former.count - Self.mostFormer, 0))
+    }
+
+    /// Whether the statement has held for this source, and was replaced or terminated.
+    func hasOutlived(_ statement: SQLStatement, of source: DeclaredSource) -> Bool {
+        former.contains { $0.name == source.name.exact && statement.repeats($0.text) }
     }
 
     /// The queries in rounds, each of which reads only what earlier rounds write.

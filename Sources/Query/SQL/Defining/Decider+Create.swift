@@ -25,6 +25,8 @@ extension Decider {
         }
         let binder = try create.query.map(bind)
         let source = try source(of: create, binder)
+        // The same text can mean more columns, once a source or a schema has them.
+        if let old, statement.repeats(old.text), old.columns == source.columns { return unchanged }
         var (entry, decision) = (
             blank,
             Decision(
@@ -53,8 +55,6 @@ extension Decider {
             (decision.sink, decision.isNewQuery) = (plan.sink, oldQuery == nil)
             decision.message += " with the query \(id)"
         }
-        // The same text can mean more columns, once a source or a schema has them.
-        if let old, statement.repeats(old.text), old.columns == source.columns { return unchanged }
         (decision.entry, decision.topic) = (
             entry, try topic(of: source, create, model: binder?.sources[0].topic)
         )
@@ -67,6 +67,9 @@ extension Decider {
         let sink = try writable(target)
         if let same = catalog.queries.first(where: { statement.repeats($0.text) }) {
             return Decision(subject: sink.source, message: "the query \(same.id) exists already")
+        }
+        if startScript != nil, catalog.hasOutlived(statement, of: sink.source) {
+            return skipping(for: sink.source, "terminated")
         }
         let binder = try bind(select)
         guard !sink.source.isTable, !binder.makesTable else {
@@ -123,6 +126,7 @@ extension Decider {
                 "\(rival.id) writes to \(sink.topic), and a table has its topic to itself; choose another KAFKA_TOPIC"
             )
         }
+        if old == nil { try requireNoPredecessor(from: binder.sources[0], into: sink) }
         var upstream = Set(binder.sources.map(\.topic))
         for query in catalog.queriesInOrder.joined().reversed()
         where upstream.contains(query.sink.topic) {
@@ -135,7 +139,8 @@ extension Decider {
         return PersistentQuery(
             id: id, job: old?.job ?? "\(catalog.name)-\(id)-\(blank.token.suffix(6))",
             text: statement.text,
-            sources: binder.sources, sink: sink, isInsert: isInsert, starts: old?.starts ?? [])
+            sources: binder.sources, sink: sink, isInsert: isInsert, starts: old?.starts ?? [],
+            sinkPartitions: old?.sinkPartitions)
     }
 
     /// For the names of groups and topics.

@@ -1,6 +1,6 @@
 package import ApusPrimitives
 
-/// What a statement that writes comes to. Its caller carries it out, in the order of these properties.
+/// What a statement that writes comes to. Its caller carries it out.
 package struct Decision {
     /// A topic that must exist.
     package struct Topic {
@@ -22,10 +22,14 @@ package struct Decision {
     /// Whether the entry's query still needs its starts.
     package var isNewQuery = false
     package var entry: CatalogEntry?
+    /// It is deleted before the entry is written, unless that is only a first step.
     package var deletedTopic: String?
+    /// Whether the statement has to be decided again once the entry counts.
+    package var isFirstStep = false
     /// The stream or table that the statement is about.
     package var subject: DeclaredSource?
     package var message: String
+    package var warning: String?
 }
 
 /// Checks a statement that writes against the catalog, and decides what it does. Performs no I/O.
@@ -44,6 +48,8 @@ package struct Decider {
     let world: World
     /// Empty for a subject that does not exist. The names of topics are ASCII.
     package var subjects: [String: [SQLField]] = [:]
+    /// The script that has the statement, if that runs at each start of an instance.
+    package var startScript: [SQLStatement]?
     /// An entry that changes nothing yet.
     let blank: CatalogEntry
 
@@ -54,7 +60,8 @@ package struct Decider {
 
     package func decide() throws -> Decision {
         switch statement.kind {
-        case .create(let create): try decide(create)
+        case .create(let create):
+            startScript != nil ? try decideAtStart(create) : try decide(create)
         case .insert(let target, let select, let properties):
             try insert(select, into: target, properties)
         case .insertValues(let target, let columns, let rows):
@@ -93,9 +100,13 @@ package struct Decider {
                 at: place)
         }
         var entry = blank
-        (entry.dropped, entry.endedJobs) = (source.name, catalog.writers(of: source).map(\.job))
+        entry.endedJobs = catalog.writers(of: source).map(\.job)
+        // The name stays taken until its topic is gone, so no successor loses that, and the statement can be repeated.
+        let isFirstStep = drop.deletesTopic && !entry.endedJobs.isEmpty
+        if !isFirstStep { entry.dropped = source.name }
         return Decision(
-            entry: entry, deletedTopic: drop.deletesTopic ? source.topic : nil, subject: source,
+            entry: entry, deletedTopic: drop.deletesTopic ? source.topic : nil,
+            isFirstStep: isFirstStep, subject: source,
             message:
                 "dropped \(source.title), and \(drop.deletesTopic ? "deleted" : "kept") its topic \(source.topic)"
         )

@@ -9,8 +9,6 @@ internal import LogCore
 
 /// The topics as one caller may read them: tables from the instance's copies, and the rest with the caller's client.
 struct CallerTopics: SQLTopics {
-    private static let batchRecords = 64
-
     let kafka: Kafka
     let rights: SQLRights
     let copies: TableCopies
@@ -23,18 +21,6 @@ struct CallerTopics: SQLTopics {
 
     nonisolated(nonsending) func read(_ scan: SQLScan, _ take: Take) async throws {
         try rights.require(.read, [scan.topic])
-        // A query notices between two batches that it is stopped, and one row can be costly.
-        try await readBatches(scan) { records in
-            for start in stride(from: 0, to: max(records.count, 1), by: Self.batchRecords) {
-                guard try await take(Array(records[start...].prefix(Self.batchRecords))) else {
-                    return false
-                }
-            }
-            return true
-        }
-    }
-
-    private nonisolated(nonsending) func readBatches(_ scan: SQLScan, _ take: Take) async throws {
         if scan.isTable { return try await copies.read(scan, take) }
         guard scan.follows, scan.startsAtEnd else {
             if scan.follows { following() }

@@ -135,16 +135,11 @@ final class SQLInstance: Sendable {
     }
 
     private func applyDefinitions() async throws {
-        let catalog = try await catalogLog.catalog()
         var connection = connection(on: kafka, SQLRights(user: nil))
         do {
-            try catalog.requireRepeatable(definitions)
-            try await connection.check(definitions)
-            for statement in definitions {
-                try await connection.run(statement) { output in
-                    if case .message(let text) = output { log(.info, text.printable) }
-                    if case .warning(let text) = output { log(.warn, text.printable) }
-                }
+            try await connection.start(with: definitions) { output in
+                if case .message(let text) = output { log(.info, text.printable) }
+                if case .warning(let text) = output { log(.warn, text.printable) }
             }
         } catch let refusal as RegistryError {
             throw BadFile(description: "\(settings.queriesFile ?? ""): \(refusal.message)")
@@ -154,24 +149,10 @@ final class SQLInstance: Sendable {
     }
 
     private func runQueries(started: () -> Void) async throws {
-        let others = try await catalogLog.reports().map(\.instance).filter {
-            $0 != settings.instance
-        }
         defer { isRunning.withLock { $0 = false } }
-        try await withThrowingTaskGroup(of: Void.self) { [runner, catalogLog] tasks in
-            tasks.addTask { try await runner.run(until: .cancelled) }
-            tasks.addTask {
-                // The runner's first report shows that it can write.
-                while try await !catalogLog.reports().contains(where: {
-                    $0.isRunning && !others.contains($0.instance)
-                }) {
-                    try await Task.sleep(for: .milliseconds(100))
-                }
-            }
-            try await tasks.next()
+        try await runner.run(until: .cancelled) {
             isRunning.withLock { $0 = true }
             started()
-            try await tasks.next()
         }
     }
 

@@ -1,0 +1,67 @@
+package import ApusPrimitives
+
+/// Definitions that run at each start of each instance, old ones beside new ones.
+extension Decider {
+    /// Throws unless the statements have the same result however often they run. It tries them on a copy of the catalog, up
+    /// to the first that needs the registry, so that a faulty file is not applied in part.
+    package static func checkForStart(
+        _ statements: [SQLStatement], _ catalog: SQLCatalog, _ world: World
+    ) throws {
+        var names: Set<ExactString> = []
+        for statement in statements {
+            switch statement.kind {
+            case .set, .insert: break
+            case .create(let create):
+                if names.insert(create.name.name.declared.exact).inserted { continue }
+                throw statement.error(
+                    "\(create.name.name.declared) is defined twice; keep only its last definition")
+            default:
+                throw statement.error(
+                    "this statement would run again at each start, which only CREATE, INSERT … SELECT and SET may; run it separately"
+                )
+            }
+        }
+        var trial = catalog
+        for statement in statements where statement.writes {
+            var decider = Decider(statement, trial, world)
+            decider.startScript = statements
+            do { try trial.replay(decider.decide().entry?.stored) } catch
+                where !(error is SQLError)
+            { return }
+        }
+    }
+
+    func decideAtStart(_ create: Create) throws -> Decision {
+        guard let old = catalog.source(create.name.name) else { return try decide(create) }
+        guard statement.repeats(old.text) else {
+            return catalog.hasOutlived(statement, of: old)
+                ? skipping(for: old, "replaced") : try decide(create)
+        }
+        // A `*` gains the new columns of its source if it can. Neither that nor the registry may prevent a start.
+        return (try? decide(create))
+            ?? Decision(subject: old, message: "\(old.title) exists already")
+    }
+
+    /// - Parameter fate: what has happened to the statement.
+    func skipping(for source: DeclaredSource, _ fate: String) -> Decision {
+        Decision(
+            subject: source, message: "\(source.title) stays as it is",
+            warning:
+                "the statement at line \(statement.place.line) has been \(fate) since, and is skipped; to bring it back, run it separately"
+        )
+    }
+
+    /// Throws if a new query seems to be a changed or renamed form of one that the script no longer has.
+    func requireNoPredecessor(from source: DeclaredSource, into sink: DeclaredSource)
+        throws(SQLError)
+    {
+        guard let startScript else { return }
+        for query in catalog.queries
+        where query.sink.topic == sink.topic && query.sources.first?.topic == source.topic {
+            if startScript.contains(where: { $0.repeats(query.text) }) { continue }
+            throw statement.error(
+                "\(query.id) writes from \(source.topic) to \(sink.topic) too, so rows could arrive twice; TERMINATE it, or keep its statement"
+            )
+        }
+    }
+}
