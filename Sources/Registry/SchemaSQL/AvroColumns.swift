@@ -7,7 +7,7 @@ internal import ApusSchemas
 ///
 /// - A union of several types besides null is a struct with a member for each.
 /// - An array of Kafka Connect's map entries is a map.
-/// - Times in units other than milliseconds, and local timestamps, are plain numbers.
+/// - Times in units other than milliseconds, and local timestamps, are plain numbers unless they are declared as times.
 struct AvroColumns {
     let schema: AvroSchema
 
@@ -95,7 +95,12 @@ struct AvroColumns {
     private static func scalar(_ written: AvroValue, of type: AvroType) -> SQLValue {
         switch written {
         case .boolean(let flag): .boolean(flag)
-        case .integer(let number): .integer(number)
+        case .integer(let number):
+            switch type.logical {
+            case .time(6)?, .timestamp(6, _)?: .fineTime(number, perMillisecond: 1000)
+            case .timestamp(9, _)?: .fineTime(number, perMillisecond: 1_000_000)
+            default: .integer(number)
+            }
         case .float(let number): .double(Double(number))
         case .double(let number): .double(number)
         case .string(let text): .string(text)

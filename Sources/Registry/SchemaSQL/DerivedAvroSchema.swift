@@ -15,18 +15,27 @@ enum DerivedAvroSchema {
     }
 
     static func schema(of type: SQLType, named name: String) throws -> ParsedSchema {
-        var budget = SchemaBudget()
-        let text = try json(of: type, named: name, &budget).compact
+        var (budget, taken) = (SchemaBudget(), Set<String>())
+        let text = try json(of: type, named: name, &taken, &budget).compact
         let schema = try ParsedSchema(SchemaSource(type: .avro, text: text), budget: &budget)
         if let flaw = schema.flaw { throw SQLSchemaProblem("in Avro, \(flaw)") }
         return schema
     }
 
-    private static func json(of type: SQLType, named name: String, _ budget: inout SchemaBudget)
+    private static func json(
+        of type: SQLType, named name: String, _ taken: inout Set<String>,
+        _ budget: inout SchemaBudget
+    )
         throws -> JSONValue
     {
         // Each nested name repeats those around it.
         try budget.spend(name.utf8.count)
+        // The member B of A and the column A_B would have the same name.
+        func unique(_ wanted: String) -> String {
+            var name = wanted
+            while !taken.insert(name).inserted { name += "_\(taken.count)" }
+            return name
+        }
         switch type {
         case .boolean: return "boolean"
         case .int: return "int"
@@ -49,10 +58,12 @@ enum DerivedAvroSchema {
                 ])
         case .array(let element):
             return [
-                "type": "array", "items": ["null", try json(of: element, named: name, &budget)],
+                "type": "array",
+                "items": ["null", try json(of: element, named: name, &taken, &budget)],
             ]
         case .map(let value):
-            let values = try json(of: value, named: name + "_MapValue", &budget)
+            let name = unique(name)
+            let values = try json(of: value, named: name + "_MapValue", &taken, &budget)
             let entry: JSONValue = [
                 "type": "record", "name": .string(name),
                 "fields": [field("key", "string"), field("value", values)],
@@ -60,8 +71,11 @@ enum DerivedAvroSchema {
             ]
             return ["type": "array", "items": entry, "connect.name": .string(name)]
         case .structure(let members):
+            let name = unique(name)
             let fields = try members.map {
-                field($0.avroName, try json(of: $0.type, named: "\(name)_\($0.avroName)", &budget))
+                field(
+                    $0.avroName,
+                    try json(of: $0.type, named: "\(name)_\($0.avroName)", &taken, &budget))
             }
             return [
                 "type": "record", "name": .string(name), "fields": .array(fields),

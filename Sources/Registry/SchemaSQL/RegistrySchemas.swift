@@ -36,12 +36,14 @@ package struct RegistrySchemas: SQLSchemas {
         try await Self.reportingProblems(of: subject) {
             guard let schema = try await latest(of: subject)?.schema else { return nil }
             let type = try Self.type(of: schema, format)
-            if isKey, format.unwrapsKeys { return [SQLField("ROWKEY", type)] }
+            if isKey, format.unwrapsKeys {
+                return try TypeWalk.declarable([SQLField("ROWKEY", type)])
+            }
             guard case .structure(let fields) = type, !fields.isEmpty else {
                 throw SQLSchemaProblem(
                     "the schema is \("\(type)".abridged), and columns need a record with fields")
             }
-            return fields
+            return try TypeWalk.declarable(fields)
         }
     }
 

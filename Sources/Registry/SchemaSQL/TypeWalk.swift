@@ -15,6 +15,14 @@ final class TypeWalk {
         SchemaError(.invalidSchema, "\(reason); declare the columns that you need")
     }
 
+    /// Refuses columns that the catalog could not read back.
+    static func declarable(_ columns: [SQLField]) throws -> [SQLField] {
+        for column in columns {
+            if let excess = column.type.excess { throw refusal(excess).within(column.name) }
+        }
+        return columns
+    }
+
     /// - Parameter identity: the same for each use of a type.
     func visit<Value>(_ identity: AnyHashable, _ body: () throws -> Value) throws -> Value {
         if open.contains(identity) { throw Self.refusal("the type is recursive") }

@@ -53,6 +53,8 @@ import Testing
             "STRUCT(b := ARRAY[2]) INTO STRUCT<a DATE, b ARRAY<DECIMAL(2, 1)>>":
                 #"STRUCT<`A` DATE, `B` ARRAY<DECIMAL(2, 1)>> {"A":null,"B":[2.0]}"#,
             #"EXTRACTJSONFIELD('{"a": "}", "b": null} x', '$.b') = 'null'"#: "BOOLEAN true",
+            "ARRAY[DATE '2024-01-01'] = ARRAY['2024-01-01']": "BOOLEAN true",
+            "CASE ARRAY['2024-01-01'] WHEN ARRAY[DATE '2024-01-01'] THEN 1 END": "INT 1",
             "n" + String(repeating: " + 1", count: 99): "INT 106",
         ]
         for (text, expected) in cases { #expect(Self.outcome(text) == expected) }
@@ -71,6 +73,7 @@ import Testing
             "CAST(n AS STRUCT<a INT, A INT>)": "two members are called A",
             "CAST(n AS " + String(repeating: "ARRAY<", count: 999): "at most 32 levels",
             "F(n, (a, b) => a)": "column 6: a lambda is not supported",
+            "CAST(n AS DECIMAL(38, 18)) * CAST(n AS DECIMAL(38, 18))": "cast a factor",
             "n->*": "->* is not supported",
         ]
         for (text, expected) in cases { #expect(Self.outcome(text).contains(expected)) }

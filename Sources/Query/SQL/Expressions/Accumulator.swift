@@ -18,6 +18,21 @@ struct Accumulator {
     private final class Entries {
         var values: [SQLValue] = []
         var counts: [SQLValue: Int64] = [:]
+        /// Of the packed values, if they are stored.
+        var bytes = 0
+
+        /// Call it before a value is added.
+        func makeRoom(for new: SQLValue, replacing old: SQLValue? = nil, _ call: AggregateCall)
+            throws(Failure)
+        {
+            guard let most = call.mostBytes else { return }
+            func size(_ value: SQLValue) -> Int { PackedValues.pack(CollectionOfOne(value)).count }
+            let total = bytes + size(new) - (old.map(size) ?? 0)
+            guard total <= most else {
+                throw Failure("\(call.aggregate.rawValue) keeps only \(most) bytes of entries")
+            }
+            bytes = total
+        }
     }
 
     private var count: Int64 = 0
@@ -47,7 +62,7 @@ struct Accumulator {
             let isNew = entries == nil
             let entries = entries ?? Entries()
             self.entries = entries
-            return try Self.add(new, to: entries, aggregate, most: call.mostEntries)
+            return try Self.add(new, to: entries, call)
                 + (isNew ? 200 : 0)
         }
         return 0
@@ -70,18 +85,22 @@ struct Accumulator {
         return new.weight - value.weight
     }
 
-    private static func add(_ new: SQLValue, to entries: Entries, _ aggregate: Aggregate, most: Int)
+    private static func add(_ new: SQLValue, to entries: Entries, _ call: AggregateCall)
         throws(Failure) -> Int
     {
+        let (aggregate, most) = (call.aggregate, call.mostEntries)
+        let isFull = entries.values.count >= most
         if aggregate == .latest || aggregate == .earliest {
+            if isFull, aggregate == .earliest { return 0 }
+            try entries.makeRoom(for: new, replacing: isFull ? entries.values.first : nil, call)
             entries.values.append(new)
-            if entries.values.count <= most { return new.weight }
-            return new.weight - entries.values.remove(at: aggregate == .latest ? 0 : most).weight
+            return new.weight - (isFull ? entries.values.removeFirst().weight : 0)
         }
         if aggregate == .top {
             if let first = entries.values.first { _ = try first.compare(new) }
             let place = entries.values.lastIndex { $0.order(new) >= 0 }.map { $0 + 1 } ?? 0
             if place >= most { return 0 }
+            try entries.makeRoom(for: new, replacing: isFull ? entries.values.last : nil, call)
             entries.values.insert(new, at: place)
             return new.weight
                 - (entries.values.count > most ? entries.values.removeLast().weight : 0)
@@ -90,10 +109,11 @@ struct Accumulator {
             entries.counts.values[index] &+= 1
             return 0
         }
-        if aggregate != .countDistinct {
-            guard entries.values.count < most else {
+        if aggregate != .countDistinct || call.mostBytes != nil {
+            if isFull {
                 throw Failure("\(aggregate.rawValue) keeps only its first \(most) entries")
             }
+            try entries.makeRoom(for: new, call)
             entries.values.append(new)
         }
         if aggregate != .list { entries.counts[new] = 1 }
@@ -128,7 +148,10 @@ extension Accumulator {
         }
         let entries = Entries()
         for _ in 0..<entryCount {
-            let (value, times) = (try PackedValues.read(from: &reader), try reader.readVarlong())
+            let before = reader.remaining
+            let value = try PackedValues.read(from: &reader)
+            entries.bytes += before - reader.remaining
+            let times = try reader.readVarlong()
             entries.values.append(value)
             if times > 0 { entries.counts[value] = times }
         }
@@ -139,12 +162,8 @@ extension Accumulator {
         writer.writeVarlong(count)
         PackedValues.write(value, to: &writer)
         guard let entries else { return writer.writeVarlong(0) }
-        // COUNT_DISTINCT adds to the counts only.
-        let all =
-            entries.counts.count > entries.values.count
-            ? entries.counts.keys.sorted { $0.order($1) < 0 } : entries.values
-        writer.writeVarlong(Int64(all.count))
-        for value in all {
+        writer.writeVarlong(Int64(entries.values.count))
+        for value in entries.values {
             PackedValues.write(value, to: &writer)
             writer.writeVarlong(entries.counts[value] ?? 0)
         }

@@ -39,6 +39,12 @@ struct AggregateCall {
     /// Whether it was told how many values to keep.
     private(set) var hasCount = false
     private(set) var keepsNulls: Bool
+    /// What its entries may take when they are packed; nil unless they are stored.
+    var mostBytes: Int?
+
+    var collects: Bool {
+        hasCount || [.list, .set, .histogram, .countDistinct].contains(aggregate)
+    }
 
     init(_ aggregate: Aggregate, _ node: Expression) throws(SQLError) {
         try Compiler.require(aggregate.arity, aggregate.rawValue, node)

@@ -13,12 +13,14 @@ struct Compiler {
     let innerMember: (Name, TextPlace) -> InnerMember
     /// Is told when a part of a typed expression fails and becomes null. If it throws, the whole fails.
     var partFailed: (Failure, TextPlace) throws(Failure) -> Void = { _, _ in }
+    var work = WorkBudget()
 
     func compile(_ expression: Expression) throws(SQLError) -> Evaluate {
         if let found = try lookUp(expression) { return found }
         var operands: [Evaluate] = []
         for operand in try withTimesAsNumbers(expression) { operands.append(try compile(operand)) }
-        return try combine(expression, operands)
+        let evaluate = try combine(expression, operands)
+        return expression.kind.isCharged ? work.charging(evaluate) : evaluate
     }
 
     private func withTimesAsNumbers(_ expression: Expression) throws(SQLError) -> [Expression] {

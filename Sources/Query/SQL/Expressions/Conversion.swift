@@ -33,7 +33,16 @@ extension SQLType {
         switch (self, target) {
         case (.array(let own), .array(let other)), (.map(let own), .map(let other)):
             let convert = try own.conversion(to: other, at: place)
-            return { value throws(Failure) in try value.mapParts(convert) }
+            return { value throws(Failure) in
+                // Each part may gain many members.
+                var bytes = 0
+                return try value.mapParts { part throws(Failure) in
+                    let result = try convert(part)
+                    bytes += result.weight
+                    if bytes > WorkBudget.mostBytes { throw WorkBudget.failure }
+                    return result
+                }
+            }
         case (.structure(let own), .structure(let fields)):
             var steps: [(from: Int, to: Int, convert: Conversion)] = []
             for case (let to, let from?) in own.indexes(of: fields).enumerated() {

@@ -90,8 +90,12 @@ extension Function {
             guard length >= 0, !filler.isEmpty else { return .null }
             try SQLValue.requireRoom(forText: length)
             let text = Array(try scalars(values[0]).prefix(length))
-            let added = (0..<length - text.count).map { filler[$0 % filler.count] }
-            return try .text(string(atStart ? added + text : text + added).text())
+            let (times, rest) = (length - text.count).quotientAndRemainder(dividingBy: filler.count)
+            let added =
+                try String(repeating: values[2].text(), count: times)
+                + string(Array(filler.prefix(rest))).text()
+            let kept = try string(text).text()
+            return try .text(atStart ? added + kept : kept + added)
         }.orBytes
     }
 

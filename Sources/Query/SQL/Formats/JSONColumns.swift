@@ -19,7 +19,7 @@ struct JSONColumns {
     {
         typealias Match = (value: Range<Int>, isExact: Bool)
         let count = layout.fields.count
-        try allowance.spend(count)
+        try allowance.spend(layout.cost)
         // Safe: the buffer is filled first and has a place for each field. The scanner's ranges lie in the text.
         return try unsafe withUnsafeTemporaryAllocation(of: Match.self, capacity: count) {
             matches in

@@ -3,6 +3,7 @@ internal import ApusPrimitives
 extension TypeLayout {
     /// A value that was decoded with its writer's schema, as the declared type.
     func adapt(_ value: SQLValue, _ allowance: inout MemberAllowance) throws -> SQLValue {
+        let value = value.resolvingFineTime(as: type)
         var result: SQLValue?
         switch (value, type) {
         case (.null, _), (.string, .string), (.double, .double), (.boolean, .boolean),
@@ -45,7 +46,7 @@ extension TypeLayout {
     func adapt(
         _ members: [SQLMember], into row: inout [SQLValue], _ allowance: inout MemberAllowance
     ) throws {
-        try allowance.spend(fields.count)
+        try allowance.spend(cost)
         let start = row.count
         row.append(contentsOf: repeatElement(.null, count: fields.count))
         for member in members {
@@ -60,6 +61,18 @@ extension TypeLayout {
 }
 
 extension SQLValue {
+    /// A decoded time in units below milliseconds. It has both readings, in an array that no schema can give.
+    package static func fineTime(_ number: Int64, perMillisecond units: Int64) -> SQLValue {
+        .array([.timestamp(number.floorDivided(by: units).quotient), .integer(number)])
+    }
+
+    fileprivate func resolvingFineTime(as type: SQLType) -> SQLValue {
+        guard case .array(let readings) = self, readings.count == 2,
+            case (.timestamp, .integer) = (readings[0], readings[1])
+        else { return self }
+        return readings[type == .time || type == .timestamp ? 0 : 1]
+    }
+
     /// A key that comes twice keeps its last value.
     static func map(ofEntries entries: [SQLMember]) -> SQLValue {
         var seen = Set<ExactString>(minimumCapacity: entries.count)

@@ -9,6 +9,8 @@ final class TypeLayout: Sendable {
     let fields: [SQLField]
     /// One for each field, or the one for the elements of an array or the values of a map.
     let children: [TypeLayout]
+    /// What one such struct takes of a `MemberAllowance`.
+    let cost: Int
 
     private let names: [[UInt8]]
     private let positions: [ExactString: Int]
@@ -24,6 +26,7 @@ final class TypeLayout: Sendable {
             (fields, children) = ([], [TypeLayout(inner, isAvro: isAvro)])
         default: (fields, children) = ([], [])
         }
+        cost = fields.reduce(0) { $0 + 1 + $1.nameSize }
         let texts = fields.map { isAvro ? $0.avroName : $0.name }
         names = texts.map { Array($0.utf8) }
         positions = Dictionary(zip(texts.map(\.exact), 0...)) { first, _ in first }
@@ -91,7 +94,10 @@ struct MemberAllowance {
 
     mutating func spend(_ count: Int) throws {
         left -= count
-        if left < 0 { throw Misfit("the record's structs have more than a million members") }
+        if left < 0 {
+            throw Misfit(
+                "the record's structs have more than a million members, or 32 MiB of names")
+        }
     }
 }
 

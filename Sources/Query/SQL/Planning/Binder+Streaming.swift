@@ -65,7 +65,8 @@ extension Binder {
             }
             guard let indexes = found.first(where: { !$0.isEmpty }) else {
                 throw SQLError(
-                    "SELECT must have \(description), because it is in the result's key",
+                    "SELECT must have \(description), because it is in the result's key"
+                        + written.adviceOnNumberedGroup,
                     at: written.place)
             }
             guard indexes.count == 1 else {
@@ -104,7 +105,8 @@ extension Binder {
         }
         for (index, column) in sink.columns.enumerated() where column.type != columns[index].type {
             items[index].value = TypedExpression(
-                expression: try Typer.assign(items[index].value, to: column.type), type: column.type
+                expression: try Typer.assign(items[index].value, to: column.type, budget),
+                type: column.type
             )
         }
     }

@@ -26,7 +26,11 @@ final class Binder {
     private(set) var partitioning: [TypedExpression] = []
     /// Of a streaming query: each join's earlier side and its own.
     private(set) var joinKeys: [(probe: TypedExpression, key: TypedExpression)] = []
+    /// If neither side of the last join is a column, its key is a column of its own. No ON can name it.
+    private(set) var unnamedJoinKey: Item?
     private var bound: Select
+    private var hasSeenStar = false
+    let budget = TypingBudget()
 
     init(_ select: Select, sources: [DeclaredSource], isStreaming: Bool) throws(SQLError) {
         (written, bound, self.sources, self.isStreaming) = (select, select, sources, isStreaming)
@@ -35,6 +39,7 @@ final class Binder {
         names = fields.map { $0.map(\.name) }
         generatedNames = Set(names.joined().map(\.exact))
         try bindSources()
+        unnamedJoinKey = keyOfLastJoin()
         bound.filter = try select.filter.map { filter throws(SQLError) in
             try condition(filter, in: .rows)
         }
@@ -52,7 +57,7 @@ final class Binder {
                 if let item = item(calledBy: term) {
                     Expression(literal: .integer(Int64(item + 1)), at: term.place)
                 } else {
-                    try check(term, in: .results).expression
+                    try check(term, in: .results).expression.asValue
                 }
         }
     }
@@ -61,11 +66,13 @@ final class Binder {
         bound.items = items.map {
             .expression($0.value.expression, alias: Name($0.name, isQuoted: true))
         }
-        bound.groups = groups.map(\.expression).map { term in
-            // So that it is not taken for the number of a column.
-            term.literal.map { Expression(literal: $0, at: term.place, isParameter: true) } ?? term
+        bound.groups = groups.map(\.expression.asValue)
+        var plan = try Planner.plan(
+            bound, declared: sources, isStreaming: isStreaming, surroundings)
+        plan.needsValue = items.map(\.value.expression).map { item in
+            item.columnName == nil && !partitioning.contains { $0.expression.matches(item) }
         }
-        return try Planner.plan(bound, declared: sources, surroundings)
+        return plan
     }
 
     // MARK: Sources
@@ -115,13 +122,12 @@ final class Binder {
         return try Expression(.comparison(.equal), sides.map(\.expression), at: condition.place)
     }
 
-    /// If neither side of the last join is a column, its key is a column of its own.
-    var unnamedJoinKey: Item? {
+    private func keyOfLastJoin() -> Item? {
         guard let (probe, key) = joinKeys.last, probe.expression.columnName == nil,
             key.expression.columnName == nil
         else { return nil }
         let free = (0...).lazy.map { $0 == 0 ? "ROWKEY" : "ROWKEY_\($0)" }.first {
-            !names.joined().contains($0)
+            !self.generatedNames.contains($0.exact)
         }
         return free.map { Item(value: probe, name: $0) }
     }
@@ -133,7 +139,8 @@ final class Binder {
     {
         let typer = Typer(
             lookUp: { [self] node throws(SQLError) in try lookUp(node, in: scope) },
-            isRecordTime: { ["ROWTIME", "WINDOWSTART", "WINDOWEND"].contains($0.columnName) })
+            isRecordTime: { ["ROWTIME", "WINDOWSTART", "WINDOWEND"].contains($0.columnName) },
+            budget: budget)
         return try typer.check(expression)
     }
 
@@ -172,6 +179,7 @@ final class Binder {
                 "\(aggregate.rawValue) does not take the type \(argument.type?.description ?? "NULL"); use CAST",
                 at: node.place)
         }
+        if let excess = type.excess { throw SQLError(excess, at: node.place) }
         let call = try Expression(
             node.kind, [argument.expression] + node.operands.dropFirst(), at: node.place)
         return TypedExpression(
@@ -219,6 +227,9 @@ final class Binder {
         }
         let known = candidates.flatMap { sources[$0].columns.map(\.name) }
         var hint = name.declared.hint(among: known)
+        if hint.isEmpty, name.isQuoted, qualifier == nil {
+            hint = "; a string is written in single quotes"
+        }
         if hint.isEmpty { hint = "; there are \(known.prefix(12).joined(separator: ", "))" }
         if name.declared == "ROWKEY" || name.declared == "ROWVALUE" {
             hint +=
@@ -269,7 +280,10 @@ final class Binder {
             }
             index = Int(number) - 1
         }
-        let group = if let index { items[index].value } else { try check(term, in: .rows) }
+        let group =
+            if let index { try budget.mention(items[index].value, at: term.place) } else {
+                try check(term, in: .rows)
+            }
         if groups.contains(where: { $0.expression.matches(group.expression) }) {
             throw SQLError("GROUP BY has this twice", at: term.place)
         }
@@ -283,25 +297,30 @@ final class Binder {
             let name = if let alias { alias.declared } else { try name(of: expression) }
             items.append(Item(value: value, name: name))
         case .all(let qualifier, let place):
-            for (term, value) in zip(written.partitioning, partitioning)
-            where term.columnName == nil && value.type != nil {
-                let selected = try written.expressions.map { other throws(SQLError) in
-                    try check(other, in: .items)
-                }
-                if (selected + items.map(\.value)).contains(where: {
-                    $0.expression.matches(value.expression)
-                }) {
-                    continue
-                }
-                items.append(Item(value: value, name: try name(of: term)))
+            if !exchange(&hasSeenStar, with: true), !partitioning.isEmpty { try addPartitioning() }
+            if qualifier == nil, let key = unnamedJoinKey {
+                items.append(Item(value: try budget.mention(key.value, at: place), name: key.name))
             }
-            if qualifier == nil, let key = unnamedJoinKey { items.append(key) }
             for source in try sources(calledBy: qualifier, at: place) {
                 try addColumns(of: source, at: place)
             }
         }
         guard items.count <= 1000 else {
             throw SQLError("a result may have at most 1000 columns", at: written.place)
+        }
+    }
+
+    /// Adds the terms of PARTITION BY that are neither columns nor selected.
+    private func addPartitioning() throws(SQLError) {
+        var selected = try written.expressions.map { item throws(SQLError) in
+            try check(item, in: .items).expression
+        }
+        for (term, value) in zip(written.partitioning, partitioning)
+        where term.columnName == nil && value.type != nil
+            && !selected.contains(where: value.expression.matches)
+        {
+            selected.append(value.expression)
+            items.append(Item(value: value, name: try name(of: term)))
         }
     }
 
@@ -316,7 +335,8 @@ final class Binder {
             : values + (sources.count > 1 ? rest : []) + keys
         for index in order {
             let name = (sources.count > 1 ? aliases[source] + "_" : "") + names[source][index]
-            items.append(Item(value: try column(index, of: source, at: place), name: name))
+            let value = try budget.mention(column(index, of: source, at: place), at: place)
+            items.append(Item(value: value, name: name))
         }
     }
 

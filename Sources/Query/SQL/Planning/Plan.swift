@@ -4,6 +4,8 @@ package import ApusPrimitives
 struct Clause {
     let evaluate: Evaluate
     let place: TextPlace
+    /// What it draws on, together with the other clauses of its stage.
+    var work = WorkBudget()
 }
 
 /// What a query reads of one topic. A reader may deliver more, because the query's filter is applied all the same.
@@ -79,6 +81,8 @@ struct Plan {
 
     let place: TextPlace
     let partFailures = PartFailures()
+    /// For the expressions up to the grouping, and for those of the result.
+    let rowWork = WorkBudget(), resultWork = WorkBudget()
     var sources: [Source] = []
     var slotCount = 0
     var mentions: [Columns.Mention] = []
@@ -93,6 +97,8 @@ struct Plan {
     var explosions: [(slot: Int, array: Clause)] = []
     var grouping: Grouping?
     var outputs: [Output] = []
+    /// For each output of declared sources: whether it is null for a record without a value.
+    var needsValue: [Bool] = []
     var aliases: [String] = []
     var isDistinct = false
     var orderings: [(written: Select.Ordering, key: Clause)] = []

@@ -15,13 +15,21 @@ final class Planner {
     private var itemClauses: [Clause] = []
     private var groups: [Expression] = []
     private var calls: [Plan.Grouping.Call] = []
+    private var isStreaming = false
+    /// For the expressions of rows; nil while each needs its own.
+    private var rowWork: WorkBudget?
 
     /// - Parameter declared: the sources, if `Binder` has made the query.
     static func plan(
-        _ select: Select, declared: [DeclaredSource] = [], _ surroundings: Surroundings
+        _ select: Select, declared: [DeclaredSource] = [], isStreaming: Bool = false,
+        _ surroundings: Surroundings
     ) throws(SQLError) -> Plan {
         let planner = try Planner(select, declared, surroundings)
+        planner.isStreaming = isStreaming
+        // The stages of a job have their own threads, so they cannot share a budget.
+        planner.rowWork = isStreaming ? nil : planner.plan.rowWork
         try planner.planJoins()
+        planner.rowWork = planner.plan.rowWork
         planner.plan.filter = try select.filter.map(planner.ofRows)
         if select.isGrouped { try planner.planGroups() } else { try planner.planRows() }
         try planner.planSources()
@@ -49,7 +57,8 @@ final class Planner {
     // MARK: Compiling
 
     func clause(
-        _ expression: Expression, lookUp: @escaping (Expression) throws(SQLError) -> Evaluate?
+        _ expression: Expression, work: WorkBudget? = nil,
+        lookUp: @escaping (Expression) throws(SQLError) -> Evaluate?
     )
         throws(SQLError) -> Clause
     {
@@ -60,13 +69,16 @@ final class Planner {
                     || $0.isStoredWindowBound
             },
             innerMember: columns.innerMember,
-            partFailed: { [parts = plan.partFailures] in parts.note($0, $1) })
-        return Clause(evaluate: try compiler.compile(expression), place: expression.place)
+            partFailed: { [parts = plan.partFailures] in parts.note($0, $1) },
+            work: work ?? plan.resultWork)
+        return Clause(
+            evaluate: try compiler.compile(expression), place: expression.place, work: compiler.work
+        )
     }
 
     /// Compiles an expression of the columns of records.
     func ofRows(_ expression: Expression) throws(SQLError) -> Clause {
-        try clause(expression) { [self] node throws(SQLError) in
+        try clause(expression, work: rowWork ?? WorkBudget()) { [self] node throws(SQLError) in
             guard windowBound(node) == nil else {
                 throw SQLError(
                     "a window's bounds are known only in SELECT, HAVING and ORDER BY",
@@ -227,9 +239,15 @@ final class Planner {
         }
         guard let name = node.columnName else { return nil }
         if knowsAliases, let index = item(calledBy: node) { return itemClauses[index].evaluate }
+        if knowsAliases, plan.aliases.contains(exactly: name) {
+            throw SQLError(
+                "\(name) is the source's column here; repeat the aggregate, or give it another alias",
+                at: node.place)
+        }
         throw SQLError(
             "\(name) may differ within a group; add it to GROUP BY, or use an aggregate such as "
-                + "LATEST_BY_OFFSET(\(name))", at: node.place)
+                + "LATEST_BY_OFFSET(\(name))" + (isStreaming ? select.adviceOnNumberedGroup : ""),
+            at: node.place)
     }
 
     private func call(_ aggregate: Aggregate, _ node: Expression) throws(SQLError)
@@ -242,7 +260,7 @@ final class Planner {
         let argument = try ofRows(node.operands.first ?? Expression(literal: true, at: node.place))
         return Plan.Grouping.Call(
             written: node, aggregate: call,
-            argument: Clause(evaluate: argument.evaluate, place: node.place))
+            argument: Clause(evaluate: argument.evaluate, place: node.place, work: argument.work))
     }
 
     // MARK: The result's columns

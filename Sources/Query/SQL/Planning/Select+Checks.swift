@@ -12,6 +12,13 @@ extension Select {
             }
     }
 
+    /// For an error of a streaming query. Empty unless GROUP BY has a number.
+    var adviceOnNumberedGroup: String {
+        groups.compactMap { $0.literal?.integer }.first.map {
+            ". In a streaming query the \($0) of GROUP BY is a constant, so name the column"
+        } ?? ""
+    }
+
     /// What it needs that only a stream job has; nil if a `Pipeline` can run it.
     var featureOfJobs: String? {
         let features: KeyValuePairs = [
@@ -62,7 +69,7 @@ extension Expression {
 
     /// Whether the two are the same, if `Binder` has made them.
     func matches(_ other: Expression) -> Bool {
-        kind == other.kind && literal?.sample == other.literal?.sample
+        size == other.size && kind == other.kind && literal?.sample == other.literal?.sample
             && operands.elementsEqual(other.operands) { $0.matches($1) }
     }
 }

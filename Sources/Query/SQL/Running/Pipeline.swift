@@ -14,7 +14,7 @@ struct Pipeline {
     private var table = NewestRecords()
     private var joinIndexes: [JoinIndex]
     private var groups: Groups?
-    private var joinedCount = 0
+    private var stepCount = 0
     private var decoded = Row()
     var schemas: (any SQLSchemas)?
     var results: ResultRows
@@ -30,6 +30,12 @@ struct Pipeline {
             try Groups(grouping, evaluation)
         }
         results = ResultRows(evaluation)
+    }
+
+    /// Call it for each record or row. Throws soon after the query is stopped.
+    mutating func step() throws {
+        stepCount += 1
+        if stepCount.isMultiple(of: 16), isStopped() { throw CancellationError() }
     }
 
     // MARK: Records
@@ -58,6 +64,8 @@ struct Pipeline {
         }
         guard admits(hasKey: hasKey, hasValue: hasValue, of: source) else { return }
         for (slot, value) in zip(readers[source].slots, decoded) { row[slot] = value }
+        plan.rowWork.beginRow()
+        results.hasValue = hasValue || plan.sources[source].written.isTable
         if source == 0,
             plan.keyFilters.contains(where: { (try? $0.evaluate(row).isTrue()) == false })
         {
@@ -112,6 +120,7 @@ struct Pipeline {
 
     private mutating func takeRow(of source: Int, from origin: RecordOrigin) throws {
         evaluation.current = (source, origin)
+        plan.rowWork.beginRow()
         if source == 0 { return try join(0, from: origin) }
         var key: [SQLValue] = []
         guard try evaluation.fill(&key, with: plan.joins[source - 1].keys, row) else { return }
@@ -129,8 +138,8 @@ struct Pipeline {
             let candidates = joinIndexes[index].rows(for: key)
             if candidates.isEmpty { noteMismatch(of: key, in: index) }
             for values in candidates where !results.isComplete {
-                joinedCount += 1
-                if joinedCount.isMultiple(of: 4096), isStopped() { throw CancellationError() }
+                try step()
+                plan.rowWork.beginRow()
                 for (slot, value) in zip(slots, values) { row[slot] = value }
                 guard try written.conditions.allSatisfy({ try evaluation.holds($0, row) }) else {
                     continue
@@ -153,7 +162,7 @@ struct Pipeline {
         }
     }
 
-    private mutating func filter(from origin: RecordOrigin) throws(SQLError) {
+    private mutating func filter(from origin: RecordOrigin) throws {
         if let filter = plan.filter, try !evaluation.holds(filter, row) { return }
         if groups == nil { return plan.explosions.isEmpty ? try results.add(row) : try explode() }
         try groups?.add(row, from: origin)
@@ -161,7 +170,8 @@ struct Pipeline {
         for group in groups?.changed ?? [] { try emit(group) }
     }
 
-    private mutating func explode() throws(SQLError) {
+    private mutating func explode() throws {
+        guard results.hasValue else { return }
         evaluation.beginRow()
         let arrays = try plan.explosions.map { explosion throws(SQLError) -> [SQLValue] in
             let value = try evaluation.value(explosion.array, row)
@@ -172,7 +182,10 @@ struct Pipeline {
             return []
         }
         var exploded = row
-        try plan.explode(arrays, in: &exploded) { row throws(SQLError) in try results.add(row) }
+        try plan.explode(arrays, in: &exploded) { row in
+            try step()
+            try results.add(row)
+        }
     }
 
     // MARK: The end
@@ -184,6 +197,7 @@ struct Pipeline {
     }
 
     mutating func emit(_ group: Int) throws(SQLError) {
+        plan.resultWork.beginRow()
         if let row = try groups?.row(of: group) { try results.add(row) }
     }
 

@@ -13,6 +13,8 @@ struct ResultRows {
     private var room: Int
     private var ready: [SQLRow] = []
     private(set) var readyWeight = 0
+    /// False while the row is that of a declared record without a value.
+    var hasValue = true
 
     init(_ evaluation: Evaluation) {
         self.evaluation = evaluation
@@ -26,6 +28,7 @@ struct ResultRows {
     mutating func add(_ source: Row) throws(SQLError) {
         if isComplete { return }
         evaluation.beginRow()
+        evaluation.plan.resultWork.beginRow()
         let keys = try evaluation.plan.orderings.map { ordering throws(SQLError) in
             try evaluation.value(ordering.key, source)
         }
@@ -58,7 +61,8 @@ struct ResultRows {
             switch output {
             case .column(let name, let clause):
                 if !hasFixedColumns { columns.append(name) }
-                values.append(try evaluation.value(clause, source))
+                let isNull = !hasValue && evaluation.plan.needsValue[values.count]
+                values.append(isNull ? .null : try evaluation.value(clause, source))
             case .all(let slot, let prefix):
                 guard case .object(let members) = source[slot] else { continue }
                 let earlier = columns.exactSet

@@ -145,6 +145,9 @@ package struct SQLSession {
         }
         let binder = try Binder(select, sources: declared, isStreaming: select.emitPlace != nil)
         if select.emitPlace != nil, select.isGrouped { try binder.requireStreamable() }
+        if binder.makesTable, let term = select.partitioning.first {
+            throw .unsupported("PARTITION BY on a table", at: term.place)
+        }
         return binder
     }
 
@@ -259,6 +262,7 @@ package struct SQLSession {
     ) async throws {
         for input in inputs {
             if pipeline.results.isComplete { break }
+            try pipeline.step()
             while true {
                 do {
                     try add(&pipeline, input)

@@ -30,6 +30,7 @@ extension StreamPlan {
     private func storedForm(of call: AggregateCall) -> AggregateCall {
         var call = call
         if isCountedOutside(call) { call.aggregate = .count }
+        call.mostBytes = bytesPerCollection
         return call
     }
 
@@ -39,7 +40,12 @@ extension StreamPlan {
         var values: [SQLValue] = []
         values.reserveCapacity(keys.count + calls.count)
         try evaluate(keys, row, into: &values)
-        if values.contains(where: \.isNull) { return nil }
+        if let null = values.firstIndex(where: \.isNull) {
+            note(
+                Failure("a row is left out, because this term of GROUP BY is null"),
+                at: keys[null].place)
+            return nil
+        }
         try evaluate(calls.lazy.map(\.argument), row, into: &values)
         return (
             PackedValues.pack(values[..<keys.count], asKey: true),
@@ -87,7 +93,8 @@ extension StreamPlan {
         state.time = max(state.time, later.time)
         for (index, call) in calls.enumerated() {
             do throws(Failure) {
-                try state.accumulators[index].merge(later.accumulators[index], as: call.aggregate)
+                try state.accumulators[index].merge(
+                    later.accumulators[index], as: storedForm(of: call.aggregate))
             } catch {
                 note(error, at: call.argument.place)
             }

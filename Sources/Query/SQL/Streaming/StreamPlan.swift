@@ -25,6 +25,8 @@ package final class StreamPlan: @unchecked Sendable {
 
     /// What the values of one row may take in memory.
     private static let mostRowBytes = 64 << 20
+    /// What the collections of one group may take together, so that its row fits a record.
+    private static let mostCollectedBytes = 512 << 10
 
     package let sources: [SourceCoder]
     package let joins: [Join]
@@ -34,6 +36,7 @@ package final class StreamPlan: @unchecked Sendable {
     package let limit: Int
     let plan: Plan
     let outputs: [Clause]
+    let bytesPerCollection: Int
     /// The expressions whose values are in its state.
     private let stored: [[Expression]]
     /// Whether each result has the key of its record, and whether PARTITION BY reads its value.
@@ -75,6 +78,8 @@ package final class StreamPlan: @unchecked Sendable {
         outputs = plan.outputs.compactMap {
             if case .column(_, let clause) = $0 { clause } else { nil }
         }
+        let collections = plan.grouping?.calls.count { $0.aggregate.collects } ?? 0
+        bytesPerCollection = Self.mostCollectedBytes / max(collections, 1)
         stored = [
             binder.joinKeys.flatMap { [$0.probe.expression, $0.key.expression] },
             binder.groups.map(\.expression),
@@ -129,7 +134,7 @@ package final class StreamPlan: @unchecked Sendable {
         var bytes = 0
         values.reserveCapacity(values.count + clauses.underestimatedCount)
         for clause in clauses {
-            let value = value(clause, row)
+            let value = value(clause, row, beginsRow: bytes == 0)
             bytes += value.weight
             if bytes > Self.mostRowBytes {
                 throw Failure("a row has more than \(Self.mostRowBytes >> 20) MiB")
@@ -138,7 +143,8 @@ package final class StreamPlan: @unchecked Sendable {
         }
     }
 
-    func value(_ clause: Clause, _ row: Row) -> SQLValue {
+    func value(_ clause: Clause, _ row: Row, beginsRow: Bool = true) -> SQLValue {
+        if beginsRow { clause.work.beginRow() }
         do throws(Failure) { return try clause.evaluate(row) } catch {
             note(error, at: clause.place)
             return .null

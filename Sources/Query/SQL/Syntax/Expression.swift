@@ -64,6 +64,8 @@ struct Expression {
     let operands: [Expression]
     let place: TextPlace
     private let levels: Int
+    /// Its nodes. One that is shared counts each time.
+    private(set) var size = 1
     private(set) var isParameter = false
 
     init(literal: SQLValue, at place: TextPlace, isParameter: Bool = false) {
@@ -74,12 +76,18 @@ struct Expression {
     init(_ kind: Kind, _ operands: [Expression] = [], at place: TextPlace) throws(SQLError) {
         (self.kind, self.operands, self.place) = (kind, operands, place)
         levels = 1 + operands.reduce(0) { max($0, $1.levels) }
+        size = operands.reduce(1) { $0 + $1.size }
         guard levels <= Self.mostLevels else {
             throw SQLError("an expression may have at most \(Self.mostLevels) levels", at: place)
         }
     }
 
     var literal: SQLValue? { if case .literal(let value) = kind { value } else { nil } }
+
+    /// The same, but never taken for the number of a column.
+    var asValue: Expression {
+        literal.map { Expression(literal: $0, at: place, isParameter: true) } ?? self
+    }
 
     /// The name of a column without a qualifier.
     var bareName: Name? { if case .column(nil, let name) = kind { name } else { nil } }

@@ -132,13 +132,16 @@ extension Typer {
     // MARK: Assignment
 
     /// Converts a value to the type of its column. A literal number, also in a constructor, need only fit exactly.
-    static func assign(_ value: TypedExpression, to type: SQLType) throws(SQLError) -> Expression {
+    static func assign(
+        _ value: TypedExpression, to type: SQLType, _ budget: TypingBudget = TypingBudget()
+    ) throws(SQLError) -> Expression {
         let (node, place) = (value.expression, value.place)
+        try budget.spend(type.size, at: place)
         if value.type == type { return node }
         var operands = node.operands
         func assignOperand(_ index: Int, from own: SQLType, to other: SQLType) throws(SQLError) {
             operands[index] = try assign(
-                TypedExpression(expression: operands[index], type: own), to: other)
+                TypedExpression(expression: operands[index], type: own), to: other, budget)
         }
         switch (node.kind, value.type, type) {
         case (.literal(let number), let own?, .decimal) where own.isNumber:

@@ -30,9 +30,11 @@ extension Typer {
         }
         if case .decimal = type, let first = first.digits, let second = second.digits {
             let (whole, scale) = digits(of: sign, first, second)
-            guard scale <= SQLDecimal.mostDigits else {
+            // Everyday numbers would overflow with fewer than ten digits before the point.
+            if sign == .multiply, scale + min(whole - 1, 10) > SQLDecimal.mostDigits {
                 throw .unsupported(
-                    "a product with more than 38 places", at: place, "cast a factor to fewer")
+                    "a product with \(scale) places", at: place,
+                    "a DECIMAL has 38 digits in all, so cast a factor to fewer places")
             }
             type = .capped(whole: whole, scale: scale)
         }
@@ -71,7 +73,7 @@ extension Typer {
                 operands[index].type = .bigint
             }
         }
-        if kind == .isIn { return try Self.listed(operands) }
+        if kind == .isIn { return try Self.listed(operands, of: "IN") }
         if case .comparison = kind,
             let null = operands.first(where: { $0.type == nil && !$0.expression.isParameter })
         {
@@ -100,14 +102,16 @@ extension Typer {
         guard common.isOrdered || !needsOrder else {
             throw SQLError("\(type) has no order; use = or <>", at: value.place)
         }
-        return type == .string && value.expression.literal != nil
+        return common.isNested || type == .string && value.expression.literal != nil
             ? try value.converted(to: common) : value.expression
     }
 
-    /// The value and the list of IN.
-    private static func listed(_ operands: [TypedExpression]) throws(SQLError) -> [Expression] {
+    /// A value, and those that it is compared with.
+    static func listed(_ operands: [TypedExpression], of keyword: String) throws(SQLError)
+        -> [Expression]
+    {
         if operands.allSatisfy({ $0.type == nil }) { return operands.map(\.expression) }
-        let type = try commonType(of: operands, "the operands of IN", at: operands[0].place)
+        let type = try commonType(of: operands, "the operands of \(keyword)", at: operands[0].place)
         return try operands.map { operand throws(SQLError) in
             type.isNumber && operand.type != .string
                 ? operand.expression : try operand.converted(to: type)

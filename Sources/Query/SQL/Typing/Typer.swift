@@ -9,15 +9,30 @@ struct Typer {
     let lookUp: (Expression) throws(SQLError) -> TypedExpression?
     /// Whether a typed node is a record's or a window's time, which may be compared with a date in quotes.
     let isRecordTime: (Expression) -> Bool
+    var budget = TypingBudget()
 
     /// Keep this small: it is on the stack once for each level.
     func check(_ expression: Expression) throws(SQLError) -> TypedExpression {
-        if let found = try lookUp(expression) { return found }
+        if let found = try lookUp(expression) {
+            return try budget.mention(found, at: expression.place)
+        }
         // An unknown function is named first, because its arguments may only look like columns.
         if case .call(let name) = expression.kind { _ = try Compiler.function(name, expression) }
         var operands: [TypedExpression] = []
         for operand in expression.operands { operands.append(try check(operand)) }
-        return try combine(expression, operands)
+        return try combineWithinBudget(expression, operands)
+    }
+
+    private func combineWithinBudget(_ node: Expression, _ operands: [TypedExpression])
+        throws(SQLError) -> TypedExpression
+    {
+        switch node.kind {
+        case .structure: break
+        default: try budget.unify(operands, at: node.place)
+        }
+        let result = try combine(node, operands)
+        try budget.spend(result.type?.size ?? 1, at: node.place)
+        return result
     }
 
     private func combine(_ node: Expression, _ operands: [TypedExpression]) throws(SQLError)
@@ -89,6 +104,12 @@ struct Typer {
                 try hasSubject
                 ? comparand(operands[index], with: operands[0], needsOrder: false)
                 : operands[index].widened(to: .boolean, as: "a condition")
+        }
+        if hasSubject, operands[0].type?.isNested == true {
+            let compared = [0] + conditions
+            for (index, value) in zip(
+                compared, try listed(compared.map { operands[$0] }, of: "CASE"))
+            { rewritten[index] = value }
         }
         return try TypedExpression(.choice(hasSubject: hasSubject), rewritten, type, at: place)
     }

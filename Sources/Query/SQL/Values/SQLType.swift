@@ -15,6 +15,23 @@ package enum SQLType: Sendable, Hashable, CustomStringConvertible {
         }
     }
 
+    /// How many parts it has.
+    var size: Int {
+        switch self {
+        case .array(let inner), .map(let inner): 1 + inner.size
+        case .structure(let fields): fields.reduce(1) { $0 + $1.nameSize + $1.type.size }
+        default: 1
+        }
+    }
+
+    /// Why the catalog could not read it back; nil if it could.
+    package var excess: String? {
+        levels > Parser.mostTypeLevels
+            ? "a type may have at most \(Parser.mostTypeLevels) levels" : nil
+    }
+
+    private var levels: Int { innerTypes?.reduce(1) { max($0, 1 + $1.levels) } ?? 0 }
+
     /// Equal maps may have their entries in different orders, so they cannot be keys.
     var hasMap: Bool {
         switch self {
@@ -52,6 +69,9 @@ package struct SQLField: Sendable, Hashable {
     package let type: SQLType
 
     package init(_ name: String, _ type: SQLType) { (self.name, self.type) = (name, type) }
+
+    /// A long name counts as so many more members.
+    var nameSize: Int { name.utf8.count / 32 }
 }
 
 /// A column of a stream or a table.

@@ -53,8 +53,27 @@ extension SQLValue: CustomStringConvertible {
 
     /// The start of its description.
     var shortened: String {
-        let scalars = description.unicodeScalars
+        var room = 41
+        let scalars = start(parts: &room).description.unicodeScalars
         return String(Substring(scalars.prefix(40))) + (scalars.dropFirst(40).isEmpty ? "" : "…")
+    }
+
+    /// A small value whose description begins alike. Each part gives at least one character.
+    private func start(parts room: inout Int) -> SQLValue {
+        func cut(_ text: String) -> String { String(Substring(text.unicodeScalars.prefix(41))) }
+        room -= 1
+        switch self {
+        case .string(let text): return .string(cut(text))
+        case .bytes(let bytes): return .bytes(Array(bytes.prefix(41)))
+        case .array(let elements):
+            return .array(elements.prefix(max(room, 0)).map { $0.start(parts: &room) })
+        case .object(let members):
+            return .object(
+                members.prefix(max(room, 0)).map {
+                    SQLMember(cut($0.name), $0.value.start(parts: &room))
+                })
+        default: return self
+        }
     }
 
     /// For messages, such as "the STRING 'abc'".
