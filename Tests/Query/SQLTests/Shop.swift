@@ -6,6 +6,7 @@ struct Shop {
     let log: EventLog
 
     init() throws { log = try LogStore.inMemory().log }
+    init(log: EventLog) { self.log = log }
 
     /// Each line is a key, a space and a value, where `-` is null. Its timestamp is 1000 times its number.
     func write(_ name: String, _ lines: [String]) async throws {
