@@ -56,6 +56,9 @@ import Testing
             try await shop.ask("SELECT * FROM s ORDER BY WINDOWSTART") == [
                 "k,2,12,2,4", "k,25,25,1,5", "k,40,40,1,3",
             ])
+        try await shop.log.query("PRINT S FROM BEGINNING LIMIT 1", onWarning: { _ in }) {
+            #expect($0["ROWKEY"] == "[k@2/2]")
+        }
         #expect(await shop.execute("DESCRIBE s").contains("1 late record,"))
     }
 
@@ -71,6 +74,7 @@ import Testing
         )
         #expect(try await shop.changes("A") == ["x,7,1", "x,null,2", "x,null,3"])
         #expect(try await shop.changes("B") == ["a,1,8", "b,2,null", "b,3,null"])
+        try await shop.feed("c 60 large \(String(repeating: "y", count: 100_000)),1")
         var pushed: [String] = []
         try await shop.log.query(
             "SET 'auto.offset.reset' = 'earliest'; SELECT o.ROWOFFSET AS at, c.n AS n FROM o LEFT JOIN c ON o.g = c.k EMIT CHANGES LIMIT 2",
@@ -134,6 +138,9 @@ import Testing
         try await shop.feed("o 0 k x,5")
         #expect(try await shop.changes("A") == ["k,10"])
         #expect(try await shop.records("p").isEmpty)
+        try await define("DROP STREAM a")
+        try await start(2)
+        #expect(try await shop.ask("SHOW QUERIES") == [])
     }
 
     @Test("lost positions repeat no result, and added partitions move no key")

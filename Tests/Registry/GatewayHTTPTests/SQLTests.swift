@@ -88,13 +88,14 @@ import Testing
             ("KSQL_HOST_NAME", true, "sql"), ("KSQL_KSQL_SCHEMA_REGISTRY_URL", true, "sql"),
             ("KSQL_KSQL_CONNECT_URL", true, "sql"), ("KSQL_AUTHENTICATION_ROLES", true, "refused"),
             ("KSQL_KSQL_READONLY_TOPICS", true, "refused"),
+            ("APUS_GATEWAY_BOOTSTRAP_SERVERS", true, "registry records"),
             ("SCHEMA_REGISTRY_HOST_NAME", true, "registry"),
             ("KSQL_AUTHENTICATION_ROLES", false, "registry records"),
         ])
     func variables(name: String, isContainer: Bool, parts: String) {
         let line = GatewayCommandLine(
             isContainer ? ["--container"] : [],
-            variables: ["KSQL_BOOTSTRAP_SERVERS": "b:1", name: "x"], files: PosixFileSystem())
+            variables: ["KSQL_BOOTSTRAP_SERVERS": "b:1", name: "x:1"], files: PosixFileSystem())
         guard case .run(let settings, _) = line else { return #expect(parts == "refused") }
         let all = [
             ("registry", settings.registry), ("records", settings.records),

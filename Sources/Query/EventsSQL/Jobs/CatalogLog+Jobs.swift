@@ -33,8 +33,8 @@ extension CatalogLog {
             if key == nil, sink.source.isTable {
                 throw EventLogError(.invalidArgument, "a row of a table needs a key")
             }
-            if let plain = key, result.window != nil || partitions < all {
-                // By the key alone, so that its windows stay together.
+            if let plain = key, sink.source.isTable {
+                // By the key without its window, and never among added partitions, so that its rows stay together.
                 partition = backend.partition(of: RecordBytes(plain), among: partitions)
                 if let window = result.window { key = sink.key(plain, in: window) }
             }

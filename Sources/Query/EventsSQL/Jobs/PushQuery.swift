@@ -37,9 +37,9 @@ struct PushQuery: Sendable {
             .seconds(1), 1, 1 << 20
         )
         (settings.onMessage, runtime.limits.trimMilliseconds) = ({ _, _ in }, 1000)
-        // A store keeps some room for itself.
+        // A store needs room for its cursors too.
         store = try LogStore.inMemory(
-            capacity: min(options.memoryLimit, 1 << 50) + 4 << 20, options: settings)
+            capacity: min(options.memoryLimit, 1 << 50) + 12 << 20, options: settings)
         (scratch, inputs) = (store.log(in: runtime), plan.sources.indices.map { "source-\($0)" })
         var builder = QueryJob(plan) { result, context in
             if result.isDeletion { return }
@@ -48,7 +48,8 @@ struct PushQuery: Sendable {
         }
         (builder.schemas, builder.inputs, builder.record) = (options.schemas, inputs, Self.original)
         var job = builder.job(named: Self.jobName, deadLetters: Self.lettersTopic)
-        job.memoryDivisor = 4
+        // No broker gets its results, and a stream time in the future ends with the query.
+        (job.memoryDivisor, job.futureTolerance) = (4, nil)
         self.job = job
     }
 
@@ -107,10 +108,10 @@ struct PushQuery: Sendable {
         }
     }
 
-    /// With small segments, because only whole ones give their memory back.
+    /// With short-lived segments, because only whole ones give their memory back.
     private func createTopics(partitions: Int) async throws {
         var plain = TopicSettings()
-        plain.segmentBytes = 64 << 10
+        plain.segmentAge = .seconds(1)
         var state = plain
         (state.cleanup, state.indexesKeys, state.compaction.deletedKeyRetention) = (
             .compact, true, .zero
@@ -136,6 +137,7 @@ struct PushQuery: Sendable {
         try await source.readBatches(
             of: plan.sources[index].source.topic, from: offsets, until: stop
         ) { records in
+            if !stop.isAtEnd { try await waitForRoom() }
             try await scratch.append { output in
                 for record in records {
                     let place = PackedValues.pack([
@@ -154,6 +156,20 @@ struct PushQuery: Sendable {
             return true
         }
         return next
+    }
+
+    /// Lets the job and the caller catch up. After ten seconds it goes on, because waiting may not help.
+    private func waitForRoom() async throws {
+        for _ in 0..<100 {
+            let queues = store.topics().filter { !$0.name.hasSuffix("-state") }
+            if try Self.bytes(in: queues) <= options.memoryLimit / 4 { return }
+            try await scratch.backend.runtime.sleep(milliseconds: 100)
+        }
+    }
+
+    /// It does not block, because the store is in memory.
+    private static func bytes(in topics: [Topic]) throws -> Int {
+        try topics.flatMap(\.partitions).reduce(0) { try $0 + $1.sizeInBytes() }
     }
 
     private static func original(_ copy: LogRecord) -> SQLRecord {
@@ -207,13 +223,13 @@ struct PushQuery: Sendable {
     private nonisolated(nonsending) func drain(
         _ topic: String, _ take: nonisolated(nonsending) ([LogRecord]) async throws -> Void
     ) async throws {
-        var end: Int64?
+        var end = try await scratch.backend.offsets(of: topic, at: .latest)[0]
         try await scratch.readBatches(of: topic, from: [], until: .end) { records in
-            end = records.last.map { $0.offset + 1 } ?? end
+            end = max(end, records.last.map { $0.offset + 1 } ?? 0)
             try await take(records)
             return true
         }
-        if let end { try await scratch.backend.trim(before: [Place(topic, 0): end]) }
+        try await scratch.backend.trim(before: [Place(topic, 0): end])
     }
 }
 

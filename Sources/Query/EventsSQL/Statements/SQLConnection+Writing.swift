@@ -13,22 +13,24 @@ extension SQLConnection {
         Decision, warnings: [String]
     ) {
         var warnings: [String] = []
+        var dropping: (decision: Decision, name: String, revision: Int?)?
         do {
             while true {
                 try Task.checkCancellation()
                 let catalog = try await catalogLog.catalog()
+                // Somebody else has finished the drop, and the name may have a successor.
+                if let dropping, catalog.revision(defining: dropping.name) != dropping.revision {
+                    return (dropping.decision, warnings)
+                }
                 var decision = try await decide(statement, catalog)
                 try approve(decision, catalog)
-                if let topic = decision.deletedTopic, !decision.isFirstStep {
-                    // An earlier attempt may have been interrupted while it waited.
-                    if warnings.isEmpty, catalog.retired.contains(where: { $0.sink.topic == topic })
+                if let topic = decision.deletedTopic, let name = decision.subject?.name {
+                    dropping = (decision, name, catalog.revision(defining: name))
+                    if !decision.isFirstStep,
+                        try await !delete(topic, decidedOn: catalog, &warnings)
                     {
-                        warnings += try await waitForInstances(toReach: catalog.revision)
-                    }
-                    guard try await catalogLog.catalog().revision == catalog.revision else {
                         continue
                     }
-                    try await log.backend.delete(topic)
                 }
                 let own = try await prepare(&decision, of: statement)
                 guard let entry = decision.entry else { return (decision, warnings + own) }
@@ -66,10 +68,33 @@ extension SQLConnection {
         }
     }
 
+    /// Returns false if the catalog has changed meanwhile.
+    private nonisolated(nonsending) func delete(
+        _ topic: String, decidedOn catalog: SQLCatalog, _ warnings: inout [String]
+    ) async throws -> Bool {
+        // An earlier attempt may have been interrupted while it waited.
+        if warnings.isEmpty, catalog.retired.contains(where: { $0.sink.topic == topic }) {
+            warnings += try await waitForInstances(toReach: catalog.revision)
+        }
+        guard try await catalogLog.catalog().revision == catalog.revision else { return false }
+        do { try await log.backend.delete(topic) } catch let error as EventLogError {
+            throw EventLogError(
+                error.kind,
+                "\(error); any query that wrote \(topic) has ended, so repeat the DROP, with or without DELETE TOPIC"
+            )
+        }
+        return true
+    }
+
     /// Does all that comes before the entry. Returns warnings.
     private nonisolated(nonsending) func prepare(
         _ decision: inout Decision, of statement: SQLStatement
     ) async throws -> [String] {
+        if let (topic, skipped) = decision.ifTopicHasRecords, try await log.facts(of: topic) != nil,
+            try await hasRecords(topic)
+        {
+            decision = skipped()
+        }
         var warnings = decision.warning.map { [$0] } ?? []
         let query = decision.entry?.query
         if let query { try options.requireRegistry(for: query.sources + [query.sink]) }
@@ -132,8 +157,7 @@ extension SQLConnection {
         var clauses: [String] = []
         let (backend, name) = (try log.backend, topic.name)
         if isNewSink,
-            try await backend.offsets(of: name, at: .earliest)
-                != backend.offsets(of: name, at: .latest)
+            try await hasRecords(name)
         {
             clauses.append("has records already, and the results are added to those")
         }
@@ -148,6 +172,11 @@ extension SQLConnection {
                 "exists, and keeps its own retention; to change that, set its retention.ms")
         }
         return clauses.map { "the topic \(name) \($0)" }
+    }
+
+    private nonisolated(nonsending) func hasRecords(_ topic: String) async throws -> Bool {
+        try await log.backend.offsets(of: topic, at: .earliest)
+            != log.backend.offsets(of: topic, at: .latest)
     }
 
     /// Returns false if the topic exists.

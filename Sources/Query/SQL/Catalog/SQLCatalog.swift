@@ -18,6 +18,8 @@ package struct SQLCatalog: Sendable {
     package private(set) var retired: [PersistentQuery] = []
     /// The latest statements that no longer hold, each with the name of what it has created or inserted into.
     private var former: [(name: ExactString, text: String, isInsert: Bool)] = []
+    /// By source: the revision that has last defined it.
+    private var definedAt: [ExactString: Int] = [:]
     /// Of the entries that have counted.
     private var tokens: [String] = []
 
@@ -42,7 +44,11 @@ package struct SQLCatalog: Sendable {
         retired += queries.filter { entry.endedJobs.contains($0.job) }
         queries.removeAll { entry.endedJobs.contains($0.job) || $0.job == entry.query?.job }
         sources.removeAll { $0.name.exact == (entry.source?.name ?? entry.dropped)?.exact }
-        if let source = entry.source { sources.append(source) }
+        if let name = entry.dropped { definedAt[name.exact] = nil }
+        if let source = entry.source {
+            sources.append(source)
+            definedAt[source.name.exact] = entry.revision
+        }
         if let query = entry.query { queries.append(query) }
     }
 
@@ -57,6 +63,9 @@ package struct SQLCatalog: Sendable {
         former.removeAll { $0.isInsert && $0.name == entry.dropped?.exact }
         former.removeFirst(max(former.count - Self.mostFormer, 0))
     }
+
+    /// It tells a source from a later one of the same name. nil if there is none.
+    package func revision(defining name: String) -> Int? { definedAt[name.exact] }
 
     /// Whether the statement has held for this source, and was replaced or terminated.
     func hasOutlived(_ statement: SQLStatement, of source: DeclaredSource) -> Bool {

@@ -3,7 +3,7 @@ package import ApusPrimitives
 /// Turns the records of a stream or a table into rows, and rows into records. Immutable.
 ///
 /// A row has the source's `rowFields`. A windowed key has Kafka Streams' layout: the key, a session's end, and the start.
-package struct SourceCoder: Sendable {
+package final class SourceCoder: Sendable {
     /// For formats that have a schema.
     package struct Encoders: Sendable {
         package var key: SQLSchemaEncoder?

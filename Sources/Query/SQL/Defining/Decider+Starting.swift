@@ -32,7 +32,14 @@ extension Decider {
     }
 
     func decideAtStart(_ create: Create) throws -> Decision {
-        guard let old = catalog.source(create.name.name) else { return try decide(create) }
+        guard let old = catalog.source(create.name.name) else {
+            var decision = try decide(create)
+            if let sink = decision.entry?.query?.sink, catalog.hasOutlived(statement, of: sink) {
+                // It would write its results a second time.
+                decision.ifTopicHasRecords = (sink.topic, { skipping(for: sink, "dropped") })
+            }
+            return decision
+        }
         guard statement.repeats(old.text) else {
             return catalog.hasOutlived(statement, of: old)
                 ? skipping(for: old, "replaced") : try decide(create)
@@ -45,7 +52,7 @@ extension Decider {
     /// - Parameter fate: what has happened to the statement.
     func skipping(for source: DeclaredSource, _ fate: String) -> Decision {
         Decision(
-            subject: source, message: "\(source.title) stays as it is",
+            subject: source, message: "nothing changes for \(source.title)",
             warning:
                 "the statement at line \(statement.place.line) has been \(fate) since, and is skipped; to bring it back, run it separately"
         )

@@ -14,6 +14,8 @@ package struct Decision {
         package let model: String?
     }
 
+    /// What holds instead if this topic has records.
+    package var ifTopicHasRecords: (topic: String, decision: () -> Decision)?
     package var topic: Topic?
     /// What is going to be written. Its schemas have to be registered.
     package var sink: SourceCoder?

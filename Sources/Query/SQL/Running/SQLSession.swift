@@ -161,6 +161,14 @@ package struct SQLSession {
             if let warning = try set(name, to: value, at: statement.place) {
                 try await receive(.warning(warning))
             }
+        case .select(let select) where select.isPrint:
+            let keys = select.source.flatMap { PrintedKeys(of: $0.topic, in: catalog) }
+            try await run(select) { output in
+                guard let keys, case .rows(let rows) = output else {
+                    return try await receive(output)
+                }
+                try await receive(.rows(rows.map(keys.decode)))
+            }
         case .select(let select): try await run(select, receive)
         case .describe(let source): try await describe(source, receive)
         case .show(.topics):

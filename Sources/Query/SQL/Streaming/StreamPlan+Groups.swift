@@ -18,8 +18,6 @@ package struct GroupState {
 }
 
 extension StreamPlan {
-    private var calls: [Plan.Grouping.Call] { plan.grouping?.calls ?? [] }
-
     /// Whether each distinct value has a key of its own in the state. Sessions merge, so they keep theirs together.
     package var storesDistinctValues: Bool { calls.contains { isCountedOutside($0.aggregate) } }
 
@@ -71,7 +69,6 @@ extension StreamPlan {
     ) throws {
         var reader = ByteReader(arguments)
         state.time = max(state.time, time)
-        let calls = calls
         for index in calls.indices {
             let (value, call) = (try PackedValues.read(from: &reader), calls[index].aggregate)
             if isCountedOutside(call),
@@ -113,7 +110,6 @@ extension StreamPlan {
         guard row.count == plan.grouping?.keys.count else { throw PackedValues.damage }
         row.append(window.map { .integer($0.lowerBound) } ?? .null)
         row.append(window.map { .integer($0.upperBound) } ?? .null)
-        let calls = calls
         for index in calls.indices {
             row.append(state.accumulators[index].result(of: storedForm(of: calls[index].aggregate)))
         }

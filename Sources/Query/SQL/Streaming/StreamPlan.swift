@@ -36,6 +36,7 @@ package final class StreamPlan: @unchecked Sendable {
     package let limit: Int
     let plan: Plan
     let outputs: [Clause]
+    let calls: [Plan.Grouping.Call]
     let bytesPerCollection: Int
     /// The expressions whose values are in its state.
     private let stored: [[Expression]]
@@ -78,7 +79,8 @@ package final class StreamPlan: @unchecked Sendable {
         outputs = plan.outputs.compactMap {
             if case .column(_, let clause) = $0 { clause } else { nil }
         }
-        let collections = plan.grouping?.calls.count { $0.aggregate.collects } ?? 0
+        calls = plan.grouping?.calls ?? []
+        let collections = calls.count { $0.aggregate.collects }
         bytesPerCollection = Self.mostCollectedBytes / max(collections, 1)
         stored = [
             binder.joinKeys.flatMap { [$0.probe.expression, $0.key.expression] },

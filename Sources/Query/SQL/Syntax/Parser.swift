@@ -157,6 +157,9 @@ struct Parser {
         if take("SET") { return try setting() }
         if take("DESCRIBE") {
             if [.word, .quotedName].contains(peek(1).kind) { _ = take("EXTENDED") }
+            if ["FUNCTION", "CONNECTOR"].contains(next.keyword), peek(1).kind == .word {
+                throw .unsupported("DESCRIBE \(next.keyword)", at: first.place)
+            }
             defer { _ = take("EXTENDED") }
             return .describe(try topic())
         }
@@ -203,7 +206,7 @@ struct Parser {
         func column(_ name: String) throws(SQLError) -> Expression {
             try Expression(.column(qualifier: nil, name: Name(name)), at: place)
         }
-        var select = Select(place: place, source: try topic(), emitPlace: place)
+        var select = Select(place: place, source: try topic(), emitPlace: place, isPrint: true)
         select.source?.isTopic = true
         for name in ["ROWTIME", "ROWPARTITION", "ROWKEY", "ROWVALUE"] {
             select.items.append(.expression(try column(name), alias: nil))

@@ -56,6 +56,8 @@ struct Select {
     var emitPlace: TextPlace?
     var emitsFinal = false
     var limit: Int?
+    /// Whether it stands for a PRINT.
+    var isPrint = false
 
     var sources: [Source] { (source.map { [$0] } ?? []) + joins.map(\.source) }
 }

@@ -11,10 +11,12 @@ enum ForeignSettings {
     static let remotePrefix = "schema.registry."
 
     /// The settings in the variables. Ours come last, and so count over the others.
-    static func properties(in variables: [String: String], isContainer: Bool) -> [Property] {
+    ///
+    /// - Parameter takesKSQL: whether ksqlDB's variables may count.
+    static func properties(in variables: [String: String], takesKSQL: Bool) -> [Property] {
         let others = properties(in: variables, after: [recordsPrefix, registryPrefix])
         let sql =
-            isContainer && others.isEmpty
+            takesKSQL && others.isEmpty
             ? properties(in: variables, after: [KSQLVariables.prefix]) : []
         return KSQLVariables.translated(sql) + others
             + properties(in: variables, after: [ownPrefix])

@@ -48,7 +48,13 @@ enum GatewayCommandLine {
                 problems.append("\(path) cannot be read: \(error)")
             }
         }
-        properties += ForeignSettings.properties(in: variables, isContainer: isContainer)
+        // A gateway that has its cluster from elsewhere may share its variables with ksqlDB.
+        let keys =
+            (properties + ForeignSettings.properties(in: variables, takesKSQL: false)).map(\.key)
+            + overrides
+        let hasCluster = keys.contains { $0.contains("bootstrap.servers") }
+        properties += ForeignSettings.properties(
+            in: variables, takesKSQL: isContainer && !hasCluster)
         for text in overrides {
             let key = text.prefix { $0 != "=" }
             guard !key.isEmpty, key.endIndex < text.endIndex else {
