@@ -6,14 +6,16 @@ internal import LogCore
 
 /// Runs a push query that needs a stream job: one with a join, with sessions, or with windows that close.
 ///
-/// The job runs on a store in memory, into which the sources' records are copied, so nothing is written to the log. What
-/// the sources have at the start is copied first, because the job can order only the records that it has.
+/// The job runs on a store in memory, into which the sources' records are copied, so nothing is written to the log. The job
+/// can order only the records that it has, so it gets those of all sources up to one moment together.
 struct PushQuery: Sendable {
     private static let rowsTopic = "rows"
     private static let lettersTopic = "letters"
     private static let jobName = "query"
     /// Has the partition and the offset that a record was copied from.
     private static let placeHeader = "apus.place"
+    /// A store's transaction takes 16 MiB for one partition.
+    private static let mostLagBytes = 15 << 20
 
     private let plan: StreamPlan
     private let failures: ExpressionFailures
@@ -83,9 +85,12 @@ struct PushQuery: Sendable {
         if plan.limit == 0 { return }
         let partitions = min(positions.map(\.count).max() ?? 1, 64)
         try await createTopics(partitions: partitions)
-        for index in inputs.indices {
-            positions[index] = try await copy(
-                index, from: positions[index], among: partitions, until: .end)
+        try await copy(from: &positions, among: partitions) { copies in
+            try await scratch.append { output in
+                for (record, place) in copies {
+                    output.append(record, to: place.topic, partition: place.partition)
+                }
+            }
         }
         let failure = Watched<(any Error)?>(nil)
         try await withThrowingTaskGroup(of: Void.self) { group in
@@ -95,11 +100,7 @@ struct PushQuery: Sendable {
                 }
             }
             start { try await scratch.run(job) }
-            for (index, offsets) in positions.enumerated() {
-                start {
-                    _ = try await copy(index, from: offsets, among: partitions, until: .cancelled)
-                }
-            }
+            start { [positions] in try await follow(from: positions, among: partitions) }
             defer { group.cancelAll() }
             try await deliver(receive) {
                 if session.isStopped() { throw CancellationError() }
@@ -129,33 +130,79 @@ struct PushQuery: Sendable {
         }
     }
 
-    /// Returns where it has come to.
-    private func copy(
-        _ index: Int, from offsets: [Int64], among partitions: Int, until stop: StopPoint
-    ) async throws -> [Int64] {
-        var next = offsets
-        try await source.readBatches(
-            of: plan.sources[index].source.topic, from: offsets, until: stop
-        ) { records in
-            if !stop.isAtEnd { try await waitForRoom() }
-            try await scratch.append { output in
-                for record in records {
-                    let place = PackedValues.pack([
-                        .integer(Int64(record.partition)), .integer(record.offset),
-                    ])
-                    let headers = record.headers + [LogHeader(Self.placeHeader, RecordBytes(place))]
-                    output.append(
-                        NewRecord(
-                            record.value, key: record.key, headers: headers,
-                            timestamp: max(record.timestamp, 0)),
-                        to: inputs[index], partition: record.partition % partitions)
-                    next += repeatElement(0, count: max(record.partition + 1 - next.count, 0))
-                    next[record.partition] = record.offset + 1
+    private func follow(from starts: [[Int64]], among partitions: Int) async throws {
+        var positions = starts
+        let topics = Set(plan.sources.map(\.source.topic)).sorted()
+        let ids = try await source.backend.describe(topics).map(\.id)
+        while true {
+            try await scratch.backend.runtime.sleep(milliseconds: 100)
+            try await waitForRoom()
+            var (next, bytes) = (positions, 0)
+            do {
+                guard try await source.backend.describe(topics).map(\.id) == ids else {
+                    throw statement.error(
+                        "a topic was created again while the query read it; run it again",
+                        .unknownTopic)
                 }
+                try await scratch.transaction { output in
+                    try await copy(from: &next, among: partitions) { copies in
+                        for (record, place) in copies {
+                            bytes += record.headers.reduce(
+                                32 + (record.key?.count ?? 0) + (record.value?.count ?? 0)
+                            ) {
+                                $0 + $1.name.utf8.count + ($1.value?.count ?? 0)
+                            }
+                            output.append(record, to: place.topic, partition: place.partition)
+                        }
+                        guard bytes > Self.mostLagBytes else { return }
+                        throw statement.error(
+                            "the query is more than \(Self.mostLagBytes >> 20) MiB behind its sources; make it persistent",
+                            .memoryLimit)
+                    }
+                }
+                positions = next
+            } catch let error as EventLogError where error.kind == .unavailable {
+                continue
             }
-            return true
         }
-        return next
+    }
+
+    /// Reads all sources up to the ends that they have now.
+    private nonisolated(nonsending) func copy(
+        from positions: inout [[Int64]], among partitions: Int,
+        _ take: nonisolated(nonsending) ([(NewRecord, Place)]) async throws -> Void
+    ) async throws {
+        let topics = plan.sources.map(\.source.topic)
+        var allEnds: [[Int64]] = []
+        for topic in topics {
+            allEnds.append(try await source.backend.offsets(of: topic, at: .latest))
+        }
+        for (index, ends) in allEnds.enumerated() where ends != positions[index] {
+            // A broker may not know of a new partition yet, and a new leader's end may be a little behind.
+            let known = positions[index]
+            let ends =
+                zip(ends, known).map { max($0, $1) } + ends.dropFirst(known.count)
+                + known.dropFirst(ends.count)
+            try await source.readBatches(of: topics[index], from: known, until: .end) { records in
+                let wanted = records.filter {
+                    $0.partition < ends.count && $0.offset < ends[$0.partition]
+                }
+                try await take(
+                    wanted.map {
+                        (Self.copy(of: $0), Place(inputs[index], $0.partition % partitions))
+                    })
+                return true
+            }
+            positions[index] = ends
+        }
+    }
+
+    private static func copy(of record: LogRecord) -> NewRecord {
+        let place = PackedValues.pack([.integer(Int64(record.partition)), .integer(record.offset)])
+        return NewRecord(
+            record.value, key: record.key,
+            headers: record.headers + [LogHeader(placeHeader, RecordBytes(place))],
+            timestamp: max(record.timestamp, 0))
     }
 
     /// Lets the job and the caller catch up. After ten seconds it goes on, because waiting may not help.
