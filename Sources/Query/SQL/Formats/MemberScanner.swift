@@ -15,7 +15,15 @@ internal import ApusPrimitives
 
     /// Safe: `consumes` lends it for the scanner's life, and each read checks its index.
     private let text: UnsafeRawBufferPointer
+    private let start: UnsafeRawPointer?
+    private let size: Int
     private var place = 0
+
+    private init(text: UnsafeRawBufferPointer) {
+        unsafe self.text = text
+        unsafe start = text.baseAddress
+        size = text.count
+    }
 
     /// Replaces `members`. Returns whether the text is one JSON object.
     static func scan(_ text: Bytes, into members: inout [Member]) -> Bool {
@@ -65,7 +73,11 @@ internal import ApusPrimitives
     }
 
     /// Zero at the end.
-    @inline(__always) private var next: UInt8 { unsafe place < text.count ? text[place] : 0 }
+    @inline(__always) private var next: UInt8 {
+        // The buffer's own subscript and count would each be a call.
+        guard place < size, let start = unsafe start else { return 0 }
+        return unsafe start.load(fromByteOffset: place, as: UInt8.self)
+    }
 
     @inline(__always) private mutating func skipSpace() {
         while next <= 0x20, next == 0x20 || next == 0x0a || next == 0x0d || next == 0x09 {
@@ -124,7 +136,7 @@ internal import ApusPrimitives
 
     /// The rest of a string. It looks at eight bytes at a time for a quote or a backslash.
     @inline(__always) private mutating func skipString() -> Bool {
-        let (ones, count) = (0x0101_0101_0101_0101 as UInt64, unsafe text.count)
+        let (ones, count) = (0x0101_0101_0101_0101 as UInt64, size)
         while place < count {
             if place &+ 8 <= count {
                 let word = unsafe text.loadUnaligned(fromByteOffset: place, as: UInt64.self)
