@@ -1,8 +1,6 @@
 internal import ApusPrimitives
 
 extension Parser {
-    /// How deep arrays, maps and structs may lie within each other.
-    static let mostTypeLevels = 32
     static let types: [String: SQLType] = [
         "BOOLEAN": .boolean, "INT": .int, "INTEGER": .int, "BIGINT": .bigint, "DOUBLE": .double,
         "STRING": .string, "VARCHAR": .string, "DATE": .date, "TIME": .time,
@@ -14,8 +12,8 @@ extension Parser {
 
     private mutating func type(level: Int) throws(SQLError) -> SQLType {
         guard ["ARRAY", "MAP", "STRUCT"].contains(next.keyword) else { return try simpleType() }
-        guard level < Self.mostTypeLevels else {
-            throw SQLError("a type may have at most \(Self.mostTypeLevels) levels", at: next.place)
+        guard level < SQLType.mostLevels else {
+            throw SQLError("a type may have at most \(SQLType.mostLevels) levels", at: next.place)
         }
         if take("STRUCT", "<>") || take("STRUCT", "<", ">") { return .structure([]) }
         let keyword = advance().keyword

@@ -16,12 +16,12 @@ extension Typer {
         func fits(_ type: SQLType, level: Int) -> Bool {
             guard let inner = type.innerTypes else { return true }
             room -= inner.count
-            return room >= 0 && level < Parser.mostTypeLevels
+            return room >= 0 && level < SQLType.mostLevels
                 && inner.allSatisfy { fits($0, level: level + 1) }
         }
         guard let type = result.type, fits(type, level: 0) else {
             throw SQLError(
-                "a type may have at most \(Parser.mostTypeLevels) levels and \(SQLType.mostParts) parts",
+                "a type may have at most \(SQLType.mostLevels) levels and \(SQLType.mostParts) parts",
                 at: node.place)
         }
         return result

@@ -15,6 +15,9 @@ package enum SQLType: Sendable, Hashable, CustomStringConvertible {
         }
     }
 
+    /// How deep arrays, maps and structs may lie within each other.
+    static let mostLevels = 32
+
     /// How many parts it has.
     var size: Int {
         switch self {
@@ -26,8 +29,8 @@ package enum SQLType: Sendable, Hashable, CustomStringConvertible {
 
     /// Why the catalog could not read it back; nil if it could.
     package var excess: String? {
-        levels > Parser.mostTypeLevels
-            ? "a type may have at most \(Parser.mostTypeLevels) levels" : nil
+        levels > Self.mostLevels
+            ? "a type may have at most \(Self.mostLevels) levels" : nil
     }
 
     private var levels: Int { innerTypes?.reduce(1) { max($0, 1 + $1.levels) } ?? 0 }
