@@ -17,12 +17,14 @@ import Testing
             CREATE STREAM a AS SELECT n IS NULL AS e, k FROM o PARTITION BY k;
             CREATE STREAM b AS SELECT * FROM o WHERE n > 1 PARTITION BY g;
             CREATE STREAM d AS SELECT IFNULL(g, '?') AS h, n / 3.0 FROM o PARTITION BY IFNULL(g, '?');
+            CREATE STREAM e WITH (KEY_FORMAT = 'JSON') AS SELECT * FROM o PARTITION BY k, g;
             CREATE TABLE t AS SELECT k, n FROM c WHERE n > 1
             """)
         try await shop.feed("o 0 k x,2", "o 0 k -", "c 0 k x,2", "c 0 k x,1")
         #expect(try await shop.changes("A") == ["k,false", "k,null"])
         #expect(try await shop.changes("B") == ["x,2,k"])
         #expect(try await shop.changes("D") == ["x,0.666667", "null,null"])
+        #expect(try await shop.changes("E") == ["k,x,2", "k,null,null"])
         #expect(try await shop.changes("T") == ["k,2", "k,null"])
     }
 
@@ -139,7 +141,7 @@ import Testing
         #expect(try await shop.changes("A") == ["k,10"])
         #expect(try await shop.records("p").isEmpty)
         try await define("DROP STREAM a")
-        try await start(2)
+        try await start(2, "CREATE STREAM b AS SELECT * FROM a")
         #expect(try await shop.ask("SHOW QUERIES") == [])
     }
 

@@ -14,6 +14,8 @@ package struct SQLConnection {
     package var callersLog: EventLog?
     /// The statements, if they run at each start of an instance.
     private(set) var startScript: [SQLStatement]?
+    /// Whether one of them was skipped, so that what it defines may be missing.
+    private var hasSkipped = false
     private var isCatalogDenied = false
     /// Is asked before a decision has any effect. It throws to refuse it.
     package var approve: (Decision, SQLCatalog) throws -> Void = { _, _ in }
@@ -60,7 +62,13 @@ package struct SQLConnection {
         try await check(statements)
         startScript = statements
         defer { startScript = nil }
-        for statement in statements { try await run(statement, receive) }
+        for statement in statements {
+            do { try await run(statement, receive) } catch let error as SQLError
+                where hasSkipped && error.kind == .unknownTopic
+            {
+                try await receive(.warning("a further statement is skipped at \(error)"))
+            }
+        }
     }
 
     /// Throws the mistakes that show before any statement runs. A query after one that writes may depend on it.
@@ -77,6 +85,7 @@ package struct SQLConnection {
     ) async throws {
         if statement.writes {
             let (decision, warnings) = try await write(statement)
+            if decision.warning != nil { hasSkipped = true }
             for output in [.message(decision.message)] + warnings.map(SQLOutput.warning) {
                 try await receive(output)
             }

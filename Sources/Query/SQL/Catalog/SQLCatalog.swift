@@ -18,7 +18,7 @@ package struct SQLCatalog: Sendable {
     package private(set) var retired: [PersistentQuery] = []
     /// The latest statements that no longer hold, each with the name of what it has created or inserted into.
     private var former: [(name: ExactString, text: String, isInsert: Bool)] = []
-    /// By source: the revision that has last defined it.
+    /// By source: the revision that has created it.
     private var definedAt: [ExactString: Int] = [:]
     /// Of the entries that have counted.
     private var tokens: [String] = []
@@ -47,7 +47,7 @@ package struct SQLCatalog: Sendable {
         if let name = entry.dropped { definedAt[name.exact] = nil }
         if let source = entry.source {
             sources.append(source)
-            definedAt[source.name.exact] = entry.revision
+            definedAt[source.name.exact] = definedAt[source.name.exact] ?? entry.revision
         }
         if let query = entry.query { queries.append(query) }
     }

@@ -40,8 +40,10 @@ package final class StreamPlan: @unchecked Sendable {
     let bytesPerCollection: Int
     /// The expressions whose values are in its state.
     private let stored: [[Expression]]
-    /// Whether each result has the key of its record, and whether PARTITION BY reads its value.
-    private let keepsKeys: Bool, keyNeedsValue: Bool
+    /// Whether each result has the key of its record.
+    private let keepsKeys: Bool
+    /// For each term of PARTITION BY: whether it reads the value, and so is null for a record without one.
+    private let termNeedsValue: [Bool]
     private let failures: ExpressionFailures
 
     init(
@@ -66,7 +68,7 @@ package final class StreamPlan: @unchecked Sendable {
                 emitsFinal: select.emitsFinal)
         }
         keepsKeys = joins.isEmpty && !select.isGrouped && select.partitioning.isEmpty
-        keyNeedsValue = binder.partitioning.contains { term in
+        termNeedsValue = binder.partitioning.map { term in
             let column = term.expression.first { node in
                 if case .declared(_, let index, _) = node.kind {
                     index >= binder.sources[0].keyCount
@@ -193,7 +195,11 @@ package final class StreamPlan: @unchecked Sendable {
         of row: [SQLValue], hasKey: Bool, hasValue: Bool, _ take: (StreamResult) throws -> Void
     ) throws {
         func emit(_ result: consuming StreamResult) throws {
-            result.hasKey = keepsKeys ? hasKey : hasValue || !keyNeedsValue
+            result.hasKey = hasKey || !keepsKeys
+            for (index, needsValue) in zip(result.columns.indices, termNeedsValue)
+            where needsValue && !hasValue {
+                result.columns[index] = .null
+            }
             try take(result)
         }
         let isTable = sources[0].source.isTable
