@@ -32,7 +32,7 @@ import Testing
         for (text, expected) in cases {
             var outcome = ""
             do {
-                try await shop.log.query("SELECT " + text, onWarning: { outcome += $0 }) { _ in }
+                try await shop.log.query("SELECT " + text, onWarning: { outcome += $0 }, { _ in })
             } catch { outcome = "\(error)" }
             #expect(outcome.contains(expected))
         }

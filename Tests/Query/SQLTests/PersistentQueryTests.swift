@@ -58,7 +58,7 @@ import Testing
             try await shop.ask("SELECT * FROM s ORDER BY WINDOWSTART") == [
                 "k,2,12,2,4", "k,25,25,1,5", "k,40,40,1,3",
             ])
-        try await shop.log.query("PRINT S FROM BEGINNING LIMIT 1", onWarning: { _ in }) {
+        try await shop.log.query("PRINT S FROM BEGINNING LIMIT 1", onWarning: ignore) {
             #expect($0["ROWKEY"] == "[k@2/2]")
         }
         #expect(await shop.execute("DESCRIBE s").contains("1 late record,"))
@@ -80,7 +80,7 @@ import Testing
         var pushed: [String] = []
         try await shop.log.query(
             "SET 'auto.offset.reset' = 'earliest'; SELECT o.ROWOFFSET AS at, c.n AS n FROM o LEFT JOIN c ON o.g = c.k EMIT CHANGES LIMIT 2",
-            onWarning: { _ in }
+            onWarning: ignore
         ) { pushed.append($0.description) }
         #expect(pushed == [#"{"AT":0,"N":7}"#, #"{"AT":1,"N":null}"#])
     }

@@ -75,7 +75,7 @@ extension Shop {
         var rows: [String] = []
         let text =
             "SET 'auto.offset.reset' = 'earliest'; SELECT * FROM \(name) EMIT CHANGES LIMIT \(try await records(name).count)"
-        try await log.query(text, onWarning: { _ in }) {
+        try await log.query(text, onWarning: ignore) {
             rows.append($0.values.map(\.description).joined(separator: ","))
         }
         return rows
@@ -89,3 +89,5 @@ extension Shop {
         } catch { return "\(error)" }
     }
 }
+
+func ignore(_ warning: String) {}

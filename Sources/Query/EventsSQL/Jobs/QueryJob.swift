@@ -188,9 +188,10 @@ struct QueryJob: Sendable {
             start...max(start, window.advance == nil ? end - 1 : end)
         }
         let windows = job.windows(
-            "groups", shape, grace: grace, late: nil, key: Self.raw, value: Self.raw,
-            combine: { $1 }
-        ) { closed, context in
+            "groups", shape, grace: grace, late: nil, key: Self.raw, value: Self.raw
+        ) { _, new in
+            new
+        } closed: { closed, context in
             guard window.emitsFinal else { return }
             var state = try plan.state(closed.value)
             try emit(

@@ -77,8 +77,8 @@ struct Function: Sendable {
         },
         "SLICE": Function(
             3...3, .ofArray { ([.array($0), .int], .array($0)) }, takesNulls: true, slice),
-        "MAP_KEYS": entries({ _ in .string }) { .string($0.name) },
-        "MAP_VALUES": entries({ $0 }) { $0.value },
+        "MAP_KEYS": entries({ _ in .string }, part: { .string($0.name) }),
+        "MAP_VALUES": entries({ $0 }, part: { $0.value }),
         "TO_JSON_STRING": Function(
             1...1, Signature { ([$0[0] ?? .string], .string) }, takesNulls: true
         ) { values throws(Failure) in
