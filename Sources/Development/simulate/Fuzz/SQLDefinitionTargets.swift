@@ -12,7 +12,7 @@ enum SQLDefinitionTargets {
         CREATE TABLE c (k STRING PRIMARY KEY, b STRING, d DECIMAL(6, 2), t DATE) WITH (KAFKA_TOPIC = 'c', FORMAT = 'DELIMITED');
         """
     private static let scripts = [
-        "CREATE STREAM x AS SELECT a, d / 3, EXPLODE(s->l), CAST(s AS STRING), s, t FROM j WHERE a IN (1, 2.0) PARTITION BY a",
+        "CREATE STREAM x AS SELECT a, d / 3, EXPLODE(s->l), CAST(s->l AS STRING), s, t FROM j WHERE a IN (1, 2.0) PARTITION BY a",
         "CREATE TABLE x AS SELECT a, SUM(d), TOPK(t, 2), COUNT_DISTINCT(k) FROM j WINDOW SESSION (1 HOUR) GROUP BY a EMIT FINAL",
         "CREATE TABLE x AS SELECT *, LPAD(b, 9, 'x') FROM c; INSERT INTO c VALUES ('k', 'b', 1.5, '2024-02-29')",
         "CREATE STREAM x (h BYTES HEADER('h'), t STRING) WITH (KAFKA_TOPIC = 'x', FORMAT = 'KAFKA', TIMESTAMP = 't', "
