@@ -13,6 +13,13 @@ internal import ApusSchemas
 /// - The topic is used only while the latest response of that gateway names it.
 ///
 /// The proof is the topic's id, because separate clusters often share a cluster id from an example.
+///
+/// A registry that has never named a topic may be out of reach or of an earlier release, whose proxies
+/// always used their own topic. While it cannot be used, it is assumed to share the topic, unless:
+///
+/// - `schema.registry.required` is set;
+/// - the topic does not exist;
+/// - the highest id that the registry has returned means something else in the topic.
 final class NamedRegistry: RecordSchemas {
     /// Has the id of a registry's topic, in its responses to callers without a login too.
     static let topicHeader = "Apus-Schemas-Topic-Id"
@@ -26,6 +33,11 @@ final class NamedRegistry: RecordSchemas {
         var provenID: String?
         var sharedID: String? { namedID == provenID ? provenID : nil }
         var wasShared: Bool { provenID != nil }
+        var hasNamedTopic = false
+        /// The schema with the highest id that the registry has returned.
+        var sample: RegisteredSchema?
+        /// Whether the latest request used the topic without proof.
+        var isAssuming = false
         var isDown = false
         var isRefused = false
         /// Has the spare trust store with which the registry responded, if it needs one.
@@ -94,15 +106,48 @@ final class NamedRegistry: RecordSchemas {
         {
             return try await question(local)
         }
+        if state.withLock({ $0.isAssuming && $0.isDown }), let local = try await assumedRegistry() {
+            return try await question(local)
+        }
         do {
-            return try await question(remote)
+            let found = try await question(remote)
+            state.withLock { state in
+                // A schema without a subject may have come from the client's cache.
+                if found.subject != nil { state.isAssuming = false }
+                if found.id >= state.sample?.id ?? 0 { state.sample = found }
+            }
+            return found
         } catch let error as SchemaRegistryError where [.denied, .unavailable].contains(error.kind)
         {
             if mayLackSettings(error) { try await compareAgain() }
-            guard let local = try await provenRegistry() else { throw error }
-            if error.kind == .denied { state.withLock { $0.isRefused = true } }
+            if let local = try await provenRegistry() {
+                if error.kind == .denied { state.withLock { $0.isRefused = true } }
+                return try await question(local)
+            }
+            guard let local = try await assumedRegistry() else { throw error }
+            if !state.withLock({ exchange(&$0.isAssuming, with: true) }) {
+                log(
+                    .warn,
+                    "cannot be used (\(error)), so records take their ids from \(settings.topic). If "
+                        + "that registry has another cluster or topic, its readers will misread "
+                        + "them: set schema.registry.required=true")
+            }
             return try await question(local)
         }
+    }
+
+    /// A registry on this gateway's topic, unless there is a sign that the named one has another.
+    private func assumedRegistry() async throws -> Registry? {
+        if settings.requiresRemoteRegistry || state.withLock({ $0.hasNamedTopic }) { return nil }
+        var id = (own ?? state.withLock { $0.local })?.log.topicID
+        if id == nil { id = try? await kafka.admin.describeTopic(settings.topic).id }
+        guard let id, let local = try await registry(on: id) else { return nil }
+        if let sample = state.withLock({ $0.sample }) {
+            let stored = try? await local.schema(
+                id: sample.id, subject: sample.subject, rights: nil)
+            if stored?.schema.normalized != sample.schema.normalized { return nil }
+        }
+        return state.withLock { $0.hasNamedTopic } ? nil : local
     }
 
     /// A certificate that is not trusted looks like an outage.
@@ -149,7 +194,10 @@ final class NamedRegistry: RecordSchemas {
             }
             return nil
         }
-        state.withLock { ($0.namedID, $0.isDown) = (id, false) }
+        state.withLock { state in
+            (state.namedID, state.isDown) = (id, false)
+            if !id.isEmpty, id != Self.unknownTopic { state.hasNamedTopic = true }
+        }
         if old.sharedID != nil, old.sharedID != id {
             log(.info, "no longer names the topic that it did, so records do not use that")
         }
@@ -204,9 +252,14 @@ final class NamedRegistry: RecordSchemas {
         }
     }
 
-    /// A registry on the topic that the named one has named, or nil. The first call begins to follow it.
+    /// A registry on the topic that the named one has named, or nil.
     private func provenRegistry() async throws -> Registry? {
         guard let id = state.withLock({ $0.sharedID }) else { return nil }
+        return try await registry(on: id)
+    }
+
+    /// A registry on this gateway's topic, if that has this id. The first call begins to follow it.
+    private func registry(on id: String) async throws -> Registry? {
         if own == nil {
             let fresh = Promise<Void>()
             let loading = state.withLock { state in

@@ -32,6 +32,11 @@ struct GatewayKey: Sendable {
         Self("records.schemas", "records may use schemas although listeners is empty (false)") {
             $1.recordsUseSchemas = try flag($0)
         },
+        Self(
+            "schema.registry.required", "never assume schema.registry.url is on this topic (false)"
+        ) {
+            $1.requiresRemoteRegistry = try flag($0)
+        },
     ]
 
     private static let access = [

@@ -1,0 +1,88 @@
+import ApusClient
+import ApusHTTP
+import ApusNetworking
+import ApusPrimitives
+import ApusTestSupport
+import Testing
+
+@testable import ApusGateway
+
+@Suite("A proxy whose registry has not named its topic")
+struct AssumedRegistryTests {
+    /// Knows `"long"` as id 1, and names no topic.
+    private struct ForeignRegistry: HTTPService {
+        final class Switch: Sendable { let isRefusing = Guarded(false) }
+        static let bodyLimit = 1 << 10
+        let state = Switch()
+
+        func respond(
+            to _: HTTPRequest, on _: any Connection,
+            _ completion: @escaping @Sendable (HTTPResponse) -> Void
+        ) {
+            let body = #"{"id":1,"subject":"t-value","version":1,"schema":"\"long\""}"#
+            let status: HTTPStatus = state.isRefusing.withLock { $0 } ? .unauthorized : .ok
+            completion(HTTPResponse(status, contentType: "application/json", body: Bytes(body)))
+        }
+
+        func response(to _: HTTPRefusal, on _: any Connection) -> HTTPResponse? { nil }
+        func closed(_: any Connection) {}
+    }
+
+    private func produce(_ site: Site) async throws -> String {
+        try await site.ask(
+            site.v3Line("t"), [Site.json],
+            #"{"value":{"type":"AVRO","schema":"\"long\"","data":7}}"#
+        ).body
+    }
+
+    @Test(
+        "uses its own topic while it cannot call the registry, if that topic exists and it may",
+        arguments: [("_schemas", false, true), ("_schemas", true, false), ("none", false, false)])
+    func untrusted(topic: String, isRequired: Bool, works: Bool) async throws {
+        try await Site.with { site in
+            try await site.create("t")
+            try await site.startGateway {
+                $0.registry[0].isEncrypted = true
+                $0.tls["ssl.keystore.location"] = Site.certificate("server.pem")
+            }
+            let url = site.registry
+            try await site.startGateway {
+                ($0.registry, $0.recordsUseSchemas, $0.topic) = ([], true, topic)
+                $0.remoteRegistry = ["schema.registry.url": url]
+                $0.requiresRemoteRegistry = isRequired
+            }
+            for _ in 1...2 {
+                let body = try await produce(site)
+                #expect(body.contains(works ? #""schema_id":1"# : "50301"), "\(body)")
+            }
+            #expect(site.log.has("set schema.registry.required=true") == works)
+        }
+    }
+
+    @Test(
+        "does not use a topic in which the registry's id means another schema",
+        arguments: [("long", #""schema_id":1"#), ("boolean", "40301")])
+    func contradicted(stored: String, expected: String) async throws {
+        let foreign = ForeignRegistry()
+        let network = try EventLoopGroup(count: 1, name: "foreign", world: .posix(log: NoLog()))
+        defer { network.shutdown(drainMilliseconds: 0) }
+        var options = ListenerOptions()
+        options.connection.framing = .none
+        let listener = try network.listen(
+            on: Endpoint(host: "127.0.0.1", port: 0), name: "HTTP", options: options
+        ) { HTTPConnection($0, service: foreign, clock: PosixClock()) }
+        try await Site.with { site in
+            try await site.create("t")
+            try await site.startGateway {
+                $0.remoteRegistry = ["schema.registry.url": "http://\(listener.endpoint)"]
+            }
+            _ = try await site.ask(
+                "POST /subjects/u/versions", [Site.json], #"{"schema":"\"\#(stored)\""}"#,
+                at: site.registry)
+            #expect(try await produce(site).contains(#""schema_id":1"#))
+            foreign.state.isRefusing.withLock { $0 = true }
+            let body = try await produce(site)
+            #expect(body.contains(expected), "\(body)")
+        }
+    }
+}
