@@ -37,8 +37,11 @@ struct AssumedRegistryTests {
 
     @Test(
         "uses its own topic while it cannot call the registry, if that topic exists and it may",
-        arguments: [("_schemas", false, true), ("_schemas", true, false), ("none", false, false)])
-    func untrusted(topic: String, isRequired: Bool, works: Bool) async throws {
+        arguments: [
+            ("_schemas", "", true), ("_schemas", "required", false), ("_schemas", "login", false),
+            ("none", "", false),
+        ])
+    func untrusted(topic: String, setting: String, works: Bool) async throws {
         try await Site.with { site in
             try await site.create("t")
             try await site.startGateway {
@@ -49,7 +52,8 @@ struct AssumedRegistryTests {
             try await site.startGateway {
                 ($0.registry, $0.recordsUseSchemas, $0.topic) = ([], true, topic)
                 $0.remoteRegistry = ["schema.registry.url": url]
-                $0.requiresRemoteRegistry = isRequired
+                $0.requiresRemoteRegistry = setting == "required"
+                if setting == "login" { $0.remoteRegistry["basic.auth.user.info"] = "a:b" }
             }
             for _ in 1...2 {
                 let body = try await produce(site)

@@ -17,7 +17,7 @@ internal import ApusSchemas
 /// A registry that has never named a topic may be out of reach or of an earlier release, whose proxies
 /// always used their own topic. While it cannot be used, it is assumed to share the topic, unless:
 ///
-/// - `schema.registry.required` is set;
+/// - `schema.registry.required` is set, or a login or TLS setting for it, which those releases lacked;
 /// - the topic does not exist;
 /// - the highest id that the registry has returned means something else in the topic.
 final class NamedRegistry: RecordSchemas {
@@ -33,9 +33,10 @@ final class NamedRegistry: RecordSchemas {
         var provenID: String?
         var sharedID: String? { namedID == provenID ? provenID : nil }
         var wasShared: Bool { provenID != nil }
-        var hasNamedTopic = false
-        /// The schema with the highest id that the registry has returned.
-        var sample: RegisteredSchema?
+        /// Cleared for good when the registry names a topic, or has an id with another meaning.
+        var mayAssume = true
+        /// The schema with the highest id that the registry has returned, and a subject of its context.
+        var sample: (schema: RegisteredSchema, subject: String?)?
         /// Whether the latest request used the topic without proof.
         var isAssuming = false
         var isDown = false
@@ -83,22 +84,30 @@ final class NamedRegistry: RecordSchemas {
     func schema(id: Int32, subject: String?, rights: (any SubjectRights)?) async throws
         -> RegisteredSchema
     {
-        try await ask { try await $0.schema(id: id, subject: subject, rights: rights) }
+        try await ask(about: subject) {
+            try await $0.schema(id: id, subject: subject, rights: rights)
+        }
     }
 
     func schema(subject: String, version: Int32?, rights: (any SubjectRights)?) async throws
         -> RegisteredSchema
     {
-        try await ask { try await $0.schema(subject: subject, version: version, rights: rights) }
+        try await ask(about: subject) {
+            try await $0.schema(subject: subject, version: version, rights: rights)
+        }
     }
 
     func register(_ text: String, type: SchemaType, subject: String, rights: (any SubjectRights)?)
         async throws -> RegisteredSchema
     {
-        try await ask { try await $0.register(text, type: type, subject: subject, rights: rights) }
+        try await ask(about: subject) {
+            try await $0.register(text, type: type, subject: subject, rights: rights)
+        }
     }
 
-    private func ask(_ question: (any RecordSchemas) async throws -> RegisteredSchema) async throws
+    private func ask(
+        about subject: String?, _ question: (any RecordSchemas) async throws -> RegisteredSchema
+    ) async throws
         -> RegisteredSchema
     {
         if state.withLock({ $0.isRefused || $0.isDown || $0.probe != nil }),
@@ -114,7 +123,7 @@ final class NamedRegistry: RecordSchemas {
             state.withLock { state in
                 // A schema without a subject may have come from the client's cache.
                 if found.subject != nil { state.isAssuming = false }
-                if found.id >= state.sample?.id ?? 0 { state.sample = found }
+                if found.id >= state.sample?.schema.id ?? 0 { state.sample = (found, subject) }
             }
             return found
         } catch let error as SchemaRegistryError where [.denied, .unavailable].contains(error.kind)
@@ -138,16 +147,20 @@ final class NamedRegistry: RecordSchemas {
 
     /// A registry on this gateway's topic, unless there is a sign that the named one has another.
     private func assumedRegistry() async throws -> Registry? {
-        if settings.requiresRemoteRegistry || state.withLock({ $0.hasNamedTopic }) { return nil }
+        guard !settings.requiresRemoteRegistry, settings.remoteRegistry.count == 1,
+            state.withLock({ $0.mayAssume })
+        else { return nil }
         var id = (own ?? state.withLock { $0.local })?.log.topicID
         if id == nil { id = try? await kafka.admin.describeTopic(settings.topic).id }
         guard let id, let local = try await registry(on: id) else { return nil }
-        if let sample = state.withLock({ $0.sample }) {
-            let stored = try? await local.schema(
-                id: sample.id, subject: sample.subject, rights: nil)
-            if stored?.schema.normalized != sample.schema.normalized { return nil }
+        if let (sample, subject) = state.withLock({ $0.sample }) {
+            guard let stored = try? await local.schema(id: sample.id, subject: subject, rights: nil)
+            else { return nil }
+            if stored.schema.normalized != sample.schema.normalized {
+                state.withLock { $0.mayAssume = false }
+            }
         }
-        return state.withLock { $0.hasNamedTopic } ? nil : local
+        return state.withLock { $0.mayAssume } ? local : nil
     }
 
     /// A certificate that is not trusted looks like an outage.
@@ -196,7 +209,7 @@ final class NamedRegistry: RecordSchemas {
         }
         state.withLock { state in
             (state.namedID, state.isDown) = (id, false)
-            if !id.isEmpty, id != Self.unknownTopic { state.hasNamedTopic = true }
+            if !id.isEmpty, id != Self.unknownTopic { state.mayAssume = false }
         }
         if old.sharedID != nil, old.sharedID != id {
             log(.info, "no longer names the topic that it did, so records do not use that")
