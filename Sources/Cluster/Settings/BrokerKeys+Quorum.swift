@@ -74,7 +74,7 @@ extension ConfigurationKey {
             """
             Milliseconds after which a follower that has not caught up with its leader is removed \
             from the ISR. Unless it is set, one that does not fetch at all is removed after three \
-            times broker.silence.timeout.ms.
+            times broker.silence.timeout.ms, if the leader is not stalled itself.
             """),
         .init(
             "auto.leader.rebalance.enable", .boolean, default: "true", .high,

@@ -4,8 +4,9 @@ extension ConfigurationKey {
         .init(
             "replica.stream.window.bytes", .int, default: "33554432", limit: .atLeast(0), .medium,
             """
-            The most bytes that a leader sends to a follower ahead of its confirmations. The smaller \
-            value of the two brokers counts. With 0, this broker replicates by Kafka's fetches alone.
+            The most bytes that a leader has on their way to one follower, and the most of one \
+            partition that the follower has not confirmed yet. The smaller value of the two \
+            brokers counts. With 0, this broker replicates by Kafka's fetches alone.
             """),
         .init(
             "replica.selector.class", .string, default: nil,
