@@ -142,7 +142,7 @@ extension Partition {
             let log = state.log
             do throws(LogError) {
                 try startEpochIfDue(&state)
-                if let end = try divergence(of: log, from: offset, lastEpoch) {
+                if let end = try divergence(from: offset, lastEpoch, &state) {
                     let empty = try log.read(
                         from: try log.logEndOffset, maxBytes: 0, minOneBatch: false)
                     return PartitionSlice(
@@ -157,8 +157,14 @@ extension Partition {
                         mayJoin: context.mayJoin, isWelcome: context.liveness.welcomes(follower.id))
                     carryOut(effects, &state, &wakeups)
                 }
-                let next = sent ?? offset
-                let mustWait = isThrottled(follower.id, &state) || lacks(next, &state)
+                var next = sent ?? offset
+                let isLost = lacks(next, &state)
+                let mustWait = isThrottled(follower.id, &state) || isLost
+                // A follower that waits before the first segment needs the high watermark too, because a refill
+                // gets only the records that it knows to be committed.
+                if isLost, next >= state.tier?.head?.end ?? .zero {
+                    next = max(next, try log.logStartOffset)
+                }
                 let isInSync = state.machine.leadership.assignment.inSync.contains(follower.id)
                 let slice = try log.read(
                     from: next, upTo: mustWait ? next : nil, maxBytes: maxBytes,
@@ -206,14 +212,14 @@ extension Partition {
 
     /// Where the follower's last epoch ends in this log, if the follower's log continues differently.
     private func divergence(
-        of log: Log, from offset: Offset, _ lastEpoch: LeaderEpoch
+        from offset: Offset, _ lastEpoch: LeaderEpoch, _ state: inout State
     ) throws(LogError) -> EpochEnd? {
+        let log = state.log
         let (start, end) = (try log.logStartOffset, try log.logEndOffset)
         if lastEpoch == .none, (start...end).contains(offset) { return nil }
-        // The epochs of a tiered log reach back to the start of its archive.
-        guard lastEpoch != .none, offset >= start,
-            let leaders = try log.endOffset(forEpoch: lastEpoch),
-            leaders.endOffset >= (leaders.endOffset < start ? try log.earliestOffset : start)
+        // The epochs of a tiered log reach back to the start of its archive, and those of lost segments are kept.
+        guard lastEpoch != .none, offset >= start || lacks(offset, &state),
+            let leaders = try log.endOffset(forEpoch: lastEpoch)
         else { throw .offsetOutOfRange(requested: offset, start: start, end: end) }
         let found = LeaderEpochEnd(epoch: leaders.epoch, end: leaders.endOffset)
         return EpochReconciliation.diverges(found, from: lastEpoch, end: offset) ? leaders : nil

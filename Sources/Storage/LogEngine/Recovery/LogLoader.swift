@@ -234,13 +234,25 @@ struct LogLoader {
         contents.recoveryPoint = min(plan.recoveryPoint, contents.endOffset)
         if isTrusted { contents.recoveryPoint = contents.endOffset }
         contents.epochs.truncate(toEnd: contents.endOffset)
-        contents.epochs.truncate(toStart: contents.earliestOffset)
+        contents.epochs.truncate(toStart: startOfEpochs(in: contents))
         let end = contents.endOffset
         let bases = Set(contents.segments.map(\.baseOffset))
         let newest = contents.snapshots.last { $0 <= end }
         // Keep one for each segment, and the newest, which a clean stop writes at the end.
         try contents.removeSnapshots { $0 > end || ($0 != newest && !bases.contains($0)) }
         try restoreProducers(&contents)
+    }
+
+    /// A log that has lost its oldest segments keeps their leader epochs. Only those show whether another replica
+    /// has the same records there.
+    private func startOfEpochs(in contents: LogContents) -> Offset {
+        guard !wasLeftByKafka, LogInventory.covers(partition),
+            contents.earliestOffset == contents.segments[0].baseOffset,
+            let expected = context.inventory?.expectation(
+                of: partition, start: plan.startOffset, wasFlushed: plan.flushedUpTo != nil)
+        else { return contents.earliestOffset }
+        let installed = contents.archive?.stored?.installedAt ?? .zero
+        return min(max(expected.start, installed), contents.earliestOffset)
     }
 
     private func restart(_ contents: inout LogContents) throws(LogError) {

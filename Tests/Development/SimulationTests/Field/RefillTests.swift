@@ -216,14 +216,19 @@ struct RefillTests {
 
     @Test(
         "a follower that ends inside its leader's gap gives what it has, and catches up",
-        arguments: [0, 1])
-    func followerEndsInGap(place: Int) throws {
+        arguments: [0, 1], [false, true])
+    func followerEndsInGap(place: Int, isKilled: Bool) throws {
         let cluster = try WatchedCluster(.dedicated)
         let (leader, lagging) = (cluster.brokers[0], cluster.brokers[1])
         let topic = try WatchedTopic(in: cluster, on: [leader, lagging], minimumInSync: 1)
         try topic.write(4 * place + 2)
-        try cluster.scene.pass(milliseconds: 600)
-        try cluster.stop([lagging])
+        if isKilled {
+            // It does not know that its records are committed.
+            lagging.kill()
+        } else {
+            try cluster.scene.pass(milliseconds: 600)
+            try cluster.stop([lagging])
+        }
         try topic.write(8)
         remove([place], on: leader)
         try waitFor("incomplete", in: cluster)
@@ -233,24 +238,34 @@ struct RefillTests {
         for node in [leader, lagging] { #expect(topic.offsets(missingOn: node) == Set(lost)) }
     }
 
-    @Test(
-        "a compacted log waits for a replica that is down rather than take a former leader's records"
-    )
-    func divergedFollower() throws {
-        let cluster = try WatchedCluster(.dedicated)
+    /// Leaves the first broker down with `count` records from offset 1 on that an unclean election has dropped.
+    /// The second one leads, and the third is down with all records.
+    private func diverge(by count: Int, policy: String, in cluster: WatchedCluster) throws
+        -> WatchedTopic
+    {
         let (former, others) = (cluster.brokers[0], Array(cluster.brokers[1...]))
         let topic = try WatchedTopic(
             in: cluster, on: cluster.brokers, minimumInSync: 1,
-            settings: [("cleanup.policy", "compact"), ("unclean.leader.election.enable", "true")])
+            settings: [("cleanup.policy", policy), ("unclean.leader.election.enable", "true")])
         try topic.write()
         try cluster.stop(others)
         // The unclean election loses these, so the topic is not told of them.
-        for _ in 0..<2 { _ = try cluster.call(former, topic.nextRequest().request, version: 9) }
+        for _ in 0..<count { _ = try cluster.call(former, topic.nextRequest().request, version: 9) }
         try cluster.stop([former])
         try start(others, of: cluster)
         try topic.write(9)
         try cluster.until { topic.partition?.isr.count == 2 ? nil : "two are not in sync" }
         try cluster.stop([others[1]])
+        return topic
+    }
+
+    @Test(
+        "a leader waits for a replica that is down rather than take a former leader's records",
+        arguments: [(2, "compact"), (3, "delete"), (6, "delete")])
+    func divergedFollower(count: Int, policy: String) throws {
+        let cluster = try WatchedCluster(.dedicated)
+        let (former, others) = (cluster.brokers[0], Array(cluster.brokers[1...]))
+        let topic = try diverge(by: count, policy: policy, in: cluster)
         try cluster.stop([others[0]])
         remove([0], on: others[0])
         try start([others[0]], of: cluster)
@@ -258,6 +273,22 @@ struct RefillTests {
         try start([former], of: cluster)
         try cluster.scene.pass(milliseconds: 17_000)
         try start([others[1]], of: cluster)
-        for node in others { try topic.requireRecords(on: node) }
+        try cluster.until { topic.partition?.isr.count == 3 ? nil : "not all are in sync" }
+        for node in cluster.brokers { try topic.requireRecords(on: node) }
+    }
+
+    @Test("a gap is given up where only a former leader has records", arguments: [2, 6])
+    func onlyDivergedFollower(count: Int) throws {
+        let cluster = try WatchedCluster(.dedicated)
+        let topic = try diverge(by: count, policy: "delete", in: cluster)
+        for node in cluster.brokers[1...] { remove([0], on: node) }
+        try waitFor("incomplete", in: cluster)
+        try start([cluster.brokers[0], cluster.brokers[2]], of: cluster)
+        try cluster.until { topic.partition?.isr.count == 3 ? nil : "not all are in sync" }
+        for node in cluster.brokers {
+            try topic.requireRecords(on: node, from: 4)
+            let data = try #require(try topic.fetch(from: 0, on: node))
+            #expect(try CommittedRecords(data, from: 0).offsets.filter { $0 < 4 } == [0])
+        }
     }
 }
