@@ -131,7 +131,7 @@ extension JobContext {
 /// Reports each kind of trouble at most every ten minutes.
 final class JobWarnings: Sendable {
     enum Kind: Hashable {
-        case future, placement, strayKey, ownInput, shape, emptyState, waiting,
+        case future, placement, strayKey, splitKey, ownInput, shape, emptyState, waiting,
             trimming
     }
 

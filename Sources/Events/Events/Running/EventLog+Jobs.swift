@@ -20,8 +20,11 @@ extension EventLog {
             try job.validate()
             try await JobRun(job, in: self, until: stop, post: post).run()
         } catch let failure as StepFailure {
-            let reason =
+            var reason =
                 "the job \(job.name) stops at \(failure.subject): \("\(failure.error)".printable)"
+            if job.deadLetters == nil, (failure.error as? EventLogError)?.kind == .decodingFailed {
+                reason += "; to get past input that cannot be decoded, set job.deadLetters"
+            }
             job.board.failure = reason
             backend.reportStall(reason)
             throw failure.error

@@ -38,6 +38,8 @@ final class StageRounds {
     private var now: MonotonicTime
     private var deadline: MonotonicTime
     private var steps = 0
+    /// nil if the stage keeps nothing by key, or has one partition.
+    private var splitKeys: SplitKeyCheck?
     private var isCancelled: @Sendable () -> Bool = { false }
 
     init(
@@ -57,6 +59,9 @@ final class StageRounds {
             : OwnInputs(
                 stage, hasAllPartitions: shares.count == stage.partitions, run.log.backend,
                 run.warnings)
+        if shares.count > 1, !stage.job.states.isEmpty || !stage.job.clocked.isEmpty {
+            splitKeys = SplitKeyCheck(partitions: stage.partitions)
+        }
     }
 
     private var effects: RoundEffects { context.effects }
@@ -114,6 +119,7 @@ final class StageRounds {
                 return
             }
             try ownInputs?.note(head.record, of: input, in: share)
+            warnIfSplit(head.record, of: input, in: share.number)
             if let placement = context.placement, placement.wantsKeys(of: input, in: share.number),
                 !stage.job.inputs[input].isTable, let key = head.record.key?.bytes
             {
@@ -130,6 +136,18 @@ final class StageRounds {
             effects.counts.handled += 1
         }
         if isDone { merge.remove(head, from: source) }
+    }
+
+    private func warnIfSplit(_ record: LogRecord, of input: Int, in partition: Int) {
+        guard let key = record.key?.bytes,
+            let other = splitKeys?.otherPartition(of: key, input: input, partition: partition)
+        else { return }
+        run.warnings.warn(
+            .splitKey,
+            "the job \(stage.job.name) finds the key \(key.quoted) in partitions \(other) and "
+                + "\(partition) of \(stage.job.inputs[input].topic), and keeps a state in each; give all "
+                + "writers one partitioner (partitioner=murmur2_random in librdkafka and kcat), or "
+                + "read the topic through job.rekey")
     }
 
     private func callHandlers(of input: Int) throws {
