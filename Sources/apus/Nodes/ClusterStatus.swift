@@ -1,6 +1,7 @@
 internal import ApusAdministration
 internal import ApusArguments
 internal import ApusClient
+internal import ApusClusterBackup
 internal import ApusPrimitives
 
 /// `apus cluster`: a cluster at a glance, and whether it is healthy.
@@ -12,8 +13,8 @@ struct ClusterStatus: ClusterCommand {
         if its controllers have a leader and follow it, every broker is active and
         responds, every log directory works, all replicas are whole and in sync, and no
         share group is stalled. Otherwise the exit code is 1. A disk that is over 90%
-        full is a warning, and so is a certificate near its end, or an archive that is
-        behind. Only what this user may see is checked.
+        full is a warning, and so is a certificate near its end, an archive that is
+        behind, or an unfinished apus restore. Only what this user may see is checked.
 
           --wait-healthy          waits until it is healthy, up to --timeout
           --watch                 refreshes every two seconds
@@ -42,9 +43,19 @@ struct ClusterStatus: ClusterCommand {
             writeJSON(health, session.output)
         } else {
             write(health, session.output)
-            health.warnings.forEach(session.note)
+            warnings(health).forEach(session.note)
         }
         return health.problems.isEmpty ? .success : .failed
+    }
+
+    /// An unfinished restore is only a warning, so that a script can wait for health and then continue it.
+    private func warnings(_ health: ClusterHealth) -> [String] {
+        let markers = health.metadata.topics.map(\.name).filter { RestoreMarker($0) != nil }
+        return health.warnings
+            + markers.map {
+                "a restore has not finished, so its topics may lack records, offsets and settings; if "
+                    + "apus restore has stopped, run it again, or accept that with apus topic delete \($0)"
+            }
     }
 
     private func write(_ health: ClusterHealth, _ output: Output) {
@@ -86,7 +97,7 @@ struct ClusterStatus: ClusterCommand {
         }
         object.add("problems", each: health.problems) { output.writeJSON($0) }
         object.add("balancer", each: health.balancer) { output.writeJSON($0) }
-        object.add("warnings", each: health.warnings) { output.writeJSON($0) }
+        object.add("warnings", each: warnings(health)) { output.writeJSON($0) }
         object.end()
     }
 }

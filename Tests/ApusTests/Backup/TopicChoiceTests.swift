@@ -74,14 +74,29 @@ internal import Testing
         for flags in ["", "--kept 1", "--as log-a"] {
             let outcome = await desk.run("restore \(path) --topic orders \(flags)")
             #expect(outcome.code == .failed && outcome.errors.contains("already has topic"))
+            #expect(outcome.errors.contains("delete it first"))
         }
         await desk("restore \(path) --topic orders --kept 1 --as old")
         await desk("restore \(path) --topic orders --kept 1 --as bare --no-offsets")
         let latest = await desk.run("restore \(path) --topic orders --as latest")
-        #expect(latest.code == .success && latest.errors.contains("--kept"))
+        #expect(latest.code == .success && latest.errors.contains("--kept 1 has earlier"))
         for name in ["old", "bare"] { #expect(await desk("consume \(name)") == ["1", "2", "3"]) }
         for name in ["orders", "latest"] { #expect(await desk("consume \(name)") == ["new"]) }
         #expect(try await offsets() == ["old-0": 2])
+    }
+
+    @Test("whoever restores a deleted tiered topic learns that the bucket may have more")
+    func tiered() async throws {
+        let tiered = try Desk(["remote.storage.url=file://\(desk.place.path)/bucket"])
+        await tiered("topic create a --config remote.storage.enable=true")
+        await tiered("topic create b --config remote.storage.enable=false")
+        await tiered("backup \(path)")
+        #expect(await tiered.run("restore \(path) --topic a --as c").errors.isEmpty)
+        await tiered("backup \(path)")
+        await tiered("topic delete a b --execute")
+        #expect(await tiered.run("backup \(path)").errors.contains("has its records up to 2"))
+        let outcome = await tiered.run("restore \(path) --topic a --topic b")
+        #expect(outcome.code == .success && outcome.errors.contains("later records of a until"))
     }
 
     @Test("a wrong choice is refused before the cluster changes")
@@ -109,6 +124,7 @@ internal import Testing
         try #require(joined.errorCode == 0)
         let outcome = await desk.run("restore \(path) --topic orders --as copy")
         #expect(outcome.code == .failed && outcome.errors.contains("group \"g\" has members"))
+        #expect(outcome.errors.contains("may repeat or skip all"))
         #expect(await desk("topic list --names") == ["log-a", "log-b", "orders"])
         await desk("restore \(path) --topic orders --as copy --no-offsets")
         #expect(await desk("consume copy") == ["1", "2", "3"])
@@ -126,6 +142,8 @@ internal import Testing
         #expect(await desk.run("\(line) copy", files: files).code == .io)
         #expect(await (1..<12).contains(desk("consume copy").count))
         #expect(await desk.run("\(line) empty").errors.contains("already has topic"))
+        #expect(await desk.run("cluster").errors.contains("a restore has not finished"))
+        #expect(await desk("cluster --json").joined().contains("a restore has not finished"))
         // A scheduled backup may run in between.
         await desk("backup \(path)")
         await desk("\(line) copy")

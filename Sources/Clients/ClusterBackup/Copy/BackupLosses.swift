@@ -72,7 +72,9 @@ struct BackupLosses {
         } else {
             for topic in part.userTopics {
                 guard let fate = fates[topic.name] else { continue }
-                notes.append("topic \"\(topic.name)\" \(fate); \(copy) has its records")
+                notes.append(
+                    "topic \"\(topic.name)\" \(fate); \(copy) has its records up to "
+                        + UTCTime.text(previous.time))
             }
         }
         let (old, new) = (previous.settings, backup.settings)

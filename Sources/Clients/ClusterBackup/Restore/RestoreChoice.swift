@@ -74,6 +74,13 @@ package struct RestoreChoice {
         if !others.isEmpty {
             note("this leaves out \(others.countedCopies("kept ")); see --list and --kept")
         }
+        // After a deletion, the latest backup may have only the topic's replacement.
+        for other in others.suffix(3) where scope == .topics {
+            guard let name = other.topicNames.first(where: topics.contains) else { continue }
+            note(
+                "--kept \(other.number) has earlier records of topic \"\(name)\", as of "
+                    + UTCTime.text(other.backup.time))
+        }
         return part
     }
 

@@ -4,7 +4,7 @@ internal import ApusPrimitives
 
 /// An empty topic that exists while a restore is unfinished. Its name is all that a second run needs
 /// to continue, so nothing is written to the backup's directory.
-struct RestoreMarker {
+package struct RestoreMarker {
     private static let prefix = "apus-restore."
 
     /// What is being restored; see `id(of:scope:)`.
@@ -73,14 +73,15 @@ struct RestoreMarker {
             ". If an unfinished restore has left it, delete both it and topic \($0.topic)"
         }
         throw BackupFailure(
-            "the cluster already has topic \"\(name)\"; restore under another name with --as"
+            "the cluster already has topic \"\(name)\"; restore under another name with --as, "
+                + "or delete it first if it is only an empty replacement"
                 + (unfinished ?? ""))
     }
 }
 
 extension RestoreMarker {
     /// nil for the name of any other topic.
-    init?(_ topic: String) {
+    package init?(_ topic: String) {
         guard topic.hasPrefix(Self.prefix) else { return nil }
         let parts = topic.dropFirst(Self.prefix.count).split(separator: ".")
         guard parts.count == 2, let id = UUID128(parts[0]), let producer = Int64(parts[1]) else {

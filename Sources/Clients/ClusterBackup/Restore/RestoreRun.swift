@@ -46,7 +46,10 @@ package final class RestoreRun {
     /// Returns false if the records are restored, but the cluster has refused something else.
     package func run() async throws -> Bool {
         brokerCount = max(try await cluster.describe(topics: []).brokers.count, 1)
-        if plan.scope == .topics { try await expectIdleGroups() }
+        if plan.scope == .topics {
+            try await expectIdleGroups()
+            try await noteArchivedRecords()
+        }
         let marker = try await findOrCreateMarker()
         do {
             let topics = try await createTopics(marker)
@@ -86,13 +89,30 @@ package final class RestoreRun {
             case .success(let group)? where !group.members.isEmpty:
                 throw BackupFailure(
                     "group \"\(group.id)\" has members, so its offsets cannot be restored; stop "
-                        + "them, or add --no-offsets"
+                        + "them, or add --no-offsets, with which "
                         + (plan.shareStarts[group.id.exact] == nil
-                            ? "" : ", with which they run all jobs again"))
+                            ? "a consumer of a restored topic may repeat or skip all its records"
+                            : "they run all jobs again"))
             case .failure(let error)? where !error.isMissing: throw error
             default: break
             }
         }
+    }
+
+    /// The archive of a deleted topic is usually newer than its backup, but does not last.
+    private func noteArchivedRecords() async throws {
+        let tiered = plan.backup.userTopics.filter { $0.settings[Self.tiering] == "true" }
+        if tiered.isEmpty { return }
+        let live = try await cluster.describe(topics: nil)
+        guard live.clusterID?.exact == plan.backup.clusterID.exact else { return }
+        let ids = Set(live.topics.map(\.id))
+        let deleted = tiered.filter { !ids.contains($0.id) }
+        guard let first = deleted.first else { return }
+        let others = deleted.count > 1 ? " and \((deleted.count - 1).counted("other topic"))" : ""
+        session.note(
+            "tiered storage may have later records of \(first.name)\(others) until "
+                + "remote.storage.delete.delay.ms after the deletion; to get them, run apus archive "
+                + "restore --drill on a new cluster, with a --catalog from before the deletion")
     }
 
     /// A cluster may have share groups switched off. That does not stop the rest.
