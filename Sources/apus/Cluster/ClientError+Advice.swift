@@ -7,7 +7,10 @@ extension ClientError {
         // Whoever took the connection is running, so the error's own advice would mislead.
         let reasons = firstContactFailures
         if reasons.contains(where: { $0.hasPrefix("the connection to ") }) {
-            return reasons.joined(separator: "; ")
+            let text = reasons.joined(separator: "; ")
+            // Such a reason says what is wrong, which may be the broker's fault.
+            if text.contains("the certificate is refused") { return text }
+            return text
                 + "; something listens there, so check the port and the settings of --command-config"
         }
         return description + (advice.map { "; \($0)" } ?? "")

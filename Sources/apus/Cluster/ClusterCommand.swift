@@ -63,10 +63,15 @@ struct ClusterRun {
                 return .success
             }
             let command = try type.init(options)
-            let (configuration, settings) = try ClusterOptions.configuration(
+            let (configuration, settings, unusedProfile) = try ClusterOptions.configuration(
                 options, shell, for: type)
             return try await Cluster.with(configuration) { cluster in
                 var code = try await run(command, options, settings, cluster)
+                if code == .unreachable, let path = unusedProfile?.printable {
+                    shell.errors.write(
+                        "apus: the profile was not used, because it names other addresses; if this "
+                            + "is its cluster, add --command-config \(path)\n")
+                }
                 while options.has("--watch") {
                     shell.output.flush()
                     guard shell.output.isOpen, await !cluster.hasRefusedLogin else { break }

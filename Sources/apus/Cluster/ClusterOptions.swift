@@ -35,9 +35,13 @@ enum ClusterOptions {
         """
 
     /// Where the cluster is and how to log in, from the command line, the environment and the profile.
+    ///
+    /// - Returns: also the path of a profile whose TLS or login was left out, because it is for other addresses.
     static func configuration(
         _ options: Options, _ shell: Shell, for command: any ClusterCommand.Type
-    ) throws(UsageError) -> (configuration: ClusterConfiguration, settings: [String: String]) {
+    ) throws(UsageError) -> (
+        configuration: ClusterConfiguration, settings: [String: String], unusedProfile: String?
+    ) {
         // Only Kafka's console scripts have this option. Its text may hold a password.
         guard let overrides = try? options.pairs("--command-property") else {
             throw UsageError(reason: "give each of the client's properties as NAME=VALUE")
@@ -47,19 +51,24 @@ enum ClusterOptions {
         if servers == nil, let text = shell.bootstrapServers {
             servers = try BootstrapServers(text, from: variable)
         }
+        var unusedProfile: String?
         if !options.has("--command-config"), overrides.isEmpty, let path = shell.profile,
             (try? shell.files.attributes(path)) != nil
         {
             let profile = try ClientFile(path, shell)
             let own = profile.servers ?? .local
             // The profile's password is not sent to another cluster than its own.
-            if own.includes(servers ?? own) { file = profile }
+            if own.includes(servers ?? own) {
+                file = profile
+            } else if profile.settings["security.protocol"] != nil {
+                unusedProfile = path
+            }
         }
         if !options.has("--bootstrap-server") { try file.checkAddress() }
         file.warn(of: command.ignoredSettings, unlessIn: options, shell)
         let configuration = try file.configuration(
             servers ?? file.servers ?? .local, timeout: options.timeSpan("--timeout"))
-        return (configuration, file.settings)
+        return (configuration, file.settings, unusedProfile)
     }
 }
 

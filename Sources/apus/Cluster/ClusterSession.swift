@@ -36,9 +36,10 @@ final class ClusterSession: AdminSession {
     /// Says on standard error why something was not done; returns the code to end with.
     func say(_ error: any Error) -> ExitCode {
         let known = error as? ClientError
-        note(known?.sentence ?? "\(error)")
+        let registry = error as? SchemaRegistryError
+        note(known?.sentence ?? registry?.sentence ?? "\(error)")
         if case .missing(let subject)? = known { missing = subject }
-        let isRegistryAway = (error as? SchemaRegistryError)?.kind == .unavailable
+        let isRegistryAway = registry?.kind == .unavailable
         return known?.isUnreachable == true || isRegistryAway ? .unreachable : .failed
     }
 
