@@ -24,7 +24,10 @@ from confluent_kafka import KafkaError
 from confluent_kafka.admin import NewTopic
 from feeding import Feeding
 from harness import Context, require, scratch_folder
+from secure import STORES
 
+# Gives the rule about certificates something to watch.
+ENCRYPTED_CONSOLE = STORES | {"console.listener": "https://127.0.0.1:0"}
 DOCS = Path(__file__).resolve().parents[2] / "docs" / "operating"
 TOPIC = "orders"
 #: What Grafana fills in.
@@ -152,7 +155,8 @@ def count_empty_queries(prometheus) -> int:
 def lose_nodes(cluster, prometheus):
     require("alerts of a healthy cluster", set(), prometheus.alerts)
     expected = [
-        {"ApusNodeDown", "ApusUnderReplicated", "ApusUnderMinISR", "ApusOfflinePartitions"},
+        {"ApusNodeDown", "ApusUnderReplicated", "ApusUnderMinISR", "ApusOfflinePartitions"}
+        | {"ApusVoterMissing"},
         {"ApusNoActiveController"},
     ]
     for node, alerts in zip(cluster.nodes, expected):
@@ -169,7 +173,7 @@ def main() -> int:
     with (
         scratch_folder(keep=False) as folder,
         Context(brokerd, None, folder, short=True).own_cluster(
-            {**METRICS, "remote.storage.url": f"file://{folder}/bucket"}
+            {**METRICS, **ENCRYPTED_CONSOLE, "remote.storage.url": f"file://{folder}/bucket"}
         ) as cluster,
     ):
         admin, prometheus = confluent_admin(cluster.bootstrap), Prometheus()

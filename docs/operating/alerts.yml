@@ -17,6 +17,21 @@ groups:
         annotations:
           summary: "No leader can be elected, and no topic changed. Bring back a majority of the controllers."
 
+      - alert: ApusVoterMissing
+        expr: >-
+          max by (job) (kafka_server_raftmetrics_number_of_voters)
+          - sum by (job) (kafka_server_raftmetrics_current_state{current_state=~"leader|follower"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A controller is down, or has lost its vote with its disk. Run apus cluster."
+
+      - alert: ApusCertificateExpires
+        expr: apus_certificate_expiry_timestamp_seconds - time() < 604800
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.listener }} on {{ $labels.instance }} expires within a week. Replace its key store."
+
       - alert: ApusOfflinePartitions
         expr: max by (job) (kafka_controller_kafkacontroller_offlinepartitionscount) > 0
         for: 1m

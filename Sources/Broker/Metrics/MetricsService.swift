@@ -11,6 +11,7 @@ package struct MetricsService: Sendable {
     /// With the port that was taken.
     package let listener: ListenerAddress
     private let endpoint: MetricsEndpoint
+    private let certificates: Certificates
 
     /// Opens the listener, which says that the node is starting until `serve`. Returns nil if
     /// `metrics.listener` is not set.
@@ -20,7 +21,8 @@ package struct MetricsService: Sendable {
     ) throws(NetworkError) {
         guard let wanted = configuration.metricsListener else { return nil }
         endpoint = MetricsEndpoint(world: world)
-        let tls = security.certificates.context(of: wanted.name, isServer: true)
+        certificates = security.certificates
+        let tls = certificates.context(of: wanted.name, isServer: true)
         let port = try endpoint.listen(on: wanted, network, tls: tls).port
         listener = ListenerAddress(name: wanted.name, host: wanted.host, port: port)
         meters = BrokerMeters(
@@ -39,7 +41,7 @@ package struct MetricsService: Sendable {
                 quorum: quorum, view: view, coordinators: coordinators, shares: shares,
                 archives: archives,
                 readiness: Readiness(node: node, view: view),
-                processStart: ProcessUsage.start(storage.world)))
+                certificates: certificates, processStart: ProcessUsage.start(storage.world)))
     }
 
     /// The same for a controller without a broker.
@@ -49,7 +51,7 @@ package struct MetricsService: Sendable {
         endpoint.serve(
             ControllerScrape(
                 storage: storage, quorum: quorum, controller: controller, feed: feed,
-                processStart: ProcessUsage.start(storage.world)))
+                certificates: certificates, processStart: ProcessUsage.start(storage.world)))
     }
 
     /// From here on, requests are told that the node is stopping.

@@ -1,5 +1,6 @@
 """Certificates that change while the broker runs, and the metrics page over TLS."""
 
+import re
 import shutil
 import ssl
 
@@ -90,3 +91,5 @@ def metrics(context: Context):
         for certificate, may_read in ((None, False), ("stranger.pem", False), ("client.pem", True)):
             text = page(certificate)
             assert ("apus_build_info" in text) == may_read, f"with {certificate}: {text[:200]}"
+        expiry = r'apus_certificate_expiry_timestamp_seconds{listener="METRICS"} \d{10}\n'
+        assert re.search(expiry, text), "the page does not say when the certificate expires"

@@ -3,6 +3,7 @@ internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusReplication
+internal import ApusRequests
 
 /// What a scrape of a node shows.
 protocol MetricsSource: Sendable {
@@ -24,6 +25,7 @@ struct ControllerScrape: MetricsSource {
     let quorum: QuorumDriver
     let controller: ControllerDriver
     let feed: MetadataFeed
+    let certificates: Certificates
     let processStart: Int64?
 
     var isHealthy: Bool { !storage.directories.allSatisfy(\.isOffline) }
@@ -40,6 +42,7 @@ struct ControllerScrape: MetricsSource {
                 body(
                     Exposition(
                         clusterFamilies(image) + brokerFamilies(image) + quorumFamilies(quorum)
+                            + [certificates.expiryFamily]
                             + processFamilies(ProcessUsage(world.files))))
             }
             if !accepted { body(nil) }

@@ -20,6 +20,7 @@ struct ScrapeSource: MetricsSource {
     let shares: ShareLeader
     let archives: ArchiveService?
     let readiness: Readiness
+    let certificates: Certificates
     let processStart: Int64?
 
     private var world: World { storage.world }
@@ -63,7 +64,7 @@ struct ScrapeSource: MetricsSource {
             transactionFamilies(transactions), shareCoordinatorFamilies(shares),
             shareGroupFamilies(shares, partitions, view.image),
             producerFamilies(partitions, view.settings.transactions),
-            shareLeaderFamilies(), archiveFamilies(view.image),
+            shareLeaderFamilies(), archiveFamilies(view.image), [certificates.expiryFamily],
             processFamilies(ProcessUsage(world.files)),
         ]
         return all.flatMap { $0 }

@@ -1,5 +1,5 @@
 package import ApusNetworking
-internal import ApusPrimitives
+package import ApusPrimitives
 internal import ApusSettings
 
 /// The TLS of a node's listeners, and of its connections to other nodes. It follows the stores that the settings
@@ -40,7 +40,7 @@ package final class Certificates: Sendable {
     }
 
     /// For each listener, the earliest expiry of a certificate that this node shows as server or as client.
-    var ends: [(listener: String, end: Timestamp)] {
+    package var ends: [(listener: String, end: Timestamp)] {
         var found: [(listener: String, end: Timestamp)] = []
         for loaded in all {
             guard let end = loaded.context.certificateEnd else { continue }

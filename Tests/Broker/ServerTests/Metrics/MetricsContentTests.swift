@@ -389,6 +389,8 @@ struct MetricsContentTests {
         let fixture = try broker()
         try fixture.restart(with: [
             "metrics.listener=127.0.0.1:0", "remote.storage.url=file://\(fixture.directory)/bucket",
+            "console.listener=https://127.0.0.1:0", "ssl.keystore.type=PEM",
+            "ssl.keystore.location=\(certificateFile("server.pem"))",
         ])
         let client = try fixture.connect()
         try client.createTopic("t")
