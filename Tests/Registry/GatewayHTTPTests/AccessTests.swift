@@ -1,3 +1,4 @@
+import ApusBrokerHarness
 import ApusClient
 import ApusJSONText
 import ApusNetworking
@@ -127,6 +128,26 @@ import Testing
             // The body of a stranger is not even asked for.
             let waiting = ["Expect: 100-continue", "Content-Length: 1000000"]
             #expect(try await site.open("POST /topics/t", waiting).answer().status == 401)
+        }
+    }
+
+    @Test("a registry that may not read the ACLs is not healthy")
+    func unreadableRules() async throws {
+        let broker = Self.broker + ["allow.everyone.if.no.acl.found=true"]
+        try await Site.with(broker: broker, client: Self.client) { site in
+            var rule = ACL()
+            (rule.resource, rule.name, rule.pattern) = (.cluster, "kafka-cluster", .literal)
+            (rule.principal, rule.operation, rule.permission) = ("User:ada", .describe, .allow)
+            try await site.admin.add([rule])
+            var login = Self.client.merging(["sasl.username": "bob", "sasl.password": "b"]) { $1 }
+            login["bootstrap.servers"] = site.broker.address
+            let kafka = try KafkaSettings(properties: login)
+            try await site.startGateway {
+                ($0.authentication, $0.kafka, $0.kafkaProperties) = (.login, kafka, login)
+            }
+            try await eventually { site.log.has("cannot read the ACLs") }
+            let health = try await site.ask("GET /health", at: site.registry)
+            #expect(health.status == 503 && health.body == "acls\n")
         }
     }
 

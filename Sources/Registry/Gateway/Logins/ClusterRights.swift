@@ -6,11 +6,12 @@ internal import Synchronization
 
 /// The cluster's ACLs, as they were a few seconds ago. Callable from any thread.
 ///
-/// States: *unknown*, until they have been read once; *no authorizer*; *rules*. A failed reading changes
+/// States: *unknown*, until the first attempt; *unreadable*; *no authorizer*; *rules*. A later failure changes
 /// nothing, so the last rules hold while the cluster is down.
 final class ClusterRights: Sendable {
     private enum State {
         case unknown
+        case unreadable
         case noAuthorizer
         case rules(AccessRules, verbatim: AccessRules, named: Set<String>)
     }
@@ -38,6 +39,7 @@ final class ClusterRights: Sendable {
                 state.withLock { $0 = found }
                 if exchange(&hasFailed, with: false) { log(.info, "the ACLs can be read again") }
             } catch {
+                state.withLock { if case .unknown = $0 { $0 = .unreadable } }
                 if !Task.isCancelled, !exchange(&hasFailed, with: true) {
                     log(
                         .warn,
@@ -72,6 +74,8 @@ final class ClusterRights: Sendable {
         return .rules(rules, verbatim: verbatim, named: Set(named))
     }
 
+    var areUnreadable: Bool { if case .unreadable = state.withLock({ $0 }) { true } else { false } }
+
     func waitForFirstAttempt() async { try? await firstAttempt.value }
 
     /// Nil if the cluster has no authorizer, so that everything is allowed.
@@ -84,7 +88,7 @@ final class ClusterRights: Sendable {
             return UserRights(
                 principal: principal, host: host, policy: policy, rules: rules, verbatim: verbatim,
                 named: named)
-        case .unknown:
+        case .unknown, .unreadable:
             throw RegistryError(50301, "The gateway cannot read the ACLs. Its log says why.")
         }
     }

@@ -80,6 +80,7 @@ final class GatewayServer: Sendable {
             }
         }
         status.watch(sql)
+        status.watch(serving.admission.rights)
         let sqlRoutes = sql.map {
             SQLRoutes($0, settings, serving.admission, world) { status.isClusterReachable }
         }

@@ -9,6 +9,7 @@ final class StatusRoutes: Sendable {
     private let cluster = Guarded(ClusterState.reachable)
     private let registry: Registry?
     private let sql = Guarded<SQLInstance?>(nil)
+    private let rights = Guarded<ClusterRights?>(nil)
     private let files: any FileSystem
     private let others = Guarded<(@Sendable () -> [GatewayMetric])?>(nil)
 
@@ -19,6 +20,9 @@ final class StatusRoutes: Sendable {
 
     /// Makes health depend on the instance too.
     func watch(_ instance: SQLInstance?) { sql.withLock { $0 = instance } }
+
+    /// Without the ACLs, a registry refuses every request.
+    func watch(_ followed: ClusterRights?) { rights.withLock { $0 = followed } }
 
     var isClusterReachable: Bool { cluster.withLock { $0 } == .reachable }
 
@@ -49,6 +53,7 @@ final class StatusRoutes: Sendable {
             return state == .reachable ? (.ok, "ok") : (.unavailable, "unreachable")
         }
         if registry.known == nil { return (.unavailable, "loading") }
+        if rights.withLock({ $0 })?.areUnreadable == true { return (.unavailable, "acls") }
         // During an outage it still serves the schemas that it knows, so it should still get requests.
         return (.ok, state == .reachable && registry.log.problem == nil ? "ok" : "stale")
     }
