@@ -18,7 +18,7 @@ struct PatternParser {
     }
 
     let text: [Unicode.Scalar]
-    /// Whether it is a `TextPattern`, for which JavaScript's syntax counts over RE2's.
+    /// Whether it is a `TextPattern`, for which JavaScript's syntax overrides RE2's.
     let isForText: Bool
     var position = 0
     var flags = Flags()

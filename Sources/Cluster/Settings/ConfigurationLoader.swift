@@ -11,7 +11,7 @@ package struct ConfigurationProblems: Error, Sendable, Equatable {
 
 /// Turns what was written into a configuration, or into the list of everything wrong with it.
 ///
-/// A later entry for a key counts over an earlier one. What is wrong with one value is found first;
+/// A later entry for a key overrides an earlier one. What is wrong with one value is found first;
 /// then what is wrong between values, as far as these are right by themselves.
 package struct ConfigurationLoader {
     package private(set) var problems: [String] = []

@@ -1,6 +1,6 @@
 package import ApusPrimitives
 
-/// Settings as they were written, before they are checked. A later entry counts over an earlier one.
+/// Settings as they were written, before they are checked. A later entry overrides an earlier one.
 package struct GivenSettings {
     package let properties: [Property]
 

@@ -4,7 +4,7 @@ package import ApusSecurity
 /// Turns the JAAS file that `KAFKA_OPTS` names into `sasl.jaas.config` settings of the SASL listeners.
 ///
 /// As in Kafka:
-/// - `listener.name.NAME.MECHANISM.sasl.jaas.config` counts over the file.
+/// - `listener.name.NAME.MECHANISM.sasl.jaas.config` overrides the file.
 /// - A listener uses the section `name.KafkaServer` if there is one, and else `KafkaServer`.
 /// - Nothing is taken from the file if no listener uses SASL.
 package struct ListenerLogins {

@@ -14,7 +14,7 @@ struct ClientFile {
 
     /// - Parameters:
     ///   - path: nil for no file.
-    ///   - overrides: settings from the command line, which count over the file's.
+    ///   - overrides: settings from the command line, which override the file's.
     init(_ path: String?, overrides: [(name: String, value: String)] = [], _ shell: Shell)
         throws(UsageError)
     {

@@ -23,7 +23,7 @@ struct DevCluster {
     /// Returns when both serve.
     ///
     /// - Parameters:
-    ///   - settings: the broker's, as `key=value`. They count over those that it has by itself.
+    ///   - settings: the broker's, as `key=value`. They override those that it has by itself.
     ///   - log: a file for the broker's log that stays; nil for one that goes with the broker.
     init(_ settings: [String], log: String?, services: Services, _ signals: ChildSignals)
         throws(DevDaemon.NotStarted)

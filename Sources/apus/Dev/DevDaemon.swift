@@ -23,7 +23,7 @@ struct DevDaemon {
     /// Starts the program next to `apus`, or else the one on PATH. Returns when it is ready.
     ///
     /// - Parameters:
-    ///   - settings: `key=value`. A later one counts over an earlier one.
+    ///   - settings: `key=value`. A later one overrides an earlier one.
     ///   - hidden: variables that it must not see.
     ///   - patience: how many milliseconds it has to become ready; nil for any time.
     init(

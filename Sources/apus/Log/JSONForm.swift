@@ -4,7 +4,7 @@ internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
 
-/// One JSON object a line. The fields of each are in docs/operating/storage.md.
+/// One JSON object a line.
 struct JSONForm: DumpForm {
     let output: Output
 

@@ -208,7 +208,7 @@ package struct DaemonCommandLine: Sendable {
         \(summary)
 
           server.properties      settings in Kafka's file syntax and with Kafka's names
-          --override key=value   a setting that counts over the file's; may be given again
+          --override key=value   a setting that overrides the file's; may be given again
         \(FormatOptions.help)
         \(FeatureOptions.help)
         \(RecoveryOptions.help)
@@ -223,10 +223,10 @@ package struct DaemonCommandLine: Sendable {
         switch daemon {
         case .brokerd:
             """
-            Serves Kafka clients. Without a word it is a whole cluster in one process, on
+            Serves Kafka clients. By default it is a whole cluster in one process, on
             127.0.0.1:9092, with its data in ./apus-data. Once it serves, a line that starts with
             "ready" goes to standard output; the log goes to standard error. SIGTERM stops it.
-            All settings stand in docs/config.md (printed by --print-config-docs).
+            All settings are in docs/config.md (printed by --print-config-docs).
             """
         case .controllerd:
             """

@@ -159,7 +159,7 @@ struct ContainerSettings: Sendable {
     private func plainSettings(_ warnings: inout [String]) throws(ConfigurationProblems)
         -> [Property]
     {
-        // As in Bitnami's image, KAFKA_NAME counts over KAFKA_CFG_NAME.
+        // As in Bitnami's image, KAFKA_NAME overrides KAFKA_CFG_NAME.
         let names = variables.all.keys.sorted().filter {
             $0.hasPrefix(Self.prefix) && $0 != JavaOptions.variable
                 && Self.secretVariables[$0] == nil

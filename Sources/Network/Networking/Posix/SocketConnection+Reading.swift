@@ -158,8 +158,7 @@ extension SocketConnection {
                 end("TLS failed: \(problem)")
             } else {
                 let hint =
-                    TLSSession.plainTextProblems.contains(problem)
-                    ? "; check that the peer uses TLS" : ""
+                    TLSSession.handshakeHints[problem].map { "; \($0)" } ?? ""
                 violation("TLS failed: \(problem)\(hint)")
             }
             return .wouldBlock

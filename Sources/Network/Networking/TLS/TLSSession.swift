@@ -54,8 +54,11 @@ internal import CApusTLS
         unsafe apus_tls_unread_refusal(handle).map { unsafe String(cString: $0) }
     }
 
-    /// What OpenSSL reports in a handshake with a peer that sends or expects plain text.
-    static let plainTextProblems = ["wrong version number", "unexpected eof while reading"]
+    /// The likely causes of what OpenSSL reports in a handshake.
+    static let handshakeHints = [
+        "wrong version number": "check that the peer uses TLS",
+        "unexpected eof while reading": "the peer has stopped, or does not use TLS",
+    ]
 
     /// Why the last call failed.
     var problem: String {

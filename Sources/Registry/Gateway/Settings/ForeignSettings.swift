@@ -10,7 +10,7 @@ enum ForeignSettings {
     /// Before a property of the client of another registry.
     static let remotePrefix = "schema.registry."
 
-    /// The settings in the variables. Ours come last, and so count over the others.
+    /// The settings in the variables. Ours come last, and so override the others.
     ///
     /// - Parameter takesKSQL: whether ksqlDB's variables may count.
     static func properties(in variables: [String: String], takesKSQL: Bool) -> [Property] {

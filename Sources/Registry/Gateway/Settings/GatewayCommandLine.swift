@@ -10,7 +10,7 @@ enum GatewayCommandLine {
     /// Write the lines to standard error, and exit with 1.
     case fail([String])
 
-    /// An override counts over a variable, and a variable over the file.
+    /// `--override` overrides a variable, and a variable overrides the file.
     ///
     /// - Parameter arguments: without the program's name.
     init(_ arguments: [String], variables: [String: String], files: any FileSystem) {
@@ -92,7 +92,7 @@ enum GatewayCommandLine {
             With sql.listeners, or in a container with ksqlDB's KSQL_* variables, it serves SQL.
 
               gateway.properties     settings in Kafka's file syntax
-              --override key=value   a setting that counts over the file and the variables
+              --override key=value   a setting that overrides the file and the variables
               --container            listen on all addresses, as Confluent's images do
 
             Settings, with their defaults:

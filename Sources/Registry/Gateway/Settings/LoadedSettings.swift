@@ -22,7 +22,7 @@ struct LoadedSettings {
         ]).map { ForeignSettings.remotePrefix + $0 }
 
     /// - Parameters:
-    ///   - properties: a later one counts over an earlier one.
+    ///   - properties: a later one overrides an earlier one.
     ///   - isContainer: whether to start as Confluent's images do.
     init(_ properties: [Property], isContainer: Bool = false) {
         var given: [String: Property] = [:]
