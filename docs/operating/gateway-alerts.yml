@@ -29,6 +29,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has read two schemas with one id. Stop any other registry that writes to its topic."
 
+      - alert: ApusSQLDown
+        expr: apus_sql_up == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot start SQL, or cannot read its catalog. Its log says why."
+
       - alert: ApusSQLQueryFailed
         # A query that keeps failing is not in that state during its retries.
         expr: max_over_time(apus_sql_queries{state="failed"}[2m]) > 0
