@@ -50,8 +50,7 @@ struct PushQuery: Sendable {
         }
         (builder.schemas, builder.inputs, builder.record) = (options.schemas, inputs, Self.original)
         var job = builder.job(named: Self.jobName, deadLetters: Self.lettersTopic)
-        // No broker gets its results, and a stream time in the future ends with the query.
-        (job.memoryDivisor, job.futureTolerance) = (4, nil)
+        job.memoryDivisor = 4
         self.job = job
     }
 
@@ -219,6 +218,21 @@ struct PushQuery: Sendable {
         try topics.flatMap(\.partitions).reduce(0) { try $0 + $1.sizeInBytes() }
     }
 
+    /// The store's capacity covers only its files. Each partition of a state also has its recent keys in a hash
+    /// table, whose size is estimated here.
+    private func requireRoomForState() throws {
+        let (buckets, entry, mostEntries, smallestRecord) = (32 << 10, 40, 1 << 15, 16)
+        var total = 0
+        for partition in store.topics().filter(\.settings.indexesKeys).flatMap(\.partitions) {
+            guard case let bytes = try partition.sizeInBytes(), bytes > 0 else { continue }
+            let entries = min(Int(try partition.endOffset), bytes / smallestRecord, mostEntries)
+            total += bytes + buckets + entries * entry
+        }
+        if total > options.memoryLimit {
+            throw EventLogError(.storageFull, "the state is too large")
+        }
+    }
+
     private static func original(_ copy: LogRecord) -> SQLRecord {
         var record = SQLRecord(copy, withHeaders: true)
         let place = (try? record.headers.popLast()?.value.map(PackedValues.unpack)) ?? []
@@ -242,6 +256,7 @@ struct PushQuery: Sendable {
                 continue
             }
             commits = now.commits
+            try requireRoomForState()
             try await drain(Self.rowsTopic) { records in
                 let rows = try records.prefix(room).map {
                     SQLRow(
