@@ -66,6 +66,7 @@ package struct KafkaBackend: EventBackend {
             // A partition that is being moved has more.
             replicas = replicas ?? info.partitions.map(\.replicas.count).min()
         }
+        if request.usesAppendTime { own["message.timestamp.type"] = "LogAppendTime" }
         if let retention = request.retention { own["retention.ms"] = "\(retention)" }
         try await translating {
             try await create(request.name, request.partitions, replicas: replicas, settings: own)

@@ -87,6 +87,8 @@ package struct TopicRequest: Sendable {
     /// In milliseconds, or -1 for no limit. A compacted topic has none unless it is stated.
     package var retention: Int64?
     package var model: String?
+    /// Whether records get the time of the broker or the store, and not that of their writer.
+    package var usesAppendTime = false
 
     package init(_ name: String, partitions: Int) {
         (self.name, self.partitions) = (name, partitions)

@@ -35,6 +35,7 @@ struct StoreBackend: EventBackend {
         try await base.perform {
             var settings = TopicSettings()
             settings.cleanup = request.cleanup
+            if request.usesAppendTime { settings.timestamps = .ofAppend }
             if let milliseconds = request.retention {
                 settings.retention = milliseconds < 0 ? nil : .milliseconds(milliseconds)
             } else if let model = try request.model.map(base.programTopic)?.settings,

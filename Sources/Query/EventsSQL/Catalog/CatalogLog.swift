@@ -25,6 +25,8 @@ package final class CatalogLog: Sendable {
     package let home: Home
     package let options: SQLQueryOptions
     private let replica: Watched<Replica>
+    /// When it last began a write to the reports that has succeeded.
+    private let lastWrite = Watched<MonotonicTime?>(nil)
 
     package init(_ home: Home, _ options: SQLQueryOptions) throws {
         if let error = EventLogError(checking: options.catalog, limit: 60) { throw error }
@@ -76,37 +78,67 @@ package final class CatalogLog: Sendable {
         var trial = try await catalog()
         guard trial.revision == entry.revision else { return false }
         try trial.replay(entry.stored)
-        try await append(entry.stored, to: entriesTopic, keeping: .forever)
+        try await log.backend.ensure(entriesTopic, partitions: 1, keeping: .forever, isState: false)
+        try await append(entry.stored, to: entriesTopic)
         return try await catalog().hasAccepted(entry)
     }
 
     // MARK: Reports
 
-    func publish(_ report: InstanceReport) async throws {
-        try await append(report.stored, to: reportsTopic, keeping: .last(.seconds(86_400)))
-    }
+    // Reports have the broker's time. So whoever has just written to their topic finds the present in its last
+    // record, and needs no clock of another machine.
 
-    /// The newest report of each instance that has reported lately, oldest first.
+    func publish(_ report: InstanceReport) async throws { try await appendToReports(report.stored) }
+
+    /// The newest report of each instance that has reported lately, oldest first. It is for showing: a
+    /// process that only reads has to judge their age by its own clock.
     package func reports() async throws -> [InstanceReport] {
-        guard let (_, end) = try await end(of: reportsTopic) else { return [] }
-        var reports: [InstanceReport] = []
-        try await read(reportsTopic, from: end - Self.reportsToRead) { record in
-            guard let report = InstanceReport(record, now: runtime.wallTime) else { return }
-            reports.removeAll { $0.instance == report.instance }
-            reports.append(report)
-        }
-        return reports
+        try await reports(
+            at: hasWritten(within: 2 * InstanceReport.intervalMilliseconds) ? nil : runtime.wallTime
+        )
     }
 
     /// The running instances that have not come to this revision, and so may run queries that have ended.
     func instances(before revision: Int) async throws -> [String] {
-        try await reports().filter { $0.isRunning && $0.revision < revision }.map(\.instance)
+        func find() async throws -> [String] {
+            try await reports(at: nil).filter { $0.isRunning && $0.revision < revision }.map(
+                \.instance)
+        }
+        let found = try await find()
+        if found.isEmpty || hasWritten(within: 2000) { return found }
+        try await appendToReports(Bytes("{}"))
+        return try await find()
+    }
+
+    /// - Parameter now: nil for the time of the last record.
+    private func reports(at now: Int64?) async throws -> [InstanceReport] {
+        guard let (_, end) = try await end(of: reportsTopic) else { return [] }
+        var (newest, last) = ([(instance: String, record: LogRecord)](), Int64(0))
+        try await read(reportsTopic, from: end - Self.reportsToRead) { record in
+            last = max(record.timestamp, 0)
+            guard let instance = InstanceReport(record, now: last)?.instance else { return }
+            newest.removeAll { $0.instance == instance }
+            newest.append((instance, record))
+        }
+        return newest.compactMap { InstanceReport($0.record, now: now ?? last) }
+    }
+
+    private func hasWritten(within milliseconds: Int64) -> Bool {
+        lastWrite.value.map { runtime.now.milliseconds(since: $0) < milliseconds } ?? false
+    }
+
+    private func appendToReports(_ value: Bytes) async throws {
+        var request = TopicRequest(reportsTopic, partitions: 1)
+        (request.retention, request.usesAppendTime) = (86_400_000, true)
+        try await log.backend.ensure(request)
+        let began = runtime.now
+        try await append(value, to: reportsTopic)
+        lastWrite.update { $0 = began }
     }
 
     // MARK: Topics
 
-    private func append(_ value: Bytes, to topic: String, keeping: Retention) async throws {
-        try await log.backend.ensure(topic, partitions: 1, keeping: keeping, isState: false)
+    private func append(_ value: Bytes, to topic: String) async throws {
         try await log.append { $0.append(NewRecord(RecordBytes(value)), to: topic, partition: 0) }
     }
 
