@@ -13,6 +13,12 @@ package struct RegistrySchemas: SQLSchemas {
         guard let frame = SchemaFrame(bytes, header: header) else {
             throw SQLSchemaProblem("the bytes do not begin with a schema's id")
         }
+        do { return try decode(frame, format: format) } catch {
+            throw error is SQLSchemaNeeded ? error : SQLSchemaMismatch("\(error)")
+        }
+    }
+
+    private func decode(_ frame: SchemaFrame, format: SQLFormat) throws -> SQLValue {
         let identifier = frame.identifier
         guard let schema = try registry.cachedSchema(identifier)?.get() else {
             throw SQLSchemaNeeded { _ = try await registry.schema(identifier) }

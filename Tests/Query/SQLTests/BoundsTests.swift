@@ -38,6 +38,21 @@ import Testing
         }
     }
 
+    @Test("what expressions read and search counts too, and all values of an INSERT count together")
+    func work() async throws {
+        try await shop.feed("o 0 k \(String(repeating: "x", count: 500_000)),1")
+        let costly = [
+            "SUBSTRING(g, 1, 1) = ''": 100, "g <> g": 400, "g LIKE LPAD('', 400, 'y')": 2,
+            "ARRAY[g, g] IS NULL": 400,
+        ]
+        for (text, count) in costly {
+            let outcome = await shop.execute("SELECT \(list(text, count)) FROM o")
+            #expect(outcome.contains("too much work for one row"), "\(text)")
+        }
+        let row = "(CASE WHEN LPAD('', 16000000, LPAD('', 4000, 'x')) IS NULL THEN 0 ELSE 1 END)"
+        #expect(await shop.execute("INSERT INTO o (n) VALUES \(list(row, 5))").contains("64 MiB"))
+    }
+
     @Test("a full collection leaves the group's other aggregates running")
     func collections() async throws {
         await shop.execute(

@@ -64,6 +64,18 @@ import Testing
         #expect(await shop.execute("DESCRIBE s").contains("1 late record,"))
     }
 
+    @Test("a table that would keep all its windows says so, unless that is asked for")
+    func retention() async throws {
+        for (name, more) in [
+            ("a", ""), ("b", ", RETENTION 2 DAYS"), ("d WITH (RETENTION_MS = -1)", ""),
+        ] {
+            let outcome = await shop.execute(
+                "CREATE TABLE \(name) AS SELECT k, COUNT(*) FROM o WINDOW TUMBLING (SIZE 1 HOUR\(more)) GROUP BY k"
+            )
+            #expect(outcome.hasPrefix("created") && outcome.contains("RETENTION") == (name == "a"))
+        }
+    }
+
     @Test("a stream meets a table's rows of its own time, and another stream's within the span")
     func joins() async throws {
         try await define(

@@ -65,6 +65,20 @@ import Testing
                     answer.code == code && answer.body.contains(shows), "\(text): \(answer.body)")
             }
 
+            _ = try await post(
+                "CREATE STREAM hidden AS SELECT k, n AS hidden FROM s; CREATE STREAM v \(Self.columns) 'HIDDEN')",
+                to: "ksql", ada, site)
+            for text in [
+                "DROP STREAM hiden", "DROP STREAM s", "DESCRIBE v", "PRINT hiden",
+                "INSERT INTO hidden VALUES (1)", "CREATE STREAM b AS SELECT hiden FROM hidden",
+            ] {
+                let answer = try await post(
+                    text, to: text.hasPrefix("PRINT") ? "query" : "ksql", bob, site
+                ).0
+                let message = answer.body.replacing("no stream or table HIDDEN", with: "")
+                #expect(answer.code > 40000 && !message.contains("HIDDEN"), "\(message)")
+            }
+
             let push = try await post("SELECT * FROM c EMIT CHANGES", to: "query-stream", ada, site)
                 .1
             let id =
@@ -73,6 +87,10 @@ import Testing
             #expect(try await push.chunk(with: "[") == "[\"a\",2]\n")
             let pull = try await post("SELECT * FROM c WHERE k = 'a'", to: "query", ada, site).1
             #expect(try await pull.chunk(with: "columns") == #"{"row":{"columns":["a",2]}}]\#n"#)
+            let warned = try await post(
+                "SELECT n / 0 FROM c", to: "query-stream", ada + "\r\nApus-Warnings: true", site
+            ).1
+            #expect(try await warned.chunk(with: "warning").contains("failed for 1 row"))
             #expect(try await post("SELECT * FROM c", to: "query", bob, site).0.code == 40301)
             #expect(try await post(id, to: "close-query", bob, site).0.code == 40000)
             #expect(try await post(id, to: "close-query", ada, site).0.code == 200)

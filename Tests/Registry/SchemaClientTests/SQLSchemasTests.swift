@@ -54,7 +54,7 @@ private struct Subject {
         } catch let needed as SQLSchemaNeeded {
             try await needed.load()
             return try await read(bytes, fields)
-        } catch let failure as Failure { return failure.reason }
+        } catch  where error is Failure || error is SQLSchemaMismatch { return "\(error)" }
     }
 }
 
@@ -91,6 +91,37 @@ private func text(_ fields: [SQLField]) -> String {
             "the column D: the DECIMAL", "'a b' may have only letters",
         ]
         for (found, wanted) in zip(found, wanted) { #expect(found.contains(wanted)) }
+    }
+
+    @Test(
+        "a persistent query stops at a record that its registry cannot decode, until it is told to skip"
+    )
+    func wrongRegistry() async throws {
+        let (log, right) = (try LogStore.inMemory().log, try Subject(.avro))
+        func options(_ subject: Subject) -> SQLQueryOptions {
+            var options = SQLQueryOptions()
+            options.schemas = subject.schemas
+            return options
+        }
+        func run(_ subject: Subject, _ text: String = "") async -> String {
+            await failure { try await log.run(sql: text, options: options(subject), until: .end) }
+        }
+        let stream =
+            "CREATE OR REPLACE STREAM s (n BIGINT) WITH (KAFKA_TOPIC = 's', VALUE_FORMAT = 'AVRO', PARTITIONS = 1, TIMESTAMP = 'n'"
+        try await log.execute(
+            sql:
+                "\(stream)); CREATE STREAM j WITH (VALUE_FORMAT = 'JSON') AS SELECT * FROM s; INSERT INTO s VALUES (1)",
+            options: options(right))
+        for wrong in try [Subject(.avro), Subject(.avro, record("R", "x 'double'"))] {
+            #expect(await run(wrong).contains("offset 0 of s-0"))
+        }
+        try await log.append { output in
+            for junk: RecordBytes in ["plain", "\0junk"] { output.append(NewRecord(junk), to: "s") }
+        }
+        try await log.execute(sql: "INSERT INTO s VALUES (2)", options: options(right))
+        #expect(await run(right).contains("offset 2 of s-0"))
+        #expect(await run(right, "\(stream), SKIP_SCHEMA_ERRORS = TRUE)") == "no error")
+        #expect(try await log.query("SELECT n FROM j").rows.map(\.values) == [[1], [2]])
     }
 
     @Test("rows are written with a subject's own schema if they fit it")

@@ -53,7 +53,7 @@ extension CatalogLog {
                 headers: context.inheritedHeaders, timestamp: time)
             try context.append(record, to: topic, partition: partition)
         }
-        (builder.schemas, builder.starts) = (options.schemas, query.starts)
+        (builder.schemas, builder.starts) = (options.schemas, try await starts(of: query))
         return builder.job(named: query.job, deadLetters: query.deadLetters)
     }
 
@@ -98,7 +98,9 @@ extension CatalogLog {
 
     /// How many offsets of its sources the query has not read.
     func lag(of query: PersistentQuery) async throws -> Int64 {
-        try await log.lag(of: outline(of: query))
+        var query = query
+        query.starts = try await starts(of: query)
+        return try await log.lag(of: outline(of: query))
     }
 
     /// Deletes what ended queries have left, apart from dead letters. What is still in use stays for a later call.

@@ -90,6 +90,15 @@ struct QueryJob: Sendable {
             var error = EventLogError(.unavailable, "a record's schema has to be fetched")
             error.remedy = needed.load
             throw error
+        } catch let mismatch as SQLSchemaMismatch {
+            let declared = plan.sources[source].source
+            if plan.sink == nil || declared.skipsSchemaErrors { throw mismatch }
+            // With the wrong registry, every record would become a dead letter.
+            throw EventLogError(
+                .failed,
+                "the registry cannot decode offset \(stored.offset) of \(declared.topic)-\(stored.partition) (\(mismatch)); "
+                    + "if it is the right registry, CREATE OR REPLACE \(declared.title) with SKIP_SCHEMA_ERRORS = TRUE to make dead letters of such records"
+            )
         }
     }
 

@@ -16,6 +16,7 @@ package final class QueryRunner: Sendable {
         /// With the counts of the attempts that have ended.
         var past: QueryStatus
         var job: StreamJob?
+        var hasCheckedStarts = false
 
         var status: QueryStatus {
             var status = past
@@ -179,6 +180,12 @@ package final class QueryRunner: Sendable {
         do {
             var job = try await catalogLog.job(of: query, counting: slot.failures)
             job.memoryDivisor = 1 + (slots.value.count - 1) / Self.fullSizeQueries
+            if !slot.hasCheckedStarts {
+                for sentence in try await catalogLog.missedStarts(of: query, as: job) {
+                    warn("the query \(query.id) \(sentence)")
+                }
+                update(query) { $0.hasCheckedStarts = true }
+            }
             // A query that has ended meanwhile may have lost its state, and would begin again.
             guard try await catalogLog.catalog().queries.contains(query) else { return }
             update(query) { $0.job = job }

@@ -22,7 +22,8 @@ extension SQLConnection {
                 if let dropping, catalog.revision(defining: dropping.name) != dropping.revision {
                     return (dropping.decision, warnings)
                 }
-                var decision = try await decide(statement, catalog)
+                var decision = try await decideForCaller(statement, catalog)
+                try requireRoom(for: decision, in: catalog, statement)
                 try approve(decision, catalog)
                 if let topic = decision.deletedTopic, let name = decision.subject?.name {
                     dropping = (decision, name, catalog.revision(defining: name))
@@ -46,6 +47,28 @@ extension SQLConnection {
         }
     }
 
+    private func requireRoom(
+        for decision: Decision, in catalog: SQLCatalog, _ statement: SQLStatement
+    ) throws {
+        guard decision.isNewQuery, catalog.queries.count >= options.queryLimit else { return }
+        throw statement.error(
+            "the catalog may have \(options.queryLimit) persistent queries; TERMINATE one, or raise \(options.names.queryLimit)"
+        )
+    }
+
+    /// Decides on the whole catalog. An error comes from the part that the caller may describe, so it names nothing else.
+    private nonisolated(nonsending) func decideForCaller(
+        _ statement: SQLStatement, _ catalog: SQLCatalog
+    ) async throws -> Decision {
+        do { return try await decide(statement, catalog) } catch let error as SQLError {
+            let shown = catalog.showing(session.mayDescribe)
+            if shown.sources == catalog.sources, shown.queries == catalog.queries { throw error }
+            _ = try await decide(statement, shown)
+            throw statement.error(
+                "this conflicts with a stream, a table or a query that this user may not describe")
+        }
+    }
+
     private nonisolated(nonsending) func decide(_ statement: SQLStatement, _ catalog: SQLCatalog)
         async throws -> Decision
     {
@@ -53,13 +76,7 @@ extension SQLConnection {
         decider.startScript = startScript
         while true {
             do {
-                let decision = try decider.decide()
-                guard decision.isNewQuery, catalog.queries.count >= options.queryLimit else {
-                    return decision
-                }
-                throw statement.error(
-                    "the catalog may have \(options.queryLimit) persistent queries; TERMINATE one, or raise \(options.names.queryLimit)"
-                )
+                return try decider.decide()
             } catch let needed as Decider.SubjectNeeded {
                 decider.subjects[needed.subject] =
                     try await options.registry(for: "a declaration without columns").fields(
@@ -104,6 +121,13 @@ extension SQLConnection {
         if let topic = decision.topic, try await !create(topic, for: statement) {
             warnings += try await self.warnings(forExisting: topic, isNewSink: decision.isNewQuery)
         }
+        if decision.isNewQuery, let topic = decision.topic, topic.lacksRetention,
+            try await !log.backend.deletesRecords(topic.name)
+        {
+            warnings.append(
+                "the topic \(topic.name) keeps every window, so it grows without a limit; a table that is created "
+                    + "with a RETENTION in its WINDOW drops old ones")
+        }
         if decision.isNewQuery, let sink = query?.sink, sink.isTable {
             decision.entry?.query?.sinkPartitions = try await log.backend.describe(sink.topic)
                 .partitions
@@ -140,10 +164,10 @@ extension SQLConnection {
                 continue
             }
             let ends = try await backend.offsets(of: source.topic, at: .latest)
-            guard try await backend.offsets(of: source.topic, at: .earliest) != ends else {
-                continue
-            }
-            starts.append(PersistentQuery.Start(topic: source.topic, topicID: id, offsets: ends))
+            var start = PersistentQuery.Start(topic: source.topic, topicID: id, offsets: ends)
+            start.fingerprint = try await log.fingerprint(before: start)
+            starts.append(start)
+            if try await backend.offsets(of: source.topic, at: .earliest) == ends { continue }
             warnings.append(
                 "\(query.id) skips the records that \(source.name) has now; a query that is created after "
                     + "SET 'auto.offset.reset' = 'earliest' reads them")

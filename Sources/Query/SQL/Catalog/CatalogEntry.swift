@@ -114,6 +114,7 @@ extension DeclaredSource {
             "columns": .array(columns.map(\.json)),
             "keyFormat": keyFormat.json, "valueFormat": valueFormat.json, "window": window ?? .null,
             "timeColumn": .optional(timeColumn), "timePattern": .optional(timePattern),
+            "skipsSchemaErrors": .bool(skipsSchemaErrors),
             "text": .string(text),
         ]
     }
@@ -134,6 +135,7 @@ extension DeclaredSource {
                 kind: window.read("kind") { $0.text.flatMap(Window.Kind.init) },
                 size: window.read("size", \.int64))
         }
+        skipsSchemaErrors = json["skipsSchemaErrors"]?.flag ?? false
         (timeColumn, timePattern) = (json["timeColumn"]?.text, json["timePattern"]?.text)
     }
 }
@@ -144,6 +146,7 @@ extension PersistentQuery {
             [
                 "topic": .string(start.topic), "topicID": .string(start.topicID),
                 "offsets": .array(start.offsets.map { .integer($0) }),
+                "fingerprint": .optional(start.fingerprint),
             ]
         }
         return [
@@ -168,7 +171,8 @@ extension PersistentQuery {
         starts = try json.read("starts", \.elements).map { start in
             try Start(
                 topic: start.read("topic", \.text), topicID: start.read("topicID", \.text),
-                offsets: start.read("offsets", \.elements).compactMap(\.int64))
+                offsets: start.read("offsets", \.elements).compactMap(\.int64),
+                fingerprint: start["fingerprint"]?.text)
         }
     }
 }

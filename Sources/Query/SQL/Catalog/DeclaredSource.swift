@@ -35,6 +35,8 @@ package struct DeclaredSource: Sendable, Equatable {
     /// The column that has each row's time, and its pattern if it is a string.
     package var timeColumn: String?
     var timePattern: String?
+    /// Whether a `SQLSchemaMismatch` makes a dead letter. Otherwise it stops a persistent query.
+    package var skipsSchemaErrors = false
     /// The statement that has created it.
     package var text: String
 
@@ -61,6 +63,7 @@ package struct DeclaredSource: Sendable, Equatable {
         (shortened.columns, shortened.text) = (
             Array(columns.prefix(other.columns.count)), other.text
         )
+        shortened.skipsSchemaErrors = other.skipsSchemaErrors
         let mayGrow = valueFormat.kind != .delimited && keyCount == other.keyCount
         return shortened == other && (mayGrow || columns.count == other.columns.count)
     }
@@ -68,14 +71,17 @@ package struct DeclaredSource: Sendable, Equatable {
 
 /// A query that runs until it is terminated.
 package struct PersistentQuery: Sendable, Equatable {
-    /// Where it begins in a topic, for as long as the topic has this id.
+    /// Where it begins in the topic that has this id, or in a copy of that.
     package struct Start: Sendable, Equatable {
         package let topic: String
-        package let topicID: String
+        package var topicID: String
         package let offsets: [Int64]
+        /// Of the last records before the offsets. A copy has another id, and the same fingerprint.
+        package var fingerprint: String?
 
-        package init(topic: String, topicID: String, offsets: [Int64]) {
+        package init(topic: String, topicID: String, offsets: [Int64], fingerprint: String? = nil) {
             (self.topic, self.topicID, self.offsets) = (topic, topicID, offsets)
+            self.fingerprint = fingerprint
         }
     }
 
@@ -86,8 +92,8 @@ package struct PersistentQuery: Sendable, Equatable {
     /// No other query has ever had it.
     package let job: String
     package let text: String
-    /// As they were when it was created, in the order of FROM and JOIN.
-    package let sources: [DeclaredSource]
+    /// As they were when it was created, apart from `skipsSchemaErrors`, in the order of FROM and JOIN.
+    package var sources: [DeclaredSource]
     package let sink: DeclaredSource
     /// Whether it is an INSERT, and so not what defines its sink.
     package let isInsert: Bool

@@ -47,9 +47,27 @@ package struct SQLCatalog: Sendable {
         if let name = entry.dropped { definedAt[name.exact] = nil }
         if let source = entry.source {
             sources.append(source)
+            updateReaders(of: source)
             definedAt[source.name.exact] = definedAt[source.name.exact] ?? entry.revision
         }
         if let query = entry.query { queries.append(query) }
+    }
+
+    private mutating func updateReaders(of source: DeclaredSource) {
+        for (number, query) in queries.enumerated() {
+            for (index, read) in query.sources.enumerated()
+            where read.name.exact == source.name.exact {
+                queries[number].sources[index].skipsSchemaErrors = source.skipsSchemaErrors
+            }
+        }
+    }
+
+    /// Without the sources and queries that have a topic which is not shown.
+    package func showing(_ isShown: (String) -> Bool) -> SQLCatalog {
+        var part = self
+        part.sources.removeAll { !isShown($0.topic) }
+        part.queries.removeAll { !($0.sources + [$0.sink]).map(\.topic).allSatisfy(isShown) }
+        return part
     }
 
     private mutating func noteFormer(in entry: CatalogEntry) {

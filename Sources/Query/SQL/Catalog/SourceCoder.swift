@@ -51,7 +51,7 @@ package final class SourceCoder: Sendable {
 
     /// Appends the record's row.
     ///
-    /// - Throws: `SQLSchemaNeeded`, or why the record can never be read.
+    /// - Throws: `SQLSchemaNeeded`, `SQLSchemaMismatch`, or why the record can never be read.
     package func read(_ record: SQLRecord, _ schemas: (any SQLSchemas)?, into row: inout [SQLValue])
         throws
         -> (hasKey: Bool, hasValue: Bool)

@@ -199,6 +199,7 @@ extension Decider {
                 kind: $0.advance == nil ? .session : $0.advance == $0.size ? .tumbling : .hopping,
                 size: $0.size)
         }
+        source.skipsSchemaErrors = try properties.flag(.skipsSchemaErrors)
         try setTime(of: &source, properties)
         try check(source, at: place)
         return source
@@ -284,6 +285,7 @@ extension Decider {
             name: source.topic, partitions: try properties.number(.partitions, in: 1...100_000),
             replicas: try properties.number(.replicas, in: 1...Int(Int16.max)),
             isCompacted: source.isTable,
-            retention: retention ?? (source.isTable ? -1 : nil), model: model)
+            retention: retention ?? (source.isTable ? -1 : nil), model: model,
+            lacksRetention: window != nil && retention == nil)
     }
 }

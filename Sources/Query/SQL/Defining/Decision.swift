@@ -12,6 +12,8 @@ package struct Decision {
         package let retention: Int64?
         /// The input whose settings a new topic gets where the statement has none.
         package let model: String?
+        /// Whether it has windows, and the statement does not say how long they stay.
+        package let lacksRetention: Bool
     }
 
     /// What holds instead if this topic has records.
@@ -161,6 +163,7 @@ package struct Decider {
             sink: sink, subject: sink.source,
             message: "inserted \(rows.count.counted("row")) into \(sink.source.name)")
         var bytes = 0
+        let work = WorkBudget()
         for row in rows {
             guard row.count == indexes.count else {
                 let expected = indexes.map { fields[$0].name }.joined(separator: ", ")
@@ -170,7 +173,7 @@ package struct Decider {
             }
             var values = Row(repeating: .null, count: fields.count)
             for (index, expression) in zip(indexes, row) {
-                values[index] = try constant(expression, as: fields[index].type)
+                values[index] = try constant(expression, as: fields[index].type, work)
                 bytes += values[index].weight
                 guard bytes <= SQLValue.longestText else {
                     throw SQLError("the values have more than 16 MiB", at: expression.place)
@@ -187,7 +190,9 @@ package struct Decider {
         return decision
     }
 
-    private func constant(_ expression: Expression, as type: SQLType) throws(SQLError) -> SQLValue {
+    private func constant(_ expression: Expression, as type: SQLType, _ work: WorkBudget)
+        throws(SQLError) -> SQLValue
+    {
         if let column = expression.first(where: { $0.columnName != nil }) {
             throw SQLError(
                 "a value is expected here; a string is written in single quotes", at: column.place)
@@ -196,7 +201,7 @@ package struct Decider {
         let compiler = Compiler(
             surroundings: Surroundings(world), lookUp: { _ in nil }, isRecordTime: { _ in false },
             innerMember: InnerMember.init,
-            partFailed: { failure, _ throws(Failure) in throw failure })
+            partFailed: { failure, _ throws(Failure) in throw failure }, work: work)
         let evaluate = try compiler.compile(Typer.assign(typed, to: type))
         do throws(Failure) { return try evaluate([]) } catch {
             throw SQLError(error.reason, at: expression.place)

@@ -23,6 +23,12 @@ extension Compiler {
         if case .typedCall(_, let type) = expression.kind, let variant = function.variant {
             body = variant(type, body)
         }
+        if Function.searching.contains(name) {
+            body = { [body, work] values throws(Failure) in
+                try work.search(values[0], for: values[1])
+                return try body(values)
+            }
+        }
         return Self.all(operands) { [body] values throws(Failure) in
             !function.takesNulls && values.contains(where: \.isNull) ? .null : try body(values)
         }

@@ -19,6 +19,9 @@ struct Compiler {
         if let found = try lookUp(expression) { return found }
         var operands: [Evaluate] = []
         for operand in try withTimesAsNumbers(expression) { operands.append(try compile(operand)) }
+        if let cost = expression.readingCost {
+            operands = operands.map { work.reading($0, cost: cost) }
+        }
         let evaluate = try combine(expression, operands)
         return expression.kind.isCharged ? work.charging(evaluate) : evaluate
     }
@@ -84,7 +87,7 @@ struct Compiler {
             return { row throws(Failure) in .boolean(try comparison.holds(left(row), right(row))) }
         case .between: return Self.between(operands)
         case .isIn: return Self.isIn(operands)
-        case .like: return try Self.like(expression, operands)
+        case .like: return try like(expression, operands)
         case .choice(let hasSubject): return Self.choice(operands, hasSubject: hasSubject)
         case .concatenate:
             return Self.all(operands) { values throws(Failure) in
@@ -179,7 +182,7 @@ struct Compiler {
         }
     }
 
-    private static func like(_ expression: Expression, _ operands: [Evaluate]) throws(SQLError)
+    private func like(_ expression: Expression, _ operands: [Evaluate]) throws(SQLError)
         -> Evaluate
     {
         let written = expression.operands.dropFirst(2).first
@@ -187,13 +190,14 @@ struct Compiler {
         if let written, escape?.count != 1 {
             throw SQLError("ESCAPE takes one character in quotes", at: written.place)
         }
-        let patterns = LastResult { text throws(Failure) in
-            try LikePattern(text, escape: escape?.first)
+        let patterns = LastResult { [work] text throws(Failure) in
+            try work.take(steps: 32 * text.utf8.count)
+            return try LikePattern(text, escape: escape?.first)
         }
-        return binary(operands) { value, pattern throws(Failure) in
+        return Self.binary(operands) { [work] value, pattern throws(Failure) in
             if value.isNull || pattern.isNull { return .null }
             let text = try value.text()
-            try SQLValue.requireShortSearch(text.utf8.count, pattern.text().utf8.count)
+            try work.search(value, for: pattern)
             return .boolean(try patterns.value(for: pattern).matches(text))
         }
     }

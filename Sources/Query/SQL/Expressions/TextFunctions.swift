@@ -86,17 +86,25 @@ extension Function {
     /// A text that is too long is cut.
     private static func padding(atStart: Bool) -> Function {
         Function(3...3, .ofText { ([$0, .int, $0], $0) }) { values throws(Failure) in
-            let (length, filler) = (try values[1].whole(), try scalars(values[2]))
+            let (length, filler) = (try values[1].whole(), try values[2].text())
             guard length >= 0, !filler.isEmpty else { return .null }
             try SQLValue.requireRoom(forText: length)
-            let text = Array(try scalars(values[0]).prefix(length))
-            let (times, rest) = (length - text.count).quotientAndRemainder(dividingBy: filler.count)
-            let added =
-                try String(repeating: values[2].text(), count: times)
-                + string(Array(filler.prefix(rest))).text()
-            let kept = try string(text).text()
-            return try .text(atStart ? added + kept : kept + added)
+            let kept = String(try values[0].text().unicodeScalars.prefix(length))
+            let (times, rest) = (length - kept.unicodeScalars.count).quotientAndRemainder(
+                dividingBy: filler.unicodeScalars.count)
+            let last = String(filler.unicodeScalars.prefix(rest))
+            try SQLValue.requireRoom(
+                forText: kept.utf8.count + times * filler.utf8.count + last.utf8.count)
+            let added = repeated(filler, times) + last
+            return .string(atStart ? added + kept : kept + added)
         }.orBytes
+    }
+
+    /// By doubling, because `String(repeating:count:)` appends each copy by itself.
+    private static func repeated(_ text: String, _ count: Int) -> String {
+        if count < 16 { return String(repeating: text, count: count) }
+        let half = repeated(text, count / 2)
+        return half + half + (count.isMultiple(of: 2) ? "" : text)
     }
 
     /// Drops the spaces before the first word.
@@ -118,19 +126,20 @@ extension Function {
         let rest =
             position < 0
             ? text.suffix(Int(clamping: position.magnitude)) : text.dropFirst(max(position - 1, 0))
-        return string(values.count == 2 ? rest : rest.prefix(max(try values[2].whole(), 0)))
+        return .string(
+            String(values.count == 2 ? rest : rest.prefix(max(try values[2].whole(), 0))))
     }
 
-    /// The pieces between the separators. An empty separator gives each scalar.
-    private static func pieces(_ text: Scalars, _ separator: Scalars) throws(Failure) -> [Scalars
-        .SubSequence]
-    {
-        try SQLValue.requireShortSearch(text.count, separator.count)
-        guard text.count <= 1 << 21 else {
+    /// The UTF-8 of the pieces between the separators. An empty separator gives each scalar.
+    private static func pieces(_ whole: String, _ separator: String) throws(Failure) -> [ArraySlice<
+        UInt8
+    >] {
+        guard whole.unicodeScalars.count <= 1 << 21 else {
             throw Failure("the text has more than two million characters")
         }
-        if separator.isEmpty { return text.indices.map { text[$0...$0] } }
-        var (pieces, start, place) = ([Scalars.SubSequence](), 0, 0)
+        if separator.isEmpty { return whole.unicodeScalars.map { ArraySlice($0.utf8) } }
+        let (text, separator) = (Array(whole.utf8), Array(separator.utf8))
+        var (pieces, start, place) = ([ArraySlice<UInt8>](), 0, 0)
         while place + separator.count <= text.count {
             guard text[place...].starts(with: separator) else {
                 place += 1
@@ -140,22 +149,30 @@ extension Function {
             place += separator.count
             start = place
         }
-        return pieces + [text[start...]]
+        pieces.append(text[start...])
+        return pieces
     }
 
     private static func split(_ values: [SQLValue]) throws(Failure) -> SQLValue {
-        .array(try pieces(scalars(values[0]), scalars(values[1])).map(string))
+        .array(
+            try pieces(values[0].text(), values[1].text()).map {
+                .string(String(decoding: $0, as: UTF8.self))
+            })
     }
 
     private static func replace(_ values: [SQLValue]) throws(Failure) -> SQLValue {
-        let (text, old, new) = (
-            try scalars(values[0]), try scalars(values[1]), try scalars(values[2])
+        let (text, old, new) = try (
+            values[0].text(), values[1].text(), Array(values[2].text().utf8)
         )
         if old.isEmpty { return values[0] }
         let pieces = try pieces(text, old)
-        try SQLValue.requireRoom(
-            forText: (pieces.count - 1) * values[2].text().utf8.count + text.count)
-        return string(pieces.joined(separator: new))
+        try SQLValue.requireRoom(forText: (pieces.count - 1) * new.count + text.utf8.count)
+        var result = Array(pieces[0])
+        for piece in pieces.dropFirst() {
+            result += new
+            result += piece
+        }
+        return .string(String(decoding: result, as: UTF8.self))
     }
 
     /// 0 if it is not found. A negative start searches backwards from the end.
@@ -165,7 +182,6 @@ extension Function {
         let start = values.count > 2 ? try values[2].whole() : 1
         let occurrence = values.count > 3 ? try values[3].whole() : 1
         guard start != 0, occurrence > 0 else { return 0 }
-        try SQLValue.requireShortSearch(text.count, sought.count)
         let places = (0...text.count).filter { text[$0...].starts(with: sought) }
         let candidates =
             start > 0

@@ -78,7 +78,7 @@ struct ColumnCoder: Sendable {
     /// `row` changes only if it returns true.
     ///
     /// - Parameter header: the record's last `__key_schema_id` or `__value_schema_id`.
-    /// - Throws: `Failure` or `SQLSchemaNeeded`.
+    /// - Throws: `Failure`, `SQLSchemaMismatch` or `SQLSchemaNeeded`.
     func read(
         _ bytes: Bytes, header: Bytes?, schemas: (any SQLSchemas)?, into row: inout [SQLValue]
     ) throws -> Bool {
@@ -133,6 +133,7 @@ struct ColumnCoder: Sendable {
         guard let schemas else { throw registryNeeded }
         let value: SQLValue
         do { value = try schemas.decode(bytes, header: header, format: format) } catch {
+            if error is SQLSchemaMismatch { throw SQLSchemaMismatch("the \(part): \(error)") }
             throw error is SQLSchemaNeeded ? error : Misfit("\(error)")
         }
         var allowance = MemberAllowance(for: bytes)

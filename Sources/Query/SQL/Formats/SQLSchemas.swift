@@ -8,7 +8,8 @@ package protocol SQLSchemas: Sendable {
     /// An Avro or Protobuf key or value, with the names and types of its writer's schema.
     ///
     /// - Parameter header: the record's last `__key_schema_id` or `__value_schema_id`.
-    /// - Throws: `SQLSchemaNeeded` if the schema is not cached. Any other error is about the bytes.
+    /// - Throws: `SQLSchemaNeeded` if the schema is not cached, and `SQLSchemaMismatch`. Any other
+    ///   error is about the bytes.
     func decode(_ bytes: Bytes, header: Bytes?, format: SQLFormat) throws -> SQLValue
 
     /// The columns of the subject's latest version; nil if the subject does not exist.
@@ -36,6 +37,13 @@ package struct SQLSchemaNeeded: Error {
 
 /// A schema does not suit a statement or a value. Trying again does not help.
 package struct SQLSchemaProblem: Error, CustomStringConvertible {
+    package let description: String
+
+    package init(_ description: String) { self.description = description }
+}
+
+/// A record names a schema that the registry lacks, or that does not decode it. Either may be at fault.
+package struct SQLSchemaMismatch: Error, CustomStringConvertible {
     package let description: String
 
     package init(_ description: String) { self.description = description }

@@ -56,11 +56,11 @@ struct Pipeline {
         decoded.removeAll(keepingCapacity: true)
         let hasKey: Bool
         let hasValue: Bool
-        do { (hasKey, hasValue) = try coder.read(record, schemas, into: &decoded) } catch let
-            failure as Failure
+        do { (hasKey, hasValue) = try coder.read(record, schemas, into: &decoded) } catch
+            where error is Failure || error is SQLSchemaMismatch
         {
             return readers[source].noteUnreadable(
-                record, because: failure.reason, evaluation.troubles)
+                record, because: "\(error)", evaluation.troubles)
         }
         guard admits(hasKey: hasKey, hasValue: hasValue, of: source) else { return }
         for (slot, value) in zip(readers[source].slots, decoded) { row[slot] = value }

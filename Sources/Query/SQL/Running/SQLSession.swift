@@ -46,6 +46,8 @@ package struct SQLSession {
 
     /// Whether EMIT CHANGES and new persistent queries begin with the earliest records.
     package var followsFromStart = false
+    /// Whether errors may name this topic, and what is declared on it.
+    package var mayDescribe: (String) -> Bool = { _ in true }
     /// The caller keeps these two up to date.
     package var catalog = SQLCatalog(named: "")
     package var schemas: (any SQLSchemas)?
@@ -230,7 +232,9 @@ package struct SQLSession {
             guard let found = source.written.topic.index(in: names) else {
                 let name = source.scan.topic
                 let hint = name.hint(
-                    among: names + (source.coder == nil ? catalog.sources.map(\.name) : []))
+                    among: names
+                        + (source.coder == nil
+                            ? catalog.showing(mayDescribe).sources.map(\.name) : []))
                 throw SQLError(
                     "there is no topic \(name)\(hint.isEmpty ? "; SHOW TOPICS lists them" : hint)",
                     at: source.written.place, .unknownTopic)

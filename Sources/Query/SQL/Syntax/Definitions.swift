@@ -42,6 +42,7 @@ struct Properties {
         case timestamp = "TIMESTAMP"
         case timestampPattern = "TIMESTAMP_FORMAT"
         case wrapsSingleValue = "WRAP_SINGLE_VALUE"
+        case skipsSchemaErrors = "SKIP_SCHEMA_ERRORS"
         case queryID = "QUERY_ID"
     }
 
@@ -60,6 +61,14 @@ struct Properties {
                 at: place)
         }
         return number
+    }
+
+    func flag(_ key: Key) throws(SQLError) -> Bool {
+        guard let (text, place) = self[key] else { return false }
+        guard let flag = Bool(text.lowercased()) else {
+            throw SQLError("\(key.rawValue) is TRUE or FALSE", at: place)
+        }
+        return flag
     }
 
     /// - Parameter inherited: what holds where the properties say nothing.

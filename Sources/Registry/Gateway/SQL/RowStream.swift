@@ -84,6 +84,16 @@ final class RowStream: Sendable {
         state.withLock { $0.isWriting = false }
     }
 
+    /// Only if the request asks for warnings, because ksqlDB's clients would take one for a row or an error.
+    func warn(_ text: String) {
+        guard open.head.fields["apus-warnings"]?.lowercased() == "true" else { return }
+        let item: JSONValue = ["warning": ["message": .string(text)]]
+        state.withLock { state in
+            add(format == .text ? "warning: \(text.printable)" : item.compact, &state)
+            if !state.endsWithRow { flush(&state) }
+        }
+    }
+
     /// Keeps clients and proxies from giving up. A reader of lines would try to parse an empty one, so it gets a space.
     func keepAlive() {
         state.withLock { if !$0.isWriting { write(format == .lines ? " " : "\n", &$0) } }

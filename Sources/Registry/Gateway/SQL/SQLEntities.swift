@@ -28,7 +28,9 @@ struct SQLEntities {
         if statement.verb == "DROP" {
             (id, message) = ("\(kind.lowercased())/\(name)/drop", decision.message)
         } else if statement.verb == "TERMINATE" {
-            let ended = catalog.queries.first { [$0.job] == decision.entry?.endedJobs }
+            let ended = catalog.queries.first {
+                [$0.job] == decision.entry?.endedJobs && rights.shows($0)
+            }
             (id, message) = ("terminate/\(ended?.id ?? "ALL")/execute", "Query terminated.")
         }
         let members: JSONMembers = [

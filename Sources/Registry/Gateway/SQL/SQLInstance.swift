@@ -25,6 +25,8 @@ final class SQLInstance: Sendable {
     let kafka: Kafka
     let catalogLog: CatalogLog
     let transientQueries: Allowance
+    /// How many warnings those have had.
+    let transientWarnings = Guarded(0)
     private let registry: RemoteRegistry?
     private let schemasTopic: String
     private let definitions: [SQLStatement]
@@ -94,6 +96,7 @@ final class SQLInstance: Sendable {
             catalogLog,
             topics: CallerTopics(
                 kafka: client, rights: rights, copies: copies, following: following))
+        connection.session.mayDescribe = { rights.allows(.describe, $0) }
         connection.callersLog = client.log
         connection.session.followsFromStart = settings.followsFromStart
         connection.session.schemas = registry.map {
@@ -194,6 +197,10 @@ final class SQLInstance: Sendable {
                 "up", "0 while SQL starts, and while its catalog cannot be read.", isWorking ? 1 : 0
             ),
             metric("transient_queries", "Push and pull queries under way.", transientQueries.inUse),
+            metric(
+                "transient_warnings_total",
+                "Warnings of push and pull queries, such as of skipped records.",
+                transientWarnings.withLock { $0 }),
             metric(
                 "dead_letters_total", "Records that persistent queries have set aside.",
                 now.deadLetters),

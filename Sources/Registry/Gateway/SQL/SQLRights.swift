@@ -27,8 +27,8 @@ struct SQLRights: Sendable {
 
     func require(_ operation: Operation, _ topics: [String]) throws(RegistryError) {
         guard let topic = topics.first(where: { !allows(operation, $0) }) else { return }
-        throw RegistryError(
-            40301, "User is denied operation \(operation.rawValue) on topic '\(topic)'")
+        let name = allows(.describe, topic) ? "topic '\(topic)'" : "a topic of this statement"
+        throw RegistryError(40301, "User is denied operation \(operation.rawValue) on \(name)")
     }
 
     /// A query's text names all its sources and their columns.

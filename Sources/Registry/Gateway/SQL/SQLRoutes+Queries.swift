@@ -131,8 +131,10 @@ extension SQLRoutes {
                     try await rows.send([Self.printed(row, session.schemas as? CallerSchemas)])
                 }
             case .rows(let batch): try await rows.send(batch.map(\.values))
-            // ksqlDB's formats have no place for these.
-            case .warning, .message: break
+            case .warning(let text):
+                instance.transientWarnings.withLock { $0 += 1 }
+                rows.warn(text)
+            case .message: break
             }
         }
     }
