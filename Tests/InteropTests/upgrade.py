@@ -1,0 +1,458 @@
+#!/usr/bin/env python3
+"""A cluster of the last release is upgraded under load, as docs/operating/upgrading.md says.
+
+Three nodes, the gateway and two instances of the example Revenue are replaced one at a time, and then
+the feature levels are raised. One node is killed, so that the new release replays an old journal.
+Every load must advance after every step. At the end each acknowledged record must be at its offset.
+"""
+
+import argparse
+import json
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, suppress
+from dataclasses import dataclass
+from itertools import count
+from pathlib import Path
+
+from buckets import BucketServer
+from clients.admin import confluent_admin, settle
+from clients.confluent import consumer, listed_ends, producer, read_to_end
+from cluster import Cluster, Node
+from confluent_kafka import KafkaException, Message, TopicPartition
+from confluent_kafka.admin import NewTopic
+from confluent_kafka.schema_registry import SchemaRegistryClient, SchemaRegistryError
+from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
+from confluent_kafka.serialization import MessageField, SerializationContext
+from gateway import Gateway, avro_record
+from harness import require
+from httpx import TransportError
+
+#: Revenue's topics have four partitions.
+PARTITIONS = 4
+#: Seconds between two steps of a load, and for anything that is waited for.
+PAUSE, PATIENCE = 0.5, 120
+SETTINGS = {
+    "default.replication.factor": 3,
+    "min.insync.replicas": 2,
+    "offsets.topic.num.partitions": 3,
+    "transaction.state.log.num.partitions": 3,
+    "remote.storage.interval.ms": 3000,
+    "internal.remote.storage.catalog.interval.ms": 3000,
+    "log.retention.check.interval.ms": 1000,
+    "log.cleaner.backoff.ms": 1000,
+}
+TOPICS = {
+    "plain": {"remote.storage.enable": "false"},
+    "synced": {"acknowledge.after.flush": "true"},
+    "tiered": {"segment.ms": "3000", "local.retention.ms": "1000"},
+    "compacted": {"segment.ms": "3000", "cleanup.policy": "compact"},
+    "transactional": {"segment.ms": "3000", "local.retention.ms": "1000"},
+    "avro": {},
+}
+#: A group of each protocol, with its name, reads the topic "plain".
+GROUPS = ("classic", "consumer")
+AVRO = SerializationContext("avro", MessageField.VALUE)
+#: A load yields after each step whether it has advanced.
+Load = Iterator[bool]
+
+
+@dataclass(frozen=True)
+class Row:
+    offset: int
+    key: bytes | None
+    value: bytes | None
+
+
+Rows = defaultdict[tuple[str, int], list[Row]]
+
+
+def add(rows: Rows, message: Message) -> None:
+    row = Row(message.offset(), message.key(), message.value())
+    rows[message.topic(), message.partition()].append(row)
+
+
+def partitions(topic: str, offset: int = 0) -> list[TopicPartition]:
+    return [TopicPartition(topic, index, offset) for index in range(PARTITIONS)]
+
+
+def read(address: str, topic: str) -> Rows:
+    rows: Rows = defaultdict(list)
+    with closing(consumer(address, auto_offset_reset="earliest")) as client:
+        ends = listed_ends(client, partitions(topic))
+        for message in read_to_end(client, partitions(topic), least_ends=ends):
+            add(rows, message)
+    return rows
+
+
+def compare(sent: list[Row], found: list[Row], compacted: bool = False) -> Iterator[str]:
+    """What is wrong with a partition. Compaction may remove all but each key's last record."""
+    needed = {row.key: row for row in sent}.values() if compacted else sent
+    acknowledged, present = set(sent), set(found)
+    if lost := [row for row in needed if row not in present]:
+        yield f"{len(lost)} acknowledged records are lost, first {lost[0]}"
+    if extra := [row for row in found if row not in acknowledged]:
+        yield f"{len(extra)} records are repeated, changed or aborted, first {extra[0]}"
+    elif found != [row for row in sent if row in present]:
+        yield "the records are out of order"
+
+
+class Writer:
+    """An idempotent producer that waits for its acknowledgements."""
+
+    def __init__(self, address: str, **settings: object) -> None:
+        self.client = producer(address, enable_idempotence=True, partitioner="murmur2", **settings)
+        self.reports: list[Message] = []
+
+    def send(self, topic: str, value: bytes, **fields: object) -> None:
+        self.client.produce(topic, value, on_delivery=lambda _, m: self.reports.append(m), **fields)
+
+    def finish(self, acknowledged: Rows) -> None:
+        assert self.client.flush(PATIENCE) == 0, "records are not acknowledged"
+        for message in self.reports:
+            assert not message.error(), f"a record is refused: {message.error()}"
+            add(acknowledged, message)
+        self.reports.clear()
+
+
+class Loads:
+    """Clients that stay up through the whole upgrade, each on its own thread."""
+
+    def __init__(self, address: str, registry: str) -> None:
+        self.address = address
+        self.registry = SchemaRegistryClient({"url": registry})
+        #: Each phase has a new version of the schema, with this many fields.
+        self.phase = 1
+        self.sent: Rows = defaultdict(list)
+        self.encoded: dict[bytes, dict[str, int]] = {}
+        self.consumed: dict[str, Rows] = {group: defaultdict(list) for group in GROUPS}
+        self.steps: Counter[str] = Counter()
+        self.failures: list[str] = []
+        self.stopped: set[str] = set()
+        loads = {name: self.write(name) for name in ("plain", "synced", "tiered", "compacted")}
+        loads |= {"transactional": self.transact(), "avro": self.write_avro()}
+        loads |= {"shop": self.sell(), "job": self.watch_job()}
+        loads |= {group: self.consume(group) for group in GROUPS}
+        self.threads = {
+            name: threading.Thread(target=self.run, args=(name, load), daemon=True)
+            for name, load in loads.items()
+        }
+        for thread in self.threads.values():
+            thread.start()
+
+    def run(self, name: str, load: Load) -> None:
+        try:
+            while name not in self.stopped:
+                self.steps[name] += next(load)
+                time.sleep(PAUSE)
+        except Exception as error:
+            self.failures.append(f"load {name}: {error!r}")
+            raise
+
+    def require_progress(self) -> None:
+        before = self.steps.copy()
+
+        def stalled() -> list[str]:
+            assert not self.failures, self.failures
+            return [name for name in self.threads if self.steps[name] < before[name] + 5]
+
+        require("stalled loads", [], stalled, PATIENCE)
+
+    def stop(self, names: set[str]) -> None:
+        self.stopped |= names
+        for name in names:
+            self.threads[name].join(PATIENCE)
+            assert not self.threads[name].is_alive(), f"load {name} hangs"
+        assert not self.failures, self.failures
+
+    def write(self, topic: str) -> Load:
+        writer = Writer(self.address)
+        for step in count():
+            # Some keys are never written again, so compaction must keep the old release's records.
+            key = b"%d" % (step if step % 5 == 0 else step % 5)
+            for index in range(PARTITIONS):
+                writer.send(topic, b"%d of %d" % (step, index), key=key, partition=index)
+            writer.finish(self.sent)
+            yield True
+
+    def transact(self) -> Load:
+        writer = Writer(self.address, transactional_id="upgrade")
+        writer.client.init_transactions(PATIENCE)
+        for step in count():
+            writer.client.begin_transaction()
+            for index in range(PARTITIONS):
+                writer.send("transactional", b"%d" % step, partition=index)
+            writer.client.flush(PATIENCE)
+            time.sleep(PAUSE)
+            commits = step % 4 != 0
+            (writer.client.commit_transaction if commits else writer.client.abort_transaction)(
+                PATIENCE
+            )
+            writer.finish(self.sent if commits else defaultdict(list))
+            yield commits
+
+    def encode(self, datum: dict[str, int], register: bool) -> bytes:
+        """Asks the registry for the schema's id every time."""
+        self.registry.clear_caches()
+        schema, options = avro_record("Event", len(datum)), {"auto.register.schemas": register}
+        return AvroSerializer(self.registry, schema, conf=options)(datum, AVRO)
+
+    def write_avro(self) -> Load:
+        writer = Writer(self.address)
+        for step in count():
+            datum = {f"field{n}": step for n in range(self.phase)}
+            try:
+                value = self.encode(datum, register=True)
+            except (TransportError, SchemaRegistryError) as error:
+                if isinstance(error, SchemaRegistryError) and error.http_status_code < 500:
+                    raise
+                yield False
+                continue
+            self.encoded[value] = datum
+            writer.send("avro", value, partition=step % PARTITIONS)
+            writer.finish(self.sent)
+            yield True
+
+    def sell(self) -> Load:
+        """Revenue's own shop is too fast for unoptimised nodes, and keeps no acknowledgements."""
+        writer = Writer(self.address)
+        for step in count():
+            # Prices change seldom, so the new job needs those that the old one has stored.
+            prices = [product for product in range(8) if step == 0 or step % 80 == product * 10]
+            for delay, (topic, products) in enumerate((("prices", prices), ("orders", range(8)))):
+                stamp = 1_700_000_040_000 + step * 20_000 + delay
+                for product in products:
+                    value = (1 + step + product).to_bytes(8, "big")
+                    writer.send(topic, value, key=f"product-{product}", timestamp=stamp)
+                writer.finish(self.sent)
+            yield True
+
+    def watch_job(self) -> Load:
+        """The job has advanced when each partition has a new result."""
+        client = consumer(self.address)
+        client.assign(partitions("revenue"))
+        while True:
+            waiting = set(range(PARTITIONS))
+            while waiting:
+                waiting -= {m.partition() for m in client.consume(1000, 0) if not m.error()}
+                yield not waiting
+
+    def consume(self, group: str) -> Load:
+        settings = {"auto_offset_reset": "earliest", "enable_auto_offset_store": True}
+        client = consumer(self.address, group_id=group, group_protocol=group, **settings)
+        client.subscribe(["plain"])
+        committed: Counter[int] = Counter()
+        while True:
+            before = committed.total()
+            for message in client.consume(1000, 0):
+                if not message.error():
+                    assert message.offset() >= committed[message.partition()], "a commit is lost"
+                    add(self.consumed[group], message)
+            with suppress(KafkaException):
+                for place in client.commit(asynchronous=False):
+                    if not place.error and place.offset >= 0:
+                        committed[place.partition] = place.offset
+            yield committed.total() > before
+
+
+class Upgrade:
+    """The processes, the steps of the upgrade, and the audit."""
+
+    def __init__(self, options: argparse.Namespace, directory: Path, stack: ExitStack) -> None:
+        self.old, self.new, self.directory, self.stack = options.old, options.new, directory, stack
+        self.begun = time.monotonic()
+        bucket: dict[str, object] = {"remote.storage.url": f"file://{directory}/bucket"}
+        if options.minio:
+            bucket = stack.enter_context(BucketServer("minio", directory / "minio")).settings(
+                "apus"
+            )
+        self.cluster = Cluster(str(self.old / "brokerd"), directory, SETTINGS | bucket)
+        stack.callback(self.cluster.kill)
+        self.address = self.cluster.start().bootstrap
+        self.wait_healthy(self.old)
+        self.admin = confluent_admin(self.address)
+        settle(
+            self.admin.create_topics([NewTopic(n, PARTITIONS, config=c) for n, c in TOPICS.items()])
+        )
+        gateway = Gateway(str(self.old / "gatewayd"), directory / "gateway", self.address)
+        self.gateway = stack.enter_context(gateway)
+        # This creates the job's topics.
+        self.check_job(self.old)
+        self.jobs = {name: self.start_job(self.old, name) for name in ("first", "second")}
+        self.loads = Loads(self.address, gateway.url)
+        stack.callback(self.loads.stopped.update, self.loads.threads)
+
+    def log(self, text: str) -> None:
+        print(f"{time.monotonic() - self.begun:6.1f} s  {text}", flush=True)
+
+    def call(self, *command: str | Path) -> str:
+        done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=300)
+        assert done.returncode == 0, f"{' '.join(map(str, command))}: {done.stdout}{done.stderr}"
+        return done.stdout.strip()
+
+    def apus(self, release: Path, words: str) -> str:
+        return self.call(release / "apus", *words.split(), "--bootstrap-server", self.address)
+
+    def wait_healthy(self, *releases: Path) -> None:
+        for release in releases:
+            self.apus(release, "cluster --wait-healthy")
+
+    def check_job(self, release: Path) -> str:
+        return self.call(release / "ApusRevenue", "--kafka", self.address, "check")
+
+    def start_job(self, release: Path, name: str) -> subprocess.Popen[bytes]:
+        command = [release / "ApusRevenue", "--kafka", self.address, "--instance", name]
+        command += ["--state", self.directory / f"job-{name}", "work"]
+        with open(self.directory / f"job-{name}.txt", "ab") as log:
+            job = self.stack.enter_context(subprocess.Popen(command, stdout=log, stderr=log))
+        self.stack.callback(job.kill)
+        return job
+
+    def end_phase(self, name: str) -> None:
+        self.loads.phase += 1
+        self.wait_healthy(self.old, self.new)
+        self.loads.require_progress()
+        for job, process in self.jobs.items():
+            assert process.poll() is None, (
+                f"the job's {job} instance ended with {process.returncode}"
+            )
+        self.log(f"{name}: healthy, and all {len(self.loads.threads)} loads advance")
+
+    def require_housekeeping(self) -> None:
+        """Waits until the tiered records so far are on no disk, and compaction has removed more."""
+        last = self.loads.sent["tiered", 0][-1].offset
+
+        def is_evicted() -> bool:
+            return (
+                min(int(p.stem) for p in self.directory.glob("node-*/data/tiered-*/*.log")) > last
+            )
+
+        def removed() -> int:
+            rows = read(self.address, "compacted")["compacted", 0]
+            return rows[-1].offset + 1 - len(rows)
+
+        before = removed()
+        require("tiered records are only in the bucket", True, is_evicted, PATIENCE)
+        require("compaction goes on", True, lambda: removed() > before, PATIENCE)
+        self.log(f"compaction runs, and tiered offsets up to {last} are only in the bucket")
+
+    def replace_node(self, node: Node, kill: bool) -> None:
+        (node.kill if kill else node.stop)()
+        self.loads.require_progress()
+        node.brokerd = str(self.new / "brokerd")
+        node.start()
+        replay = re.search(r"replayed into [1-9]\d* segments", node.log_text())
+        assert bool(replay) == kill, f"only a killed node has a journal to replay{node.tail()}"
+        how = f"SIGKILL, journal {replay[0]}" if replay else "SIGTERM"
+        self.end_phase(f"{node.name} replaced ({how})")
+        # Old followers now copy from a new leader too.
+        self.apus(self.new, "partition elect --execute")
+        self.loads.require_progress()
+
+    def run(self) -> None:
+        self.end_phase(self.call(self.old / "brokerd", "--version"))
+        self.require_housekeeping()
+        with closing(consumer(self.address, group_id="idle")) as client:
+            client.commit(offsets=partitions("plain", 3), asynchronous=False)
+        waiting = list(self.cluster.nodes)
+        while waiting:
+            active = json.loads(self.apus(self.old, "quorum status --json"))["leader"]
+            waiting.sort(key=lambda node: node.overrides["node.id"] == active)
+            self.replace_node(waiting[0], kill=len(waiting) == 2)
+            del waiting[0]
+        self.gateway.stop()
+        self.gateway.brokerd = str(self.new / "gatewayd")
+        self.gateway.start()
+        self.end_phase("gateway replaced")
+        for name, job in self.jobs.items():
+            job.terminate()
+            job.wait(PATIENCE)
+            self.jobs[name] = self.start_job(self.new, name)
+            self.end_phase(f"the job's {name} instance replaced")
+        self.apus(self.new, "feature list")
+        for level in ("4.2", "4.4"):
+            self.apus(self.new, f"feature upgrade metadata.version={level} --dry-run")
+            self.apus(self.new, f"feature upgrade metadata.version={level}")
+            self.end_phase(f"metadata.version {level}")
+        self.require_housekeeping()
+
+    def require_offsets(self, group: str, offsets: list[int]) -> None:
+        with closing(consumer(self.address, group_id=group)) as client:
+
+            def committed() -> list[int]:
+                return [place.offset for place in client.committed(partitions("plain"), PATIENCE)]
+
+            require(f"offsets of group {group}", offsets, committed)
+
+    def audit(self) -> Iterator[str]:
+        loads = self.loads
+        loads.stop(set(loads.threads) - set(GROUPS))
+        self.require_offsets("idle", [3] * PARTITIONS)
+        for group in GROUPS:
+            self.require_offsets(group, [loads.steps["plain"]] * PARTITIONS)
+        loads.stop(set(GROUPS))
+        for topic in (*TOPICS, "prices", "orders"):
+            found = read(self.address, topic)
+            for index in range(PARTITIONS):
+                for fault in compare(
+                    loads.sent[topic, index], found[topic, index], topic == "compacted"
+                ):
+                    yield f"{topic}-{index}: {fault}"
+        for group, consumed in loads.consumed.items():
+            for index in range(PARTITIONS):
+                # A group may read again what it had not committed.
+                once = list(dict.fromkeys(consumed["plain", index]))
+                yield from (
+                    f"group {group}: {f}" for f in compare(loads.sent["plain", index], once)
+                )
+        ids = {(value[:5], len(datum)): value for value, datum in loads.encoded.items()}
+        for value in ids.values():
+            loads.registry.clear_caches()
+            datum = AvroDeserializer(loads.registry)(value, AVRO)
+            if datum != loads.encoded[value] or loads.encode(datum, register=False) != value:
+                yield f"schema id {int.from_bytes(value[1:5])} has changed"
+        self.log(f"{sum(map(len, loads.sent.values()))} records and {len(ids)} schema ids compared")
+        self.log(self.check_job(self.new))
+        self.wait_healthy(self.new)
+        self.apus(self.new, "archive status")
+        self.gateway.stop()
+        self.cluster.stop()
+        for node in self.cluster.nodes:
+            self.call(self.new / "apus", "log", "verify", node.directory / "data")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    for name in ("old", "new"):
+        parser.add_argument(name, type=Path, help=f"the folder with the {name} release's programs")
+    parser.add_argument("--minio", action="store_true", help="the bucket is in MinIO, from PATH")
+    parser.add_argument(
+        "--plant-loss", action="store_true", help="delete a record before the audit"
+    )
+    options = parser.parse_args()
+    directory = Path(tempfile.mkdtemp(prefix="apus-upgrade-"))
+    print(f"data and logs, which are kept after a failure: {directory}", flush=True)
+    with ExitStack() as stack:
+        upgrade = Upgrade(options, directory, stack)
+        upgrade.run()
+        if options.plant_loss:
+            settle(upgrade.admin.delete_records([TopicPartition("synced", 0, 1)]))
+        faults = 0
+        for fault in upgrade.audit():
+            print(f"FAILED {fault}", flush=True)
+            faults += 1
+    if not faults:
+        shutil.rmtree(directory)
+    print("0 passed, 1 failed" if faults else "1 passed, 0 failed")
+    return 1 if faults else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
