@@ -36,6 +36,13 @@ internal import Testing
             wrong.errors.hasSuffix("did you mean FROM?\n  SELECT a FORM orders\n           ^\n"))
         let missing = await desk.run("sql", input: "SELECT * FROM odrers")
         #expect(missing.code == .failed && missing.errors.contains("did you mean orders?"))
+        let declared = await desk.run(
+            "sql", input: "CREATE STREAM s (n INT) WITH (KAFKA_TOPIC = 'order', FORMAT = 'JSON')")
+        #expect(declared.errors.contains("did you mean orders?"))
+        await desk("produce orders", input: "\0\0\0\0\0\0\0\u{7}")
+        let number = await desk.run(
+            "sql --csv", input: "SELECT CAST(ROWVALUE AS BIGINT) FROM orders")
+        #expect(number.output.contains("7") && number.errors.isEmpty)
     }
 
     @Test("bounds narrow a read of a cluster and of an open store without losing a record")

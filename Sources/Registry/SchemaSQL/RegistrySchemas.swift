@@ -36,6 +36,16 @@ package struct RegistrySchemas: SQLSchemas {
         throw Self.mismatch(schema, format)
     }
 
+    /// A key or a value as `apus sql` shows it without a declaration; nil if it cannot be decoded.
+    package func undeclared(_ bytes: Bytes) async -> SQLValue? {
+        guard let frame = SchemaFrame(bytes, header: nil),
+            let (json, type) = try? await registry.json(
+                of: frame, unions: .bare, isForQueries: true
+            ).get()
+        else { return nil }
+        return SQLValue.decoded(json: Bytes(json), isTyped: type != .json)
+    }
+
     package func fields(ofSubject subject: String, format: SQLFormat, isKey: Bool) async throws
         -> [SQLField]?
     {
@@ -123,7 +133,11 @@ package struct RegistrySchemas: SQLSchemas {
                 error is SchemaError || error is SQLSchemaProblem
                     || kind == .incompatible || kind == .invalidSchema || kind == .notFound
             else { throw error }
-            throw SQLSchemaProblem("subject \(subject): \(error)")
+            let advice =
+                kind == .incompatible
+                ? " (a subject outlives its topic; if its records are gone, run apus schema delete \(subject))"
+                : ""
+            throw SQLSchemaProblem("subject \(subject): \(error)\(advice)")
         }
     }
 }

@@ -8,6 +8,14 @@ internal import ApusSQL
 struct SQLScript {
     enum Role { case script, prompt, definitions }
 
+    private static let help = """
+        SHOW TOPICS;                  also STREAMS, TABLES and QUERIES
+        DESCRIBE name;                the columns of a topic, a stream or a table
+        SELECT * FROM name LIMIT 10;  EMIT CHANGES in place of LIMIT follows it
+        exit                          leaves; apus sql --help has the options
+
+        """
+
     var sql: SQLConnection
     let home: SQLHome
     let printer: RowPrinter
@@ -115,7 +123,7 @@ struct SQLScript {
             let word = line.lowercased().filter { !$0.isWhitespace && $0 != ";" }
             if text.isEmpty, ["exit", "quit", "\\q"].contains(word) { return .success }
             if text.isEmpty, word == "help" {
-                session.output.write(SQLCommand.help)
+                session.output.write(Self.help)
                 continue
             }
             text += line + "\n"

@@ -103,6 +103,8 @@ final class SchemaDecoder {
         guard let value = frames.value else { return }
         switch try await decode(value) {
         case .decoded(let json, let isTyped): (record.value, record.isTyped) = (json, isTyped)
+        // This is how Java writes a small BIGINT.
+        case .failed where value.identifier == .id(0) && record.value?.count == 8: break
         case .failed(let reason): record.problem = reason
         }
     }

@@ -15,7 +15,7 @@ import Testing
         "'a_c' LIKE 'a!_c' ESCAPE '!', 'é' LIKE '_', 'e\u{301}' = 'é'": "true,true,false",
         "SUBSTRING('stream', -4, 2), INSTR('a.b.c', '.', -1), MASK('Ab 1'), SPLIT('ab', '')":
             #"re,4,Xx-n,["a","b"]"#,
-        "ARRAY[1, 2][-1], ARRAY[1][0], STRUCT(a := 1)->A, MAP('k' := 2)['k']": "2,null,1,2",
+        "ARRAY[1, 2][-1], ARRAY[1][1 - 1], STRUCT(a := 1)->A, MAP('k' := 2)['k']": "2,null,1,2",
         #"EXTRACTJSONFIELD('{"a": [{"b": 1.50}]}', '$.a[0].b'), TO_JSON_STRING('x')"#: #"1.50,"x""#,
         "CAST('2024-02-29 10:30+02:00' AS TIMESTAMP), CAST(86400000 AS DATE), TIME '10:30'":
             "2024-02-29T08:30:00.000,1970-01-02,10:30:00.000",

@@ -63,6 +63,13 @@ private func text(_ fields: [SQLField]) -> String {
 }
 
 @Suite struct SQLSchemasTests {
+    @Test("PRINT shows a time in microseconds as a time")
+    func printedTime() async throws {
+        let subject = try Subject(.avro, #"{"type":"long","logicalType":"timestamp-micros"}"#)
+        #expect(
+            await subject.schemas.undeclared(Bytes([0, 0, 0, 0, 1, 0xd0, 0x0f])) == .timestamp(1))
+    }
+
     @Test(
         "a derived schema gives its columns and values back, and an outage is not the record's fault"
     )

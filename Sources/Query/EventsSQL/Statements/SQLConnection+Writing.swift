@@ -117,6 +117,14 @@ extension SQLConnection {
         if let query { try options.requireRegistry(for: query.sources + [query.sink]) }
         if decision.isNewQuery, let query {
             decision.entry?.query?.starts = try await starts(of: query, &warnings)
+            if session.followsFromStart { warnings += try await warningsOfNewerTables(in: query) }
+        }
+        if session.followsFromStart, let kept = decision.keptQuery,
+            kept.starts.contains(where: { $0.offsets.contains { $0 > 0 } })
+        {
+            warnings.append(
+                "the query keeps its position despite 'earliest'; to read the records that it has skipped, first \(kept.sink.removal)"
+            )
         }
         if let topic = decision.topic, try await !create(topic, for: statement) {
             warnings += try await self.warnings(forExisting: topic, isNewSink: decision.isNewQuery)
@@ -168,11 +176,44 @@ extension SQLConnection {
             start.fingerprint = try await log.fingerprint(before: start)
             starts.append(start)
             if try await backend.offsets(of: source.topic, at: .earliest) == ends { continue }
+            let removal = query.isInsert ? "TERMINATE it" : query.sink.removal
             warnings.append(
-                "\(query.id) skips the records that \(source.name) has now; a query that is created after "
-                    + "SET 'auto.offset.reset' = 'earliest' reads them")
+                "\(query.id) skips the records that \(source.name) has now; to read them, \(removal), "
+                    + "and create it again after SET 'auto.offset.reset' = 'earliest'")
         }
         return starts
+    }
+
+    /// Compares the first record of the stream with that of each table, unless a column has their time.
+    private nonisolated(nonsending) func warningsOfNewerTables(in query: PersistentQuery)
+        async throws -> [String]
+    {
+        let tables = query.sources.dropFirst().filter(\.isTable)
+        guard !tables.isEmpty, let start = try await firstTime(of: query.sources[0]) else {
+            return []
+        }
+        var warnings: [String] = []
+        for table in tables {
+            guard let time = try await firstTime(of: table), time > start else { continue }
+            warnings.append(
+                "\(query.sources[0].name) has records that are older than rows of \(table.name), and do not find "
+                    + "those; a persistent join meets a table as it was at each record's time")
+        }
+        return warnings
+    }
+
+    /// nil if it is not known. It is only for a warning, so a read that fails is no error.
+    private nonisolated(nonsending) func firstTime(of source: DeclaredSource) async throws -> Int64?
+    {
+        guard source.timeColumn == nil else { return nil }
+        var time: Int64?
+        do {
+            try await log.readBatches(of: source.topic, from: [], until: .end) { records in
+                time = records.map(\.timestamp).min()
+                return time == nil
+            }
+        } catch is EventLogError { return nil }
+        return time
     }
 
     private nonisolated(nonsending) func warnings(
@@ -183,7 +224,9 @@ extension SQLConnection {
         if isNewSink,
             try await hasRecords(name)
         {
-            clauses.append("has records already, and the results are added to those")
+            clauses.append(
+                "has records already, and the results are added to those; to start without them, DROP … DELETE TOPIC, and create it again"
+            )
         }
         if topic.isCompacted, topic.retention == -1 {
             if try await backend.deletesRecords(name) {
@@ -222,8 +265,9 @@ extension SQLConnection {
             partitions = try await log.backend.describe(model).partitions
         }
         guard let partitions else {
+            let hint = await session.hint(forTopic: topic.name)
             throw statement.error(
-                "there is no topic \(topic.name); to create it, add PARTITIONS to WITH",
+                "there is no topic \(topic.name)\(hint.isEmpty ? "; to" : hint + " To") create it, add PARTITIONS to WITH",
                 .unknownTopic)
         }
         var request = TopicRequest(topic.name, partitions: partitions)

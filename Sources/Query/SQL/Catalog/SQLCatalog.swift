@@ -120,7 +120,9 @@ package struct SQLCatalog: Sendable {
         written.isTopic ? nil : source(written.topic)
     }
 
-    func requireSource(_ written: PlacedName) throws(SQLError) -> DeclaredSource {
+    func requireSource(
+        _ written: PlacedName, advice: String = "CREATE STREAM declares one on a topic"
+    ) throws(SQLError) -> DeclaredSource {
         if let found = source(written.name) { return found }
         let name = written.name.declared
         let other = sources.first { $0.name.uppercased() == name.uppercased() }
@@ -128,14 +130,18 @@ package struct SQLCatalog: Sendable {
             other.map { "; did you mean \($0.name.inBackticks)?" }
             ?? name.hint(among: sources.map(\.name))
         throw SQLError(
-            "there is no stream or table \(name)\(hint.isEmpty ? "; CREATE STREAM declares one on a topic" : hint)",
+            "there is no stream or table \(name)\(hint.isEmpty ? "; " + advice : hint)",
             at: written.place, .unknownTopic)
     }
 
     func requireQuery(_ written: PlacedName) throws(SQLError) -> PersistentQuery {
         if let index = written.name.index(in: queries.map(\.id)) { return queries[index] }
+        let ids = (source(written.name).map(writers) ?? []).map(\.id)
+        let advice =
+            ids.isEmpty
+            ? "SHOW QUERIES lists them" : "did you mean \(ids.joined(separator: " or "))?"
         throw SQLError(
-            "there is no query \(written.name.text); SHOW QUERIES lists them", at: written.place,
+            "there is no query \(written.name.text); \(advice)", at: written.place,
             .unknownTopic)
     }
 }

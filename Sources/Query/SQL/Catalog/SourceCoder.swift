@@ -12,6 +12,8 @@ package final class SourceCoder: Sendable {
         package init() {}
     }
 
+    private static let startOfYear10000: Int64 = 253_402_300_800_000
+
     package let source: DeclaredSource
     package let width: Int
     let keyCount: Int
@@ -74,7 +76,8 @@ package final class SourceCoder: Sendable {
             row.insert(Self.header(name, of: record), at: first + index)
         }
         if !bounds.isEmpty { row += bounds }
-        row.append(.integer(try (hasValue ? time(in: row[first...]) : nil) ?? record.timestamp))
+        row.append(
+            .integer(try (hasValue ? plausibleTime(in: row[first...]) : nil) ?? record.timestamp))
         row.append(.integer(Int64(record.partition)))
         row.append(.integer(record.offset))
         return (hasKey, hasValue)
@@ -97,6 +100,22 @@ package final class SourceCoder: Sendable {
             )
         }
         return time
+    }
+
+    /// Microseconds and nanoseconds would pass for times that are thousands of years ahead.
+    private func plausibleTime(in row: ArraySlice<SQLValue>) throws -> Int64? {
+        guard let timeIndex else { return nil }
+        if case .integer(let number) = row[row.startIndex + timeIndex],
+            number >= Self.startOfYear10000
+        {
+            let advice =
+                source.valueFormat.kind == .avro
+                ? "; if its schema has a finer unit, declare it as TIMESTAMP" : ""
+            throw Failure(
+                "the column \(source.columns[timeIndex].name) must have milliseconds, and \(number) is after the year 9999\(advice)"
+            )
+        }
+        return try time(in: row)
     }
 
     private func splitWindow(from key: Bytes?) throws(Failure) -> (Bytes?, bounds: [SQLValue]) {

@@ -7,7 +7,7 @@ extension Decider {
         let oldQuery = old.flatMap { catalog.writers(of: $0).first { !$0.isInsert } }
         let isTerminated = old?.isDerived == true && oldQuery == nil
         let unchanged = Decision(
-            subject: old,
+            keptQuery: oldQuery, subject: old,
             message:
                 "\(old?.title ?? "") exists already\(isTerminated ? ", and its query was terminated" : "")"
         )
@@ -19,7 +19,7 @@ extension Decider {
             }
             guard create.mayReplace, !isTerminated else {
                 throw SQLError(
-                    "\(old.title) exists with another definition; \(isTerminated ? "" : "use CREATE OR REPLACE, or ")DROP it first",
+                    "\(old.title) exists with another definition; \(isTerminated ? "" : "use CREATE OR REPLACE, or ")first \(old.removal)",
                     at: place)
             }
         }
@@ -35,7 +35,7 @@ extension Decider {
         entry.source = source
         if let old, !source.extends(old) {
             throw SQLError(
-                "OR REPLACE can only add value columns at the end of \(old.title), unless it is DELIMITED; for other changes, DROP it first",
+                "OR REPLACE can only add value columns at the end of \(old.title), unless it is DELIMITED; for other changes, first \(old.removal)",
                 at: place)
         }
         if let binder {
@@ -45,7 +45,7 @@ extension Decider {
                 let difference = plan.difference(from: try StreamPlan(oldQuery, in: world))
             {
                 throw SQLError(
-                    "OR REPLACE keeps a query's state, so it cannot change \(difference); DROP \(source.name) first, or use another name",
+                    "OR REPLACE keeps a query's state, so it cannot change \(difference); first \(source.removal), or use another name",
                     at: place)
             }
             let id =
@@ -53,6 +53,7 @@ extension Decider {
                 ?? "\(source.isTable ? "CTAS" : "CSAS")_\(Self.plain(source.name))_\(catalog.revision)"
             entry.query = try query(id, binder, into: source, isInsert: false, replacing: oldQuery)
             (decision.sink, decision.isNewQuery) = (plan.sink, oldQuery == nil)
+            decision.keptQuery = oldQuery
             decision.message += " with the query \(id)"
         }
         (decision.entry, decision.topic) = (
@@ -220,6 +221,11 @@ extension Decider {
             if column.role == .key, column.type.hasMap {
                 throw SQLError("the key \(column.name) cannot have a MAP", at: place)
             }
+        }
+        if source.columns.isEmpty {
+            throw SQLError(
+                "\(source.title) needs a list of columns, such as (id INT, name STRING), because \(source.valueFormat.kind.rawValue) has no schema",
+                at: place)
         }
         guard source.columns.contains(where: { $0.role == .value }) else {
             throw SQLError("\(source.title) needs a column that is not in its key", at: place)

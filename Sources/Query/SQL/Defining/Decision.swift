@@ -25,6 +25,8 @@ package struct Decision {
     package var rows: [(columns: [SQLValue], time: Int64?)] = []
     /// Whether the entry's query still needs its starts.
     package var isNewQuery = false
+    /// The query of a definition that is repeated or replaced. It keeps its position.
+    package var keptQuery: PersistentQuery?
     package var entry: CatalogEntry?
     /// It is deleted before the entry is written, unless that is only a first step.
     package var deletedTopic: String?
@@ -83,7 +85,13 @@ package struct Decider {
         if drop.mayBeMissing, catalog.source(drop.name.name) == nil {
             return Decision(message: "there is no \(drop.name.name.declared) to drop")
         }
-        let (source, place) = (try catalog.requireSource(drop.name), drop.name.place)
+        let advice =
+            drop.deletesTopic
+            ? "apus topic delete removes a topic that was kept"
+            : "SHOW STREAMS and SHOW TABLES list them"
+        let (source, place) = (
+            try catalog.requireSource(drop.name, advice: advice), drop.name.place
+        )
         guard source.isTable == drop.isTable else {
             throw SQLError(
                 "write DROP \(source.isTable ? "TABLE" : "STREAM") for \(source.title)", at: place)

@@ -69,6 +69,8 @@ extension Compiler {
             [
                 "NOW": "; use UNIX_TIMESTAMP()", "SUBSTR": "; use SUBSTRING",
                 "DATE_TRUNC": "; use WINDOW TUMBLING, or FORMAT_TIMESTAMP",
+                "ARRAY_AGG": "; use COLLECT_LIST", "STRING_AGG": "; use ARRAY_JOIN of COLLECT_LIST",
+                "POWER": "; multiply, or use EXP and LN",
             ][name] ?? name.hint(among: names)
         return SQLError("there is no function \(name)\(hint)", at: place, .unsupported)
     }

@@ -74,9 +74,7 @@ struct Compiler {
         case .cast(let type): return Self.unary(operands, type.cast)
         case .member(let name):
             return Self.unary(operands, innerMember(name, expression.place).value)
-        case .element:
-            return Self.binary(operands) { whole, index throws(Failure) in try whole.element(index)
-            }
+        case .element: return element(expression, operands)
         case .isDistinct:
             return Self.binary(operands) { left, right throws(Failure) in
                 .boolean(left.isNull || right.isNull ? left != right : try left.compare(right) != 0)
@@ -179,6 +177,17 @@ struct Compiler {
                 return true
             }
             return false
+        }
+    }
+
+    /// `list[0]` is null, as in ksqlDB. It is reported, because it can never be anything else.
+    private func element(_ expression: Expression, _ operands: [Evaluate]) -> Evaluate {
+        let (isZero, place) = (expression.operands[1].literal == 0, expression.place)
+        return Self.binary(operands) { [partFailed] whole, index throws(Failure) in
+            if isZero, case .array = whole {
+                try? partFailed(Failure("arrays count from 1"), place)
+            }
+            return try whole.element(index)
         }
     }
 

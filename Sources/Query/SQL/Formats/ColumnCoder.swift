@@ -154,7 +154,9 @@ struct ColumnCoder: Sendable {
         case (.double, 8): .double(Double(bitPattern: bytes.load(at: 0, as: UInt64.self)))
         case (let type, let count):
             throw Misfit(
-                "\(type) has \(type == .int ? 4 : 8) bytes in the format KAFKA, not \(count)")
+                "\(type) has \(type == .int ? 4 : 8) bytes in the format KAFKA, not \(count); for a number "
+                    + "in text, declare STRING, or \(isKey ? "KEY_FORMAT = 'JSON'" : "VALUE_FORMAT = 'DELIMITED'")"
+            )
         }
     }
 

@@ -1,4 +1,4 @@
-internal import ApusPrimitives
+package import ApusPrimitives
 
 extension TypeLayout {
     /// A value that was decoded with its writer's schema, as the declared type.
@@ -61,6 +61,11 @@ extension TypeLayout {
 }
 
 extension SQLValue {
+    /// The JSON that a registry has decoded for queries.
+    package static func decoded(json: Bytes, isTyped: Bool) -> SQLValue? {
+        MemberScanner.parse(json, isTyped: isTyped)
+    }
+
     /// A decoded time in units below milliseconds. It has both readings, in an array that no schema can give.
     package static func fineTime(_ number: Int64, perMillisecond units: Int64) -> SQLValue {
         .array([.timestamp(number.floorDivided(by: units).quotient), .integer(number)])

@@ -110,7 +110,11 @@ struct Misfit: Error {
     init(_ reason: String) { self.reason = reason }
 
     init(_ value: SQLValue, as type: SQLType) {
-        self.init("\(value.sample) cannot be read as \(SQLValue.string("\(type)").shortened)")
+        let advice =
+            value.string != nil && [.date, .time, .timestamp].contains(type)
+            ? "; declare it as STRING, and use CAST or TIMESTAMP_FORMAT" : ""
+        self.init(
+            "\(value.sample) cannot be read as \(SQLValue.string("\(type)").shortened)\(advice)")
     }
 
     /// Adds a step to the path of what `body` throws.

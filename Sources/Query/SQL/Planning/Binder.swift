@@ -226,10 +226,9 @@ final class Binder {
             return try bare(items[index].name, items[index].value.type)
         }
         let known = candidates.flatMap { sources[$0].columns.map(\.name) }
-        var hint = name.declared.hint(among: known)
-        if hint.isEmpty, name.isQuoted, qualifier == nil {
-            hint = "; a string is written in single quotes"
-        }
+        if scope == .results { try written.refuseNameOfAggregate(node) }
+        var hint =
+            qualifier == nil ? name.hint(amongColumns: known) : name.declared.hint(among: known)
         if hint.isEmpty { hint = "; there are \(known.prefix(12).joined(separator: ", "))" }
         if name.declared == "ROWKEY" || name.declared == "ROWVALUE" {
             hint +=

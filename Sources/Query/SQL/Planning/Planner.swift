@@ -244,6 +244,7 @@ final class Planner {
                 "\(name) is the source's column here; repeat the aggregate, or give it another alias",
                 at: node.place)
         }
+        if knowsAliases { try select.refuseNameOfAggregate(node) }
         throw SQLError(
             "\(name) may differ within a group; add it to GROUP BY, or use an aggregate such as "
                 + "LATEST_BY_OFFSET(\(name))" + (isStreaming ? select.adviceOnNumberedGroup : ""),

@@ -1,6 +1,16 @@
 internal import ApusPrimitives
 
 extension Select {
+    /// Other databases call the column of `COUNT(*)` count.
+    func refuseNameOfAggregate(_ node: Expression) throws(SQLError) {
+        guard let name = node.bareName, Aggregate(rawValue: name.declared) != nil,
+            expressions.contains(where: { $0.kind == .call(name.declared) })
+        else { return }
+        throw SQLError(
+            "no result is called \(name.text); write \(name.declared)(…) AS \(name.text)",
+            at: node.place)
+    }
+
     var expressions: [Expression] {
         items.compactMap { if case .expression(let expression, _) = $0 { expression } else { nil } }
     }

@@ -232,11 +232,10 @@ struct Pipeline {
         let key = Troubles.Key.unknownName(place, name)
         if evaluation.troubles.has(key) { return }
         let text = name.text.text
-        var hint = text.hint(among: known)
-        if hint.isEmpty, plan.aliases.contains(exactly: text) {
+        var hint = name.hint(amongColumns: known)
+        if text.hint(among: known).isEmpty, plan.aliases.contains(exactly: text) {
             hint = "; an alias is known only in GROUP BY, HAVING and ORDER BY"
         }
-        if hint.isEmpty, name.isQuoted { hint = "; a string is written '\(text)'" }
         if hint.isEmpty, !known.isEmpty {
             hint = "; there are \(known.prefix(12).joined(separator: ", "))"
         }

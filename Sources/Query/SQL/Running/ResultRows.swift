@@ -9,6 +9,8 @@ struct ResultRows {
     private var unsorted: [(keys: [SQLValue], row: SQLRow)] = []
     /// The keys of the last row within the limit, once so many have come.
     private var cutoff: [SQLValue]?
+    /// For each key of ORDER BY, the family of its first value that is not null, and how that is shown.
+    private var firstKeys: [(family: Int, sample: String)?]
     /// How many more rows the limit allows.
     private var room: Int
     private var ready: [SQLRow] = []
@@ -18,6 +20,7 @@ struct ResultRows {
 
     init(_ evaluation: Evaluation) {
         self.evaluation = evaluation
+        firstKeys = evaluation.plan.orderings.map { _ in nil }
         (outputs, names, room) = (
             evaluation.plan.outputs, evaluation.plan.columnNames, evaluation.plan.limit
         )
@@ -32,6 +35,7 @@ struct ResultRows {
         let keys = try evaluation.plan.orderings.map { ordering throws(SQLError) in
             try evaluation.value(ordering.key, source)
         }
+        noteMixedTypes(in: keys)
         if let cutoff, !Self.precedes(keys, cutoff, evaluation.plan) { return }
         let row = try project(source)
         if evaluation.plan.isDistinct {
@@ -51,6 +55,18 @@ struct ResultRows {
         unsorted.append((keys, row))
         try evaluation.hold(weight + keys.weight, for: "ORDER BY without a lower LIMIT")
         if unsorted.count / 2 >= max(room, 32) { try sortAndCut() }
+    }
+
+    private mutating func noteMixedTypes(in keys: [SQLValue]) {
+        for (index, key) in keys.enumerated() where !key.isNull {
+            if firstKeys[index] == nil { firstKeys[index] = (key.family, key.sample) }
+            guard let first = firstKeys[index], first.family != key.family else { continue }
+            let place = evaluation.plan.orderings[index].key.place
+            evaluation.troubles.note(.mismatch(place)) {
+                "\(place): ORDER BY sorts \($0.counted("row")) apart, because \(key.sample) has another "
+                    + "type than \(first.sample); use CAST"
+            }
+        }
     }
 
     private func project(_ source: Row) throws(SQLError) -> SQLRow {

@@ -104,6 +104,11 @@ package struct SQLSession {
         return nil
     }
 
+    /// Such as "; did you mean orders?", or empty.
+    package nonisolated(nonsending) func hint(forTopic name: String) async -> String {
+        name.hint(among: ((try? await topics.names()) ?? []).filter(mayDescribe))
+    }
+
     // MARK: Declared sources
 
     /// The streams and tables that a SELECT reads; none if it reads topics.

@@ -126,6 +126,10 @@ struct Lexer {
         if "‘’“”„‚".unicodeScalars.contains(first) {
             throw SQLError("\(first) is a typographic quote; use ' for a string", at: place)
         }
+        if first == "\\" {
+            throw SQLError(
+                #"\ is not expected here; for \dt and \d, use SHOW TOPICS and DESCRIBE"#, at: place)
+        }
         guard "+-*/%=<>(),;.[]?:".unicodeScalars.contains(first) || Self.pairs.contains(pair) else {
             throw SQLError("\(String(first).printable) is not expected here", at: place)
         }

@@ -121,6 +121,10 @@ extension Parser {
         if sign.keyword == "->", next.keyword == "*" {
             throw .unsupported("->*", at: sign.place, "name each member")
         }
+        if sign.keyword == "->", next.keyword == ">" || next.kind == .string {
+            throw SQLError(
+                "a member is written a->b, with one > and no single quotes", at: sign.place)
+        }
         let name = try name("the name of a member", mayBeReserved: true)
         if sign.keyword == ".", let qualifier = whole.bareName {
             return try Expression(.column(qualifier: qualifier, name: name), at: whole.place)
@@ -153,6 +157,7 @@ extension Parser {
         advance()
         switch function.keyword {
         case "CAST": return try cast(at: function.place)
+        case "EXTRACT": throw .unsupported("EXTRACT", at: function.place, "use FORMAT_TIMESTAMP")
         case "STRUCT", "MAP": return try entries(of: function)
         default: return try call(function)
         }
@@ -185,8 +190,9 @@ extension Parser {
         if token.keyword == "SELECT" { return .unsupported("a subquery", at: token.place) }
         if token.keyword == "?" { return SQLError("this ? has no parameter", at: token.place) }
         guard token.kind == .word else { return expected("an expression") }
+        let advice = peek(-1).keyword == "," ? "remove the comma, or " : ""
         return SQLError(
-            "an expression is expected before \(token.text); for a column of that name, write "
+            "an expression is expected before \(token.text); \(advice)for a column of that name, write "
                 + "`\(token.text)`", at: token.place)
     }
 
@@ -251,6 +257,10 @@ extension Parser {
             name = "COUNT_DISTINCT"
         }
         let operands = name == "COUNT" && take("*", ")") ? [] : try operands(until: ")")
+        if next.keyword == "FILTER", peek(1).keyword == "(" {
+            throw .unsupported(
+                "FILTER", at: next.place, "put CASE WHEN … THEN … END inside the aggregate")
+        }
         if next.keyword == "OVER" { throw .unsupported("OVER", at: next.place) }
         return try Expression(.call(name), operands, at: function.place)
     }

@@ -11,6 +11,9 @@ extension Parser {
     mutating func select() throws(SQLError) -> Select {
         var select = Select(place: advance().place)
         select.isDistinct = take("DISTINCT")
+        if select.isDistinct, next.keyword == "ON", peek(1).keyword == "(" {
+            throw .unsupported("DISTINCT ON", at: next.place, "use GROUP BY with LATEST_BY_OFFSET")
+        }
         select.items = try list { parser throws(SQLError) in try parser.item() }
         if take("FROM") {
             select.source = try source()

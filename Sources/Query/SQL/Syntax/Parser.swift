@@ -134,7 +134,7 @@ struct Parser {
             "LIMIT",
         ]
         switch next.keyword {
-        case "UNION", "EXCEPT", "INTERSECT", "OFFSET":
+        case "UNION", "EXCEPT", "INTERSECT", "OFFSET", "CASCADE":
             return .unsupported(next.keyword, at: next.place)
         case let word where clauses.contains(word):
             return SQLError(

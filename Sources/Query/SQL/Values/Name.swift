@@ -31,6 +31,16 @@ struct Name: Sendable, Hashable {
         let similar = names.indices.filter { resembles(names[$0]) }
         return similar.count == 1 ? similar[0] : nil
     }
+
+    /// For a column that does not exist: what may have been meant, after a semicolon, or empty.
+    func hint(amongColumns names: [String]) -> String {
+        if ["CURRENT_DATE", "CURRENT_TIME", "CURRENT_TIMESTAMP"].contains(declared) {
+            return "; for the present time, use UNIX_TIMESTAMP()"
+        }
+        let mayBeString = isQuoted && !names.contains(where: Name(text.text).resembles)
+        return (mayBeString ? "; a string is written in single quotes" : "")
+            + text.text.hint(among: names)
+    }
 }
 
 extension String {

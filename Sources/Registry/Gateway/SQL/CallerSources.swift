@@ -76,8 +76,6 @@ final class CallerSchemas: SQLSchemas {
             readable.withLock { $0[id] = schema != nil }
         }
         guard readable.withLock({ $0[id] }) == true else { return nil }
-        return [SQLFormat(.avro), SQLFormat(.protobuf)].compactMap {
-            try? decode(Bytes(bytes), header: nil, format: $0)
-        }.first
+        return await all.undeclared(Bytes(bytes))
     }
 }

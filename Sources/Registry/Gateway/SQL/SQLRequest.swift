@@ -28,7 +28,8 @@ struct SQLRequest: Sendable {
             throw RegistryError(
                 400, "sessionVariables are not supported. Write the values into the statement.")
         }
-        let given = json[names.properties] ?? .null
+        let given =
+            json[names.properties] ?? json["streamsProperties"] ?? json["properties"] ?? .null
         guard given.isNull || given.members != nil else {
             throw RegistryError(400, "\(names.properties) must be an object.")
         }
