@@ -17,7 +17,9 @@ struct SplitKeyCheck {
     /// Notes the key, and returns the partition in which the other partitioner has put it, if any.
     mutating func otherPartition(of key: Bytes, input: Int, partition: Int) -> Int? {
         var hash = UInt64(input + 1) << 32
-        for index in 0..<key.count { hash = (hash ^ hash >> 29 ^ UInt64(key[index])) &* 0x9e37_79b9_7f4a_7c15 }
+        for index in 0..<key.count {
+            hash = (hash ^ hash >> 29 ^ UInt64(key[index])) &* 0x9e37_79b9_7f4a_7c15
+        }
         let last = exchange(&slots[Int(hash >> (64 - Self.slotBits))], with: (hash, partition))
         guard last.hash == hash, last.partition != partition, !key.isEmpty else { return nil }
         let places: Set = [key.partition(among: partitions), Int(key.crc32) % partitions]

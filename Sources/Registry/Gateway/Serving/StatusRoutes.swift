@@ -21,7 +21,7 @@ final class StatusRoutes: Sendable {
     /// Makes health depend on the instance too.
     func watch(_ instance: SQLInstance?) { sql.withLock { $0 = instance } }
 
-    /// Without the ACLs, a registry refuses every request.
+    /// Without the ACLs, the registry and SQL refuse every request.
     func watch(_ followed: ClusterRights?) { rights.withLock { $0 = followed } }
 
     var isClusterReachable: Bool { cluster.withLock { $0 } == .reachable }
@@ -49,11 +49,15 @@ final class StatusRoutes: Sendable {
         if state == .reachable, sql.withLock({ $0 })?.isWorking == false {
             return (.unavailable, "sql")
         }
+        let lacksRights = rights.withLock { $0 }?.areUnreadable == true
         guard let registry else {
+            if state == .reachable, lacksRights, sql.withLock({ $0 }) != nil {
+                return (.unavailable, "acls")
+            }
             return state == .reachable ? (.ok, "ok") : (.unavailable, "unreachable")
         }
         if registry.known == nil { return (.unavailable, "loading") }
-        if rights.withLock({ $0 })?.areUnreadable == true { return (.unavailable, "acls") }
+        if lacksRights { return (.unavailable, "acls") }
         // During an outage it still serves the schemas that it knows, so it should still get requests.
         return (.ok, state == .reachable && registry.log.problem == nil ? "ok" : "stale")
     }
