@@ -42,7 +42,6 @@ package struct DeclaredSource: Sendable, Equatable {
 
     /// Such as "the stream ORDERS".
     package var title: String { "the \(isTable ? "table" : "stream") \(name)" }
-    /// Whether its records cannot be read without their schemas.
     /// The statement that makes room for another definition. A query's topic goes too, or its old rows would stay.
     package var removal: String {
         let isPlain =
@@ -51,6 +50,7 @@ package struct DeclaredSource: Sendable, Equatable {
             "DROP \(isTable ? "TABLE" : "STREAM") \(isPlain ? name : name.inBackticks)\(isDerived ? " DELETE TOPIC" : "")"
     }
 
+    /// Whether its records cannot be read without their schemas.
     package var usesRegistry: Bool {
         ([valueFormat] + (keyCount > 0 ? [keyFormat] : [])).contains {
             $0.kind.usesRegistry && $0.kind != .jsonSchema
