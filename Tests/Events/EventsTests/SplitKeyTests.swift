@@ -16,7 +16,7 @@ struct SplitKeyTests {
             if hasTwoWriters { try await bench.log.append(1, key: name, to: input) }
             let key = RecordBytes(name)
             try await topic.partition(Int(key.bytes.crc32) % 3)
-                .append(RecordBytes([UInt8](repeating: 0, count: 8)), key: key)
+                .append(RecordBytes([UInt8](repeating: 0, count: 8)), key: key, timestamp: 1)
         }
         var job = StreamJob("job")
         let output = try await bench.rig.topic("out")

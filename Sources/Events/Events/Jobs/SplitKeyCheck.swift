@@ -5,24 +5,36 @@ internal import ApusRecordFormat
 /// partitioners. Such a key has two states.
 ///
 /// It remembers where it has last seen a few thousand keys, in this instance's partitions. Programs may
-/// send a key to several partitions on purpose, so only those of murmur2 and CRC-32 count.
+/// send a key to several partitions on purpose, for example to move time on. So a key is ignored once it
+/// has come to two partitions with one timestamp, or to others than those of murmur2 and CRC-32.
 struct SplitKeyCheck {
+    private struct Slot {
+        var hash: UInt64 = 0
+        var partition = -1
+        var time: Int64 = 0
+        var isIgnored = false
+    }
+
     private static let slotBits = 12
 
     private let partitions: Int
-    private var slots = Array(repeating: (hash: UInt64(0), partition: -1), count: 1 << slotBits)
+    private var slots = Array(repeating: Slot(), count: 1 << slotBits)
 
     init(partitions: Int) { self.partitions = partitions }
 
     /// Notes the key, and returns the partition in which the other partitioner has put it, if any.
-    mutating func otherPartition(of key: Bytes, input: Int, partition: Int) -> Int? {
+    mutating func otherPartition(of key: Bytes, input: Int, partition: Int, time: Int64) -> Int? {
         var hash = UInt64(input + 1) << 32
         for index in 0..<key.count {
             hash = (hash ^ hash >> 29 ^ UInt64(key[index])) &* 0x9e37_79b9_7f4a_7c15
         }
-        let last = exchange(&slots[Int(hash >> (64 - Self.slotBits))], with: (hash, partition))
+        let slot = Int(hash >> (64 - Self.slotBits))
+        let last = slots[slot]
+        if last.hash == hash, last.isIgnored { return nil }
+        slots[slot] = Slot(hash: hash, partition: partition, time: time)
         guard last.hash == hash, last.partition != partition, !key.isEmpty else { return nil }
         let places: Set = [key.partition(among: partitions), Int(key.crc32) % partitions]
-        return places == [last.partition, partition] ? last.partition : nil
+        slots[slot].isIgnored = time == last.time || places != [last.partition, partition]
+        return slots[slot].isIgnored ? nil : last.partition
     }
 }

@@ -140,7 +140,8 @@ final class StageRounds {
 
     private func warnIfSplit(_ record: LogRecord, of input: Int, in partition: Int) {
         guard let key = record.key?.bytes,
-            let other = splitKeys?.otherPartition(of: key, input: input, partition: partition)
+            let other = splitKeys?.otherPartition(
+                of: key, input: input, partition: partition, time: record.timestamp)
         else { return }
         run.warnings.warn(
             .splitKey,
