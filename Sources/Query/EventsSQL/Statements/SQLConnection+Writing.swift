@@ -202,7 +202,7 @@ extension SQLConnection {
         return warnings
     }
 
-    /// nil if it is not known. It is only for a warning, so a read that fails is no error.
+    /// nil if it is not known. It is only for a warning, so a failed read is ignored.
     private nonisolated(nonsending) func firstTime(of source: DeclaredSource) async throws -> Int64?
     {
         guard source.timeColumn == nil else { return nil }
