@@ -48,11 +48,11 @@ package struct GroupTable: ~Copyable {
 
 extension CoordinatedGroup {
     /// What a group keeps of a topic: its name, and who has what of it.
-    private static var topicBytes: Int { 300 }
+    static var topicBytes: Int { 300 }
 
     /// Members of consumer groups are as small as their requests' fields; what counts is the topics that their
     /// patterns match.
-    fileprivate var metadataBytes: Int {
+    var metadataBytes: Int {
         switch self {
         case .classic(let group): group.members.metadataBytes
         case .consumer(let group): group.image.topicCount * Self.topicBytes

@@ -34,6 +34,8 @@ struct ConsumerGroupHeartbeatHandler: RequestHandler {
         let access = call.rules.access?.access(of: call.client)
         groups.submit(request.groupId, for: call) {
             $0.consumerGroupHeartbeat(request, $1, access: access)
+        } isLong: {
+            $0.mayTakeLong(request)
         } answer: { (result: Result<ConsumerGroupHeartbeatResponse, Refusal>) in
             let response = result.orElse { .refusal($0) }
             let isSteady =

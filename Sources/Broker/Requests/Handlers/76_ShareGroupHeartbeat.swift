@@ -16,6 +16,8 @@ struct ShareGroupHeartbeatHandler: RequestHandler {
     func handle(_ request: ShareGroupHeartbeatRequest, _ call: Call<ShareGroupHeartbeatResponse>) {
         groups.answer(call, inShareGroup: request.groupId, view) {
             $0.shareGroupHeartbeat(request, $1)
+        } isLong: {
+            $0.mayTakeLong(request)
         }
     }
 }
@@ -26,12 +28,12 @@ extension GroupCoordinator {
     /// - Precondition: the step answers with a `Response`.
     func answer<Response: ExplainedAnswer>(
         _ call: Call<Response>, inShareGroup group: String, _ view: CurrentView,
-        _ step: @escaping Driver.Step
+        _ step: @escaping Driver.Step, isLong: Driver.Estimate? = nil
     ) {
         guard SupportedFeatures.hasShareGroups(view.now.image) else {
             return call.answer(.refusal(.shareGroupsDisabled))
         }
-        submit(group, for: call, step) { (result: Result<Response, Refusal>) in
+        submit(group, for: call, step, isLong: isLong) { (result: Result<Response, Refusal>) in
             call.answer(result.orElse { .refusal($0) })
         }
     }

@@ -28,6 +28,8 @@ struct StreamsGroupHeartbeatHandler: RequestHandler {
         let access = call.rules.access?.access(of: client)
         groups.submit(request.groupId, for: call) {
             $0.streamsGroupHeartbeat(request, $1)
+        } isLong: {
+            $0.mayTakeLong(request)
         } answer: { (result: Result<StreamsHeartbeatAnswer, Refusal>) in
             var answer = result.orElse { StreamsHeartbeatAnswer(response: .refusal($0)) }
             if answer.missingTopics.isEmpty { return call.answer(answer.response) }

@@ -56,6 +56,8 @@ private final class Watcher: PartitionWaiter {
 /// was appended before them is committed.
 final class ShardDriver<Shard: CoordinatorShard & ~Copyable> {
     typealias Step = @Sendable (inout Shard, ShardCall) -> [Shard.Effect]
+    /// Whether a step would take too long for an event loop.
+    typealias Estimate = @Sendable (borrowing Shard) -> Bool
 
     private struct Answered: Sendable {
         /// In the order of the answers: a request may be much older.
@@ -118,6 +120,15 @@ final class ShardDriver<Shard: CoordinatorShard & ~Copyable> {
 
 extension ShardDriver where Shard: ~Copyable {
     var overview: Shard.Overview? { shard?.overview }
+
+    func isLong(by estimate: Estimate) -> Bool {
+        var isLong = false
+        step {
+            isLong = estimate($0)
+            return []
+        }
+        return isLong
+    }
 
     func start() {
         // The broker's stop may have overtaken this.

@@ -8,6 +8,7 @@ internal import ApusWireProtocol
 /// The way to a `ShardDriver` from any thread. Each call becomes a job of the driver's `StepQueue`.
 final class ShardHandle<Shard: CoordinatorShard & ~Copyable>: Sendable {
     typealias Step = ShardDriver<Shard>.Step
+    typealias Estimate = ShardDriver<Shard>.Estimate
 
     let partition: Partition
     /// The one in which the shard is led here.
@@ -33,17 +34,19 @@ final class ShardHandle<Shard: CoordinatorShard & ~Copyable>: Sendable {
     func start() { steps.run { [self] in driver.value.start() } }
 
     /// Takes a step for a request. One of the step's answers is for the request: `answer` gets it,
-    /// or the reason why there is none, on any loop, maybe before this returns.
+    /// or the reason why there is none, on any thread, maybe before this returns.
     ///
     /// - Parameter connection: of the request, if there is one.
     func submit(
         version: Int16, client: ShardClient, on connection: (any Connection)?,
-        step body: @escaping Step,
+        isLong: Estimate? = nil, step body: @escaping Step,
         answer: @escaping @Sendable (Result<Shard.Answer, Refusal>) -> Void
     ) {
         // Away from its loop the connection is muted already, or the request's first step is over.
         let held = connection?.loop.isCurrent == true ? connection : nil
-        steps.run(for: held) { [self] in driver.hotValue.accept(version, client, body, answer) }
+        let job: StepQueue.Job = { [self] in driver.hotValue.accept(version, client, body, answer) }
+        guard let isLong else { return steps.run(for: held, job) }
+        steps.run(for: held, job, isLong: { [self] in driver.hotValue.isLong(by: isLong) })
     }
 
     /// Appends the marker that ends a transaction in this partition, and lets the shard know.

@@ -102,7 +102,7 @@ extension ShardSet where Shard: ~Copyable {
             world: world, clocks: view.clocks, pieceBytes: topic.loadBytes, make: make)
         loader.reportDamage = { [damage] in damage?.suspect(partition, at: $0) }
         return Driver(
-            of: partition, loader, steps: StepQueue(home: loop, among: loops, clock: world.clock),
+            of: partition, loader, steps: StepQueue(home: loop, among: loops, world: world),
             topic: topic, cluster: image, handleOrder: handleOrder)
     }
 
@@ -164,21 +164,23 @@ extension ShardSet where Shard: ~Copyable {
     /// - Precondition: the step answers with an `Answer`.
     func submit<Answer: Sendable, Response>(
         _ id: String, for call: Call<Response>, _ step: @escaping Driver.Step,
+        isLong: Driver.Estimate? = nil,
         answer: @escaping @Sendable (Result<Answer, Refusal>) -> Void
     ) {
         submit(
             id, version: call.version, client: call.shardClient, on: call.connection, step,
-            answer: answer)
+            isLong: isLong, answer: answer)
     }
 
     /// As above, also for a request without a connection: this broker asks itself.
     func submit<Answer: Sendable>(
         _ id: String, version: Int16, client: ShardClient, on connection: (any Connection)? = nil,
-        _ step: @escaping Driver.Step,
+        _ step: @escaping Driver.Step, isLong: Driver.Estimate? = nil,
         answer: @escaping @Sendable (Result<Answer, Refusal>) -> Void
     ) {
         guard let driver = driver(for: id) else { return answer(.failure(absence(of: id))) }
-        driver.submit(version: version, client: client, on: connection, step: step) {
+        driver.submit(version: version, client: client, on: connection, isLong: isLong, step: step)
+        {
             answer($0.content())
         }
     }

@@ -7,7 +7,7 @@ internal import Synchronization
 ///
 /// To the shard it is an event loop, which only borrows its thread.
 ///
-/// States: *free*; *taken*, by a loop that runs jobs or is about to.
+/// States: *free*; *taken*, by a thread that runs jobs or is about to.
 ///
 /// | input | free | taken |
 /// |---|---|---|
@@ -15,6 +15,7 @@ internal import Synchronization
 /// | a job, on another thread | the home loop takes the queue, and runs the job soon | the job waits |
 /// | a job has ended | | the next one runs; without one the queue is free |
 /// | jobs that waited have had their time | | the home loop goes on with them in a later turn |
+/// | it is the turn of a long job | | a background thread runs it, and the home loop goes on with the others |
 ///
 /// Invariants: no job runs inside another; jobs run in the order in which they came; no thread waits for a job.
 ///
@@ -22,11 +23,14 @@ internal import Synchronization
 /// heartbeat waits for no more than that of each other connection.
 final class StepQueue: EventLoop {
     typealias Job = @Sendable () -> Void
+    /// Whether a job would take too long for an event loop. It is asked on the queue, when it is the job's turn.
+    typealias Estimate = @Sendable () -> Bool
 
     private struct Waiting {
         let job: Job
+        var isLong: Estimate?
         /// Muted until the job has run.
-        let connection: (any Connection)?
+        var connection: (any Connection)?
 
         func run() {
             job()
@@ -51,19 +55,22 @@ final class StepQueue: EventLoop {
     private let home: any EventLoop
     private let loops: [any EventLoop]
     private let clock: any Clock
+    private let background: any BackgroundWork
     private let state = Guarded(State())
     /// The index of the loop that is running jobs, or -1.
     private let runner = Atomic(-1)
+    /// Identifies the background thread that is running a job.
+    private let backgroundRunner = Atomic<ObjectIdentifier?>(nil)
     private let timers = Guarded(Timers())
     private let alarm: LoopBound<Alarm>
 
     /// - Parameters:
     ///   - home: keeps the timers, and runs what no other loop does.
     ///   - loops: those that may run jobs, with `home` among them.
-    init(home: any EventLoop, among loops: [any EventLoop], clock: any Clock) {
+    init(home: any EventLoop, among loops: [any EventLoop], world: World) {
         self.home = home
         self.loops = loops
-        self.clock = clock
+        (clock, background) = (world.clock, world.background)
         alarm = LoopBound(Alarm(in: Scope(on: home)), on: home)
     }
 
@@ -73,52 +80,84 @@ final class StepQueue: EventLoop {
     /// Whether the caller is a job of this queue.
     var isCurrent: Bool {
         let index = runner.load(ordering: .relaxed)
-        return index >= 0 && loops[index].isCurrent
+        if index >= 0 { return loops[index].isCurrent }
+        return backgroundRunner.load(ordering: .relaxed).map { $0 == Self.currentThread } ?? false
     }
+
+    private static var currentThread: ObjectIdentifier { ObjectIdentifier(HeldLocks.current) }
 
     /// Runs `job` before this returns, or later. From any thread, and from a job.
     ///
     /// - Parameter connection: whose request it is, if the caller is on its loop.
-    func run(for connection: (any Connection)? = nil, _ job: @escaping Job) {
+    func run(for connection: (any Connection)? = nil, _ job: @escaping Job, isLong: Estimate? = nil)
+    {
+        let first = Waiting(job: job, isLong: isLong, connection: connection)
         // The job may have run by now, but this loop hears of it only afterwards.
-        guard take(orQueue: job, for: connection) else {
+        guard take(orQueue: first) else {
             connection?.mute()
             return
         }
-        let first = Waiting(job: job, connection: nil)
-        guard let index = currentLoop else { return workAtHome(from: first) }
-        work(from: first, on: index)
+        guard let index = currentLoop else {
+            return workAtHome(from: Waiting(job: job, isLong: isLong))
+        }
+        runner.store(index, ordering: .relaxed)
+        if moveToBackground(ifLong: first) {
+            connection?.mute()
+            return
+        }
+        job()
+        runWaitingJobs()
     }
 
     /// As `run`, but never inside this call.
     func execute(_ job: @escaping Job) {
-        if take(orQueue: job, for: nil) { workAtHome(from: Waiting(job: job, connection: nil)) }
+        let first = Waiting(job: job)
+        if take(orQueue: first) { workAtHome(from: first) }
     }
 
     private var currentLoop: Int? { loops.firstIndex { $0.isCurrent } }
 
     /// Returns whether the queue was free, in which case the caller has to run the job.
-    private func take(orQueue job: @escaping Job, for connection: (any Connection)?) -> Bool {
+    private func take(orQueue job: Waiting) -> Bool {
         state.withLock { state in
-            if state.isTaken { state.waiting.append(Waiting(job: job, connection: connection)) }
+            if state.isTaken { state.waiting.append(job) }
             return !exchange(&state.isTaken, with: true)
         }
     }
 
     private func workAtHome(from first: Waiting) {
         runner.store(-1, ordering: .relaxed)
-        home.execute { [self] in work(from: first, on: currentLoop ?? -1) }
+        home.execute { [self] in
+            runner.store(currentLoop ?? -1, ordering: .relaxed)
+            if moveToBackground(ifLong: first) { return }
+            first.run()
+            runWaitingJobs()
+        }
+    }
+
+    /// Returns whether the queue has gone to a background thread with the job. If the lane is full, the caller keeps both.
+    private func moveToBackground(ifLong waiting: Waiting) -> Bool {
+        guard waiting.isLong?() == true else { return false }
+        let index = runner.exchange(-1, ordering: .relaxed)
+        // The whole shard waits, so the job must not queue behind the slow work of the `requests` lane.
+        let isAccepted = background.submit(to: .producing) { [self] in
+            backgroundRunner.store(Self.currentThread, ordering: .relaxed)
+            waiting.run()
+            backgroundRunner.store(nil, ordering: .relaxed)
+            if let next = next() { workAtHome(from: next) }
+        }
+        if !isAccepted { runner.store(index, ordering: .relaxed) }
+        return isAccepted
     }
 
     /// - Precondition: the caller has taken the queue.
-    private func work(from first: Waiting, on index: Int) {
-        runner.store(index, ordering: .relaxed)
-        first.run()
+    private func runWaitingJobs() {
         var end: MonotonicTime?
         while let waiting = next() {
             let now = clock.monotonic()
             if let end, now >= end { return workAtHome(from: waiting) }
             end = end ?? now.adding(milliseconds: Self.milliseconds)
+            if moveToBackground(ifLong: waiting) { return }
             waiting.run()
         }
     }

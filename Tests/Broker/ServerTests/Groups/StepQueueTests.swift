@@ -10,14 +10,19 @@ import Testing
 final class StepQueueTests: Sendable {
     private let group: EventLoopGroup
     private let queue: StepQueue
+    private let background = CrowdedBackground()
     private let notes = Mutex<[String]>([])
 
     private var home: any EventLoop { group.loops[0] }
     private var other: any EventLoop { group.loops[1] }
 
     init() throws {
-        group = try EventLoopGroup(count: 2, name: "steps", world: .posix(log: CollectedLog()))
-        queue = StepQueue(home: group.loops[0], among: group.loops, clock: PosixClock())
+        let posix = World.posix(log: CollectedLog())
+        let world = World(
+            clock: posix.clock, random: posix.random, files: posix.files, background: background,
+            log: posix.log)
+        group = try EventLoopGroup(count: 2, name: "steps", world: world)
+        queue = StepQueue(home: group.loops[0], among: group.loops, world: world)
     }
 
     private func note(_ text: String) { notes.withLock { $0.append(text) } }
@@ -61,6 +66,8 @@ final class StepQueueTests: Sendable {
                     }
                     if number == count - 1 { note("done") }
                     isRunning.withLock { $0 = false }
+                } isLong: {
+                    number % 100 == 0
                 }
             }
         }
@@ -83,6 +90,45 @@ final class StepQueueTests: Sendable {
         try expect(["other", "home"])
     }
 
+    @Test(
+        "a long job leaves the loops free, and the next job waits for it", arguments: [false, true])
+    func long(hasWaited: Bool) throws {
+        let wake = WakeUp()
+        @Sendable func bring() {
+            queue.run { [self] in
+                let isOnLoop = home.isCurrent || other.isCurrent
+                if !isOnLoop { wake.sleep() }
+                note("on a loop: \(isOnLoop), on the queue: \(queue.isCurrent)")
+            } isLong: { [self] in
+                queue.isCurrent
+            }
+            queue.run { [self] in note("next, at home: \(home.isCurrent && queue.isCurrent)") }
+        }
+        other.execute { [self] in
+            if hasWaited { queue.run(bring) } else { bring() }
+            note("meanwhile on the queue: \(queue.isCurrent)")
+            wake.wake()
+        }
+        try expect([
+            "meanwhile on the queue: false", "on a loop: false, on the queue: true",
+            "next, at home: true",
+        ])
+    }
+
+    @Test("a long job runs on its loop if the lane is full")
+    func fullLane() throws {
+        background.refuse([.producing])
+        other.execute { [self] in
+            queue.run { [self] in
+                note("here: \(other.isCurrent && queue.isCurrent)")
+            } isLong: {
+                true
+            }
+            queue.run { [self] in note("next") }
+        }
+        try expect(["here: true", "next"])
+    }
+
     private final class Handler: ConnectionHandler {
         let body: (Bytes, any Connection) -> Void
 
@@ -102,6 +148,28 @@ final class StepQueueTests: Sendable {
             Handler { [self] frame, connection in
                 note("read \(frame[0])")
                 queue.run(for: connection) { [self] in note("ran \(frame[0])") }
+                connection.loop.execute { wake.wake() }
+            }
+        }
+        let client = try TestClient(port: listener.endpoint.port)
+        try client.send(raw: Bytes([0, 0, 0, 1, 1, 0, 0, 0, 1, 2]))
+        try withExtendedLifetime(client) { try expect(["read 1", "ran 1", "read 2", "ran 2"]) }
+    }
+
+    @Test("a connection is not read while its long job runs")
+    func mutedByLongJob() throws {
+        let wake = WakeUp()
+        let listener = try group.listen(
+            on: Endpoint(host: "127.0.0.1", port: 0), name: "test", options: ListenerOptions()
+        ) { [self] _ in
+            Handler { [self] frame, connection in
+                note("read \(frame[0])")
+                queue.run(for: connection) { [self] in
+                    if !connection.loop.isCurrent, frame[0] == 1 { wake.sleep() }
+                    note("ran \(frame[0])")
+                } isLong: {
+                    true
+                }
                 connection.loop.execute { wake.wake() }
             }
         }

@@ -116,7 +116,7 @@ final class CrossingTests {
         {
             TransactionShard(settings: TransactionSettings(), cluster: $0)
         }
-        let steps = StepQueue(home: network.loops[0], among: network.loops, clock: PosixClock())
+        let steps = StepQueue(home: network.loops[0], among: network.loops, world: loader.world)
         let driver = ShardHandle(
             of: partition, loader, steps: steps, topic: try BrokerConfiguration().transactionsTopic,
             cluster: lone.image
@@ -150,7 +150,7 @@ final class CrossingTests {
             loaded.withLock { $0 = log.knownEndOffset }
             return TransactionShard(settings: TransactionSettings(), cluster: image)
         }
-        let steps = StepQueue(home: network.loops[0], among: network.loops, clock: world.clock)
+        let steps = StepQueue(home: network.loops[0], among: network.loops, world: world)
         let topic = try BrokerConfiguration().transactionsTopic
         var driver: ShardHandle<TransactionShard>?
         defer { driver?.resign() }

@@ -16,7 +16,7 @@ package import ApusWireProtocol
 package struct StreamsGroup: Sendable {
     private(set) var image: StreamsGroupImage
     var deadlines: [ExactString: MemberDeadlines] = [:]
-    private var plan: TopologyPlan?
+    private(set) var plan: TopologyPlan?
     /// When the target was computed; nil if that was before this coordinator.
     private(set) var assignedAt: MonotonicTime?
     /// Until when the group waits for more members, since it was last empty.
