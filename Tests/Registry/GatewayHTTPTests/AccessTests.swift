@@ -131,8 +131,8 @@ import Testing
         }
     }
 
-    @Test("a registry that may not read the ACLs is not healthy")
-    func unreadableRules() async throws {
+    @Test("a gateway that may not read the ACLs is not healthy", arguments: [false, true])
+    func unreadableRules(isSQLOnly: Bool) async throws {
         let broker = Self.broker + ["allow.everyone.if.no.acl.found=true"]
         try await Site.with(broker: broker, client: Self.client) { site in
             var rule = ACL()
@@ -144,9 +144,11 @@ import Testing
             let kafka = try KafkaSettings(properties: login)
             try await site.startGateway {
                 ($0.authentication, $0.kafka, $0.kafkaProperties) = (.login, kafka, login)
+                if isSQLOnly { ($0.sql.listeners, $0.registry, $0.records) = ($0.records, [], []) }
             }
             try await eventually { site.log.has("cannot read the ACLs") }
-            let health = try await site.ask("GET /health", at: site.registry)
+            let url = isSQLOnly ? site.gateways[0].sqlURLs[0] : site.registry
+            let health = try await site.ask("GET /health", at: url)
             #expect(health.status == 503 && health.body == "acls\n")
         }
     }
