@@ -79,7 +79,12 @@ package enum ConfigurationDocumentation {
             "These are accepted, so that a file written for Kafka works. One log line "
                 + "lists those that were found. A prefix covers the names that are not listed above.",
             "",
-            (prefixes + names).joined(separator: ", ") + ".",
+            (prefixes + names).filter { !$0.hasPrefix("`config.providers") }
+                .joined(separator: ", ") + ".",
+            "",
+            "`config.providers` and `config.providers.*` do take effect for the built-in "
+                + "[config providers](operating/kubernetes.md#config-providers). "
+                + "They are ignored for other classes.",
             "", "## Kafka's settings that are refused", "",
         ] + conditional + others
     }
