@@ -133,9 +133,11 @@ package final class RegistryConnection: Sendable {
         let share = min(deadline - .now, timeout / servers.count)
         switch try await send(call, within: share) {
         case .failure(let failure):
+            // TLS names the setting of Kafka's clients.
+            let reason = failure.description.replacing(" ssl.", with: " schema.registry.ssl.")
             throw SchemaRegistryError(
                 failure.cause == .connection ? .unavailable : .malformedResponse,
-                "the schema registry at \(server.url): \(failure)")
+                "the schema registry at \(server.url): \(reason)")
         case .success(let reply):
             state.withLock { $0.wasReached = true }
             let json = try Self.json(of: reply, from: server.url)
