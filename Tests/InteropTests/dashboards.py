@@ -4,6 +4,7 @@
 Every query must bring a number: those of docs/operating/grafana-dashboard.json, of Kafka Exporter's dashboard,
 and of Strimzi's for Kafka but for its panels about the JVM and Kubernetes. The rules of
 docs/operating/alerts.yml must be quiet while the cluster is healthy, and notice when nodes are lost.
+ApusSQLDown, of gateway-alerts.yml, is evaluated on made-up series.
 """
 
 import argparse
@@ -166,10 +167,31 @@ def lose_nodes(cluster, prometheus):
     cluster.all_at_once(cluster.nodes[: len(expected)], lambda node: node.start())
 
 
+def check_sql_alert():
+    """It fires after five minutes without SQL, and ends when SQL is back. A slow start is no alert."""
+    values = {"healthy": "1x8", "starting": "0x3 1x4", "down": "0x6 1 1"}
+    firing = 'count by (instance) (ALERTS{alertname="ApusSQLDown",alertstate="firing"})'
+    expected = {"3m": [], "4m": [], "5m": [{"labels": '{instance="down"}', "value": 1}], "8m": []}
+    test = {
+        "interval": "1m",
+        "input_series": [
+            {"series": f'apus_sql_up{{instance="{name}"}}', "values": series}
+            for name, series in values.items()
+        ],
+        "promql_expr_test": [
+            {"expr": firing, "eval_time": time, "exp_samples": samples}
+            for time, samples in expected.items()
+        ],
+    }
+    text = json.dumps({"rule_files": [str(DOCS / "gateway-alerts.yml")], "tests": [test]})
+    subprocess.run(["promtool", "test", "rules", "/dev/stdin"], input=text, text=True, check=True)
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--brokerd", required=True)
     brokerd = parser.parse_args().brokerd
+    check_sql_alert()
     with (
         scratch_folder(keep=False) as folder,
         Context(brokerd, None, folder, short=True).own_cluster(

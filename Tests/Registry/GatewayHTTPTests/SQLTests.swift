@@ -97,6 +97,7 @@ import Testing
             #expect(try await push.chunk(with: "[") == "")
             try await post("PRINT t", to: "query", bob, site).1.close()
             try await site.ask("GET /metrics", until: "apus_sql_transient_queries 0")
+            try await site.ask("GET /metrics", until: "apus_sql_up 1")
         }
     }
 
