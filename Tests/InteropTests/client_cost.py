@@ -112,7 +112,7 @@ def main() -> None:
     parser.add_argument("--brokerd", required=True)
     parser.add_argument("--apus", required=True)
     parser.add_argument("--worker", help="the program of Tests/Support/ClientWorker; also measures `process`")
-    parser.add_argument("--rdkafka", default="rdkafka_performance", help="among librdkafka's examples")
+    parser.add_argument("--rdkafka", default="rdkafka_performance", help="an example of librdkafka 2.2 or later")
     parser.add_argument("--megabytes", type=int, default=1000, help="of records in one run; 1000")
     parser.add_argument("--rounds", type=int, default=3, help="of which the best counts; 3")
     parser.add_argument("--counts", action="store_true", help="instructions and allocations")
