@@ -146,7 +146,8 @@ final class StageRounds {
         run.warnings.warn(
             .splitKey,
             "the job \(stage.job.name) finds the key \(key.quoted) in partitions \(other) and "
-                + "\(partition) of \(stage.job.inputs[input].topic), and keeps a state in each; give all "
+                + "\(partition) of \(stage.job.inputs[input].topic), and keeps a state in each; "
+                + "unless the key is sent to several partitions on purpose, give all "
                 + "writers one partitioner (partitioner=murmur2_random in librdkafka and kcat), or "
                 + "read the topic through job.rekey")
     }
