@@ -137,6 +137,7 @@ extension BackgroundLane {
         case .syncing: "syncing"
         case .archiving: "archiving"
         case .objects: "objects"
+        case .coordinating: "coordinating"
         }
     }
 }

@@ -91,6 +91,8 @@ public enum BackgroundLane: Int, CaseIterable, Sendable {
     case archiving
     /// The files of an object store in a directory, which may be on a network that hangs.
     case objects
+    /// Steps of coordinators that take too long for an event loop. A whole shard waits for each.
+    case coordinating
 
     /// Threads that the lane may have. A job that finds them all at work waits.
     public var threadCount: Int {
@@ -111,6 +113,7 @@ public enum BackgroundLane: Int, CaseIterable, Sendable {
         case .syncing: 7
         case .archiving: 2
         case .objects: 8
+        case .coordinating: 2
         }
     }
 
@@ -118,7 +121,7 @@ public enum BackgroundLane: Int, CaseIterable, Sendable {
     var niceness: Int {
         switch self {
         case .requests, .cleaning, .archiving: 10
-        case .producing: 4
+        case .producing, .coordinating: 4
         default: 0
         }
     }

@@ -2,7 +2,7 @@ internal import ApusMetadata
 internal import ApusPrimitives
 package import ApusWireProtocol
 
-/// Tells beforehand which heartbeats may take too long for an event loop: those that may change a large group.
+/// Tells beforehand which heartbeats and joins may take too long for an event loop: those that may change a large group.
 ///
 /// It is an estimate. A wrong one changes which thread takes the step, and nothing else.
 extension GroupShard {
@@ -26,6 +26,13 @@ extension GroupShard {
             $0.sourceTopics + $0.repartitionSourceTopics.map(\.name)
         }
         return mayTakeLong(request.groupId, request.memberEpoch, topics)
+    }
+
+    /// In a classic group the members assign, and not the coordinator.
+    package func mayTakeLong(_ request: JoinGroupRequest) -> Bool {
+        guard case .consumer? = groups[request.groupId] else { return false }
+        let subscription = request.ownProtocols.first.flatMap { ClassicSubscription($0.metadata) }
+        return mayTakeLong(request.groupId, 0, subscription?.topics ?? [])
     }
 
     /// - Parameter topics: the member's new subscription; nil if it is unchanged.

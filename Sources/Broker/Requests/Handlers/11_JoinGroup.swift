@@ -14,6 +14,8 @@ struct JoinGroupHandler: RequestHandler {
     func handle(_ request: JoinGroupRequest, _ call: Call<JoinGroupResponse>) {
         groups.submit(request.groupId, for: call) {
             $0.joinGroup(request, $1)
+        } isLong: {
+            $0.mayTakeLong(request)
         } answer: { [member = request.memberId] (result: Result<JoinGroupResponse, Refusal>) in
             call.answer(result.orElse { .refusal($0.code, member: member) })
         }

@@ -86,7 +86,7 @@ final class ShardDriver<Shard: CoordinatorShard & ~Copyable> {
     private var watcher: Watcher?
     private var cluster: MetadataImage
     /// Requests that came before the shard was loaded; nil when none may wait any more.
-    private var early: [() -> Void]? = []
+    private var early: [(submit: () -> Void, estimate: Estimate?)]? = []
     private var waiting: [ShardTicket: @Sendable (Result<Shard.Answer, Refusal>) -> Void] = [:]
     private var lastTicket: UInt64 = 0
     private var lastAnswer: UInt64 = 0
@@ -211,7 +211,7 @@ extension ShardDriver where Shard: ~Copyable {
     private func submitEarlyRequests() {
         let requests = early ?? []
         early = nil
-        for request in requests { request() }
+        for request in requests { request.submit() }
     }
 
     /// - Parameter truncations: the log's count when the load began.
@@ -247,7 +247,11 @@ extension ShardDriver where Shard: ~Copyable {
             self.watcher = watcher
             partition.park(watcher)
             carryOut(loaded.effects)
-            submitEarlyRequests()
+            if early?.contains(where: { $0.estimate.map { isLong(by: $0) } == true }) == true {
+                steps.continueInBackground { driver.value.submitEarlyRequests() }
+            } else {
+                submitEarlyRequests()
+            }
         case .failure(let error): loadLater(after: error)
         }
     }
@@ -309,11 +313,11 @@ extension ShardDriver where Shard: ~Copyable {
 
 extension ShardDriver where Shard: ~Copyable {
     func accept(
-        _ version: Int16, _ client: ShardClient, _ body: @escaping Step,
+        _ version: Int16, _ client: ShardClient, _ body: @escaping Step, _ estimate: Estimate?,
         _ answer: @escaping @Sendable (Result<Shard.Answer, Refusal>) -> Void
     ) {
         if shard == nil, let count = early?.count, count < waitingLimit {
-            early?.append { [self] in accept(version, client, body, answer) }
+            early?.append(({ [self] in accept(version, client, body, nil, answer) }, estimate))
             return
         }
         if shard == nil { return answer(.failure(absence.refusal(Shard.subject))) }

@@ -44,7 +44,9 @@ final class ShardHandle<Shard: CoordinatorShard & ~Copyable>: Sendable {
     ) {
         // Away from its loop the connection is muted already, or the request's first step is over.
         let held = connection?.loop.isCurrent == true ? connection : nil
-        let job: StepQueue.Job = { [self] in driver.hotValue.accept(version, client, body, answer) }
+        let job: StepQueue.Job = { [self] in
+            driver.hotValue.accept(version, client, body, isLong, answer)
+        }
         guard let isLong else { return steps.run(for: held, job) }
         steps.run(for: held, job, isLong: { [self] in driver.hotValue.isLong(by: isLong) })
     }

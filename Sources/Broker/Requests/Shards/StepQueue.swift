@@ -40,6 +40,8 @@ final class StepQueue: EventLoop {
 
     private struct State {
         var isTaken = false
+        /// The rest of the job that is running.
+        var sequel: Waiting?
         var waiting = Queue<Waiting>()
     }
 
@@ -115,6 +117,11 @@ final class StepQueue: EventLoop {
         if take(orQueue: first) { workAtHome(from: first) }
     }
 
+    /// From a job, once: `job` is a long one, and follows it before any other.
+    func continueInBackground(_ job: @escaping Job) {
+        state.withLock { $0.sequel = Waiting(job: job, isLong: { true }) }
+    }
+
     private var currentLoop: Int? { loops.firstIndex { $0.isCurrent } }
 
     /// Returns whether the queue was free, in which case the caller has to run the job.
@@ -139,8 +146,7 @@ final class StepQueue: EventLoop {
     private func moveToBackground(ifLong waiting: Waiting) -> Bool {
         guard waiting.isLong?() == true else { return false }
         let index = runner.exchange(-1, ordering: .relaxed)
-        // The whole shard waits, so the job must not queue behind the slow work of the `requests` lane.
-        let isAccepted = background.submit(to: .producing) { [self] in
+        let isAccepted = background.submit(to: .coordinating) { [self] in
             backgroundRunner.store(Self.currentThread, ordering: .relaxed)
             waiting.run()
             backgroundRunner.store(nil, ordering: .relaxed)
@@ -165,6 +171,7 @@ final class StepQueue: EventLoop {
     /// Frees the queue if nothing waits.
     private func next() -> Waiting? {
         state.withLock { state in
+            if let sequel = state.sequel.take() { return sequel }
             state.isTaken = !state.waiting.isEmpty
             if !state.isTaken { runner.store(-1, ordering: .relaxed) }
             return state.waiting.popFirst()

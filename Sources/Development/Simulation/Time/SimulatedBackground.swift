@@ -82,7 +82,9 @@ package final class SimulatedBackground: CountingBackgroundWork, @unchecked Send
             stalled?.jobs.append { [self] in begin(job, of: lane, index) }
             return
         }
-        if lifetime.diskHang.isActive, ![.producing, .requests, .lookup].contains(lane) {
+        if lifetime.diskHang.isActive,
+            ![.producing, .coordinating, .requests, .lookup].contains(lane)
+        {
             return lifetime.diskHang.wait { [self] in begin(job, of: lane, index) }
         }
         if lane == .cleaning { beginInParts(job, index) } else { run(job, of: lane, index) }

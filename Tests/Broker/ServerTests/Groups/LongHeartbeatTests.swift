@@ -1,3 +1,4 @@
+import ApusMetadata
 import ApusPrimitives
 import ApusTestSupport
 import ApusWireProtocol
@@ -11,7 +12,7 @@ struct LongHeartbeatTests {
         let count = Mutex(0)
 
         func submit(to lane: BackgroundLane, _ job: @escaping @Sendable () -> Void) -> Bool {
-            if lane == .producing { count.withLock { $0 += 1 } }
+            if lane == .coordinating { count.withLock { $0 += 1 } }
             return inner.submit(to: lane, job)
         }
     }

@@ -115,9 +115,18 @@ final class StepQueueTests: Sendable {
         ])
     }
 
+    @Test("a job continues in the background before the jobs that wait")
+    func sequel() throws {
+        queue.run { [self] in
+            queue.run { [self] in note("next") }
+            queue.continueInBackground { [self] in note("on a loop: \(home.isCurrent)") }
+        }
+        try expect(["on a loop: false", "next"])
+    }
+
     @Test("a long job runs on its loop if the lane is full")
     func fullLane() throws {
-        background.refuse([.producing])
+        background.refuse([.coordinating])
         other.execute { [self] in
             queue.run { [self] in
                 note("here: \(other.isCurrent && queue.isCurrent)")
