@@ -135,7 +135,10 @@ final class ArchiveInspection {
     // MARK: Repairing
 
     private var obstacle: String? {
-        context.view.now.image.archiveFolder?.isWritable == true ? nil : "the archive is halted"
+        guard let folder = context.view.now.image.archiveFolder else {
+            return "the archive has no folder yet"
+        }
+        return folder.writeObstacle
     }
 
     private func repair(_ findings: ArchiveFindings) {

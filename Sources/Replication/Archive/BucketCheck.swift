@@ -143,7 +143,9 @@ final class BucketCheck {
     /// Writes the identity unless the folder has a sound one. Gives whether it has written it.
     func recreate(then done: @escaping (Result<Bool, Refusal>) -> Void) {
         guard let folder, folder.state == .active else {
-            return done(.failure(Refusal(.invalidRequest, "The cluster's archive is not active.")))
+            let reason = folder?.writeObstacle.map { ": \($0)" } ?? ""
+            return done(
+                .failure(Refusal(.invalidRequest, "The cluster's archive is not active\(reason).")))
         }
         let read = bucket.scope.callback { [self] (identity: Identity) in
             if Self.isLost(identity) {

@@ -53,6 +53,8 @@ struct ArchiveCommandTests {
 
         try await wait(for: "cluster", at: old, toSay: "the archive is halted")
         try await expect("archive status", at: old, .failed, says: "halted", "apus archive resume")
+        try await expect(
+            "archive recreate --execute", at: old, .failed, says: "apus archive resume")
         try await expect("archive resume", at: new, says: "is not halted")
         try await wait(
             for: "archive restore --drill", at: try bucket.broker(), toSay: "orders 1 4 ")

@@ -15,6 +15,9 @@ struct OperatorStoryTests {
     @Test("the advice after old disks brings back all that the bucket has", arguments: [5, 1])
     func oldDisks(seed: UInt64) throws { try ArchiveSeed(seed: seed).play(.oldDisks) }
 
+    @Test("an operator who is repairing when the archive halts is told to resume")
+    func haltDuringRepair() throws { #expect(try ArchiveSeed(seed: 7_500_118).run().batches > 0) }
+
     @Test("the last copy outlives a deleted bucket, and uploads go on", arguments: [5, 1])
     func deletedBucket(seed: UInt64) throws { try ArchiveSeed(seed: seed).play(.deletedBucket) }
 

@@ -55,6 +55,15 @@ package struct ArchiveFolder: Equatable, Sendable {
     /// Whether pieces may be uploaded, and local copies evicted.
     package var isWritable: Bool { !isDrill && (state == .active || state == .restoring) }
 
+    /// Why it is not writable, with the operator's next step.
+    package var writeObstacle: String? {
+        if isWritable { return nil }
+        if isDrill { return "a drill only reads the bucket" }
+        return state == .founding
+            ? "the archive has no folder yet"
+            : "the archive is halted; stop the other cluster if there is one, and run apus archive resume"
+    }
+
     package var record: MetadataRecord {
         var record = ArchiveFolderRecord()
         (record.name, record.identity, record.state) = (name, identity, state.rawValue)

@@ -14,7 +14,9 @@ extension ArchiveOperator {
                 var lost: [VerifyArchiveResponse.Loss] = []
                 try seed.persist("\(request.topic)-\(index) is verified: \(lastObstacle)") {
                     () throws(Violation) in
+                    lastObstacle = ""
                     guard let found = try verify(request, skipsLost: skipsLost) else {
+                        if isToldToResume { return true }
                         let needsFolder = try complaints().flatMap(Advice.all).contains(.recreate)
                         if needsFolder { _ = try recreate() }
                         return false
@@ -22,6 +24,7 @@ extension ArchiveOperator {
                     lost = found
                     return true
                 }
+                if isToldToResume { return [.resume] }
                 hear(lost.map { "\(request.topic)-\(index): lost: \($0.text)" })
                 if !lost.isEmpty { advice.append(.skipLost(topic: topic.name)) }
             }
@@ -32,10 +35,13 @@ extension ArchiveOperator {
     /// Returns the advice that the command ends with.
     func recreate() throws(Violation) -> [Advice] {
         try seed.persist("the folder is created again: \(lastObstacle)") { () throws(Violation) in
-            try ask(1, to: .recreate, 0..<0, VerifyArchiveRequest()) != nil
+            lastObstacle = ""
+            return try ask(1, to: .recreate, 0..<0, VerifyArchiveRequest()) != nil || isToldToResume
         }
-        return [.verify(topic: nil)]
+        return isToldToResume ? [.resume] : [.verify(topic: nil)]
     }
+
+    private var isToldToResume: Bool { Advice.all(in: lastObstacle).contains(.resume) }
 
     /// Returns what stays lost; nil if the command has to be run again.
     private func verify(_ request: VerifyArchiveRequest, skipsLost: Bool) throws(Violation)
