@@ -149,6 +149,10 @@ import Testing
         await #expect(throws: SQLError.self) {
             try await start(3, "CREATE STREAM b AS SELECT nothing FROM o")
         }
+        await #expect(throws: SQLError.self) {
+            try await start(
+                1, "CREATE STREAM b (x INT) WITH (KAFKA_TOPIC = 'absent', VALUE_FORMAT = 'JSON')")
+        }
         try await shop.feed("o 0 k x,5")
         #expect(try await shop.changes("A") == ["k,10"])
         #expect(try await shop.records("p").isEmpty)

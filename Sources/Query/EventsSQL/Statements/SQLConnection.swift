@@ -14,7 +14,7 @@ package struct SQLConnection {
     package var callersLog: EventLog?
     /// The statements, if they run at each start of an instance.
     private(set) var startScript: [SQLStatement]?
-    /// Whether one of them was skipped, so that what it defines may be missing.
+    /// Whether the start has skipped the definition of a dropped source, which later statements may read.
     private var hasSkipped = false
     private var isCatalogDenied = false
     /// Is asked before a decision has any effect. It throws to refuse it.
@@ -85,7 +85,7 @@ package struct SQLConnection {
     ) async throws {
         if statement.writes {
             let (decision, warnings) = try await write(statement)
-            if decision.warning != nil { hasSkipped = true }
+            if decision.leavesSubjectMissing { hasSkipped = true }
             for output in [.message(decision.message)] + warnings.map(SQLOutput.warning) {
                 try await receive(output)
             }

@@ -54,8 +54,8 @@ extension Decider {
         Decision(
             subject: source, message: "nothing changes for \(source.title)",
             warning:
-                "the statement at line \(statement.place.line) has been \(fate) since, and is skipped; to bring it back, run it separately"
-        )
+                "the statement at line \(statement.place.line) has been \(fate) since, and is skipped; to bring it back, run it separately",
+            leavesSubjectMissing: !catalog.sources.contains { $0.name.exact == source.name.exact })
     }
 
     /// Throws if a new query seems to be a changed or renamed form of one that the script no longer has.

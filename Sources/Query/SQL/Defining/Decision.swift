@@ -36,6 +36,8 @@ package struct Decision {
     package var subject: DeclaredSource?
     package var message: String
     package var warning: String?
+    /// Whether the statement is skipped, although its subject does not exist.
+    package var leavesSubjectMissing = false
 }
 
 /// Checks a statement that writes against the catalog, and decides what it does. Performs no I/O.
