@@ -176,7 +176,10 @@ extension SQLConnection {
             start.fingerprint = try await log.fingerprint(before: start)
             starts.append(start)
             if try await backend.offsets(of: source.topic, at: .earliest) == ends { continue }
-            let removal = query.isInsert ? "TERMINATE it" : query.sink.removal
+            let removal =
+                query.isInsert
+                ? "TERMINATE it"
+                : "\(query.sink.removal) (which deletes all records of the topic \(query.sink.topic))"
             warnings.append(
                 "\(query.id) skips the records that \(source.name) has now; to read them, \(removal), "
                     + "and create it again after SET 'auto.offset.reset' = 'earliest'")
