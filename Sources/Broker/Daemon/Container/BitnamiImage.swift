@@ -153,11 +153,11 @@ struct BitnamiImage: Sendable {
         let applies = variables["KAFKA_TLS_CLIENT_AUTH"] != nil || setsListeners || !hasStores
         let strictest = ["required", "requested"].first(where: wishes.contains) ?? wishes.first
         let general = applies ? strictest ?? "required" : nil
-        // In Kafka the general value does not apply to SASL_SSL. Here it does, and a variable of
-        // another image keeps that meaning.
+        // In Kafka the general value does not apply to SASL_SSL. Here it does, and a value that
+        // does not come from Bitnami's variables keeps that meaning.
         let origin = given.properties.last { $0.key == "ssl.client.auth" }?.origin
         let ofLogins =
-            origin == "KAFKA_SSL_CLIENT_AUTH" || general == nil ? nil : "none"
+            origin?.hasPrefix("KAFKA_CFG_") == false || general == nil ? nil : "none"
         for listener in listeners {
             let own = Self.clientAuth(of: listener)
             let isSSL = given.securityProtocol(of: listener) == "ssl"

@@ -164,6 +164,15 @@ struct BitnamiContainerTests {
         }
     }
 
+    @Test("does not weaken ssl.client.auth from the command line")
+    func stricterOverride() throws {
+        let values = try ContainerFixture([
+            "KAFKA_LISTENERS=SSL://:1,SASL_SSL://:2", "KAFKA_SSL_KEYSTORE_LOCATION=/store",
+            "KAFKA_TLS_CLIENT_AUTH=required", "KAFKA_SASL_ENABLED_MECHANISMS=SCRAM-SHA-256",
+        ]).load("--override", "ssl.client.auth=required").configuration.layers.values
+        #expect(values.text("ssl.client.auth", of: "SASL_SSL") == "required")
+    }
+
     @Test("opens the volume of an earlier image, which ignored its variables")
     func earlierVolume() throws {
         let fixture = try ContainerFixture(["KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:0"])
