@@ -3,6 +3,9 @@ import Testing
 
 @Suite("Stream jobs in the simulator")
 struct JobSeedTests {
+    @Test("the model does not expect an order of windows that close together, after an earlier tie")
+    func twoTies() throws { #expect(try JobSeed(seed: 8_500_837).run().batches > 0) }
+
     @Test(
         "a generated job equals its model on a store and on a broker, and a seed runs the same way twice"
     )

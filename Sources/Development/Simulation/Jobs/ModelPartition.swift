@@ -1,7 +1,10 @@
 /// One partition number of one stage in a `JobModel`.
 struct ModelPartition {
     /// A value of a state, a window, or a record that a join keeps.
-    private struct Entry {
+    ///
+    /// Entries are sorted before a tie is reversed. In the order of their arrival, a reversed tie of an earlier stage
+    /// could undo that, and hide that the results depend on it.
+    private struct Entry: Comparable {
         let key: String
         var value: Int64
         /// A window's bounds. A record's time is `start`.
@@ -11,6 +14,10 @@ struct ModelPartition {
         var hasMatched = false
         /// When it expires or closes.
         var due = Int64.max
+
+        static func < (left: Entry, right: Entry) -> Bool {
+            (left.key, left.start, left.value) < (right.key, right.start, right.value)
+        }
     }
 
     /// All that a failure undoes. The dictionaries are by the name of the declaration.
@@ -231,7 +238,7 @@ struct ModelPartition {
         guard time >= advanceStreamTime(of: name) - grace else {
             return setAsideAsLate(declaration)
         }
-        var kept = effects.entries[name] ?? []
+        var kept = effects.entries[name, default: []].sorted()
         var own = Entry(
             key: key, value: value, start: time, isLeft: isLeft, due: time + within + grace + 1)
         for (index, other) in tied(Array(kept.enumerated()))
@@ -250,7 +257,7 @@ struct ModelPartition {
         guard let now = effects.streamTimes[declaration.name] else { return }
         let due = effects.entries[declaration.name, default: []].filter { $0.due <= now }
         effects.entries[declaration.name]?.removeAll { $0.due <= now }
-        for entry in tied(due).sorted(by: { $0.due < $1.due }) {
+        for entry in tied(due.sorted()).sorted(by: { $0.due < $1.due }) {
             attempt(entry.key, .number(entry.value)) { model in
                 switch declaration.operation {
                 case .windows:
@@ -277,6 +284,7 @@ struct ModelPartition {
                     due.append((declaration, entry, false))
                 }
             }
+            due.sort { $0.entry < $1.entry }
             guard let next = tied(due).min(by: { $0.entry.due < $1.entry.due }) else { return }
             if next.isTimer {
                 remind(of: next.entry.key, at: next.entry.due, next.declaration)
