@@ -138,8 +138,12 @@ extension StoryRun {
 
     // MARK: The bucket
 
-    /// An eviction that is under way cannot know of an accident.
-    private func finishEviction() throws(Violation) { try scene.pass(milliseconds: 1500) }
+    /// An eviction that is under way cannot know of an accident. It may be waiting for a slow call to the bucket.
+    private func finishEviction() throws(Violation) {
+        let mishaps = exchange(&seed.weather.percent, with: 0)
+        try scene.pass(milliseconds: BucketLink.slowness.upperBound + 1500)
+        seed.weather.percent = mishaps
+    }
 
     /// Without a write, no upload fails before the eviction is due.
     private func loseBucket(isDeleted: Bool) throws(Violation) {
