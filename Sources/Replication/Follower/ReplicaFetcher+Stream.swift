@@ -32,6 +32,7 @@ extension ReplicaFetcher {
                 handleStreamed(response)
             })
         startTurns()
+        lastStreamed = nil
         linkCheck.cancel()
         expectResponse(within: Self.requestMilliseconds)
     }
@@ -42,7 +43,8 @@ extension ReplicaFetcher {
         linkCheck.set(noLaterThan: deadline) { [self, count = responseCount] in
             guard session.isStreaming else { return }
             if responseCount == count { return peers.close() }
-            expectResponse(within: Self.requestMilliseconds)
+            let silence = now.milliseconds(since: lastStreamed ?? now)
+            expectResponse(within: max(Self.requestMilliseconds - silence, 1))
         }
     }
 
@@ -64,6 +66,7 @@ extension ReplicaFetcher {
     private func handleStreamed(_ response: FetchResponse) {
         guard let number = session.streamed(response) else { return }
         responseCount += 1
+        lastStreamed = now
         // Records also arrive while no request gets through.
         if exchange(&lastApplied, with: number) != number { reach.noteResponse() }
         guard accepts(response, inOpenSession: true) else { return retryLink() }

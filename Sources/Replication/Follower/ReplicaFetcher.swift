@@ -108,6 +108,8 @@ final class ReplicaFetcher {
     /// When records that need no flush last arrived.
     private var lastUnflushed: MonotonicTime?
     var responseCount = 0
+    /// When the stream last brought a response.
+    var lastStreamed: MonotonicTime?
     /// The number of the last request that a stream's leader is known to have.
     var lastApplied = 0
     private var linkBackoff = Backoff(delays)
