@@ -72,6 +72,7 @@ final class BrokerParts {
     let partitions: PartitionSet
     let coordinators: Coordinators
     let publication: Publication
+    private let controller: HeldController
     private var replay = MetadataReplay(from: MetadataImage(clusterID: NodeParts.clusterID))
 
     init(background: any BackgroundWork = BackgroundThreads(), clock: MovableClock = MovableClock())
@@ -83,10 +84,9 @@ final class BrokerParts {
             files: FaultyFileSystem(disk), background: background)
         let (configuration, world) = (node.configuration, node.world)
         peers = node.security.brokers(over: node.network)
+        controller = HeldController(loop: node.network.loops[0], image: try Self.brokers())
         partitions = PartitionSet(
-            configuration, epoch: .none, storage: node.storage,
-            cluster: HeldController(loop: node.network.loops[0], image: try Self.brokers()),
-            network: peers)
+            configuration, epoch: .none, storage: node.storage, cluster: controller, network: peers)
         let view = partitions.view
         coordinators = Coordinators(
             configuration, view: view, network: peers, world: world, controller: NoController(),
@@ -100,6 +100,8 @@ final class BrokerParts {
     deinit {
         partitions.stop()
         coordinators.stop()
+        // On the loop, so that it follows the last proposal.
+        controller.loop.execute { [controller] in controller.dropRequests() }
     }
 
     private static let registrations = [1, 2].map { (id: Int32) in

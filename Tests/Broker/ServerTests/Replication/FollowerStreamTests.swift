@@ -30,6 +30,9 @@ import Testing
         client = try fixture.connect()
     }
 
+    /// As a broker that stops. A session and its partitions refer to each other until it ends.
+    deinit { handler.longPolls.end() }
+
     private func request(_ named: [String: Int64]) -> FetchRequest {
         var request = FetchRequest()
         (request.replicaId, request.sessionId, request.sessionEpoch) = (2, session, epoch)

@@ -249,7 +249,17 @@ struct HeavyRequestTests {
 
     @Test("an append costs nothing for the unknown partitions of those who wait for it")
     func unknownPartitions() throws {
-        let fixture = try BrokerFixture()
+        weak var threads: BackgroundThreads?
+        do {
+            let background = BackgroundThreads()
+            threads = background
+            try appendBesideWideFetches(BrokerFixture(background: background))
+        }
+        // A stop does not wait for the fetches that are being read, and they hold the broker.
+        try eventually { threads == nil }
+    }
+
+    private func appendBesideWideFetches(_ fixture: BrokerFixture) throws {
         let client = try fixture.connect()
         try client.createTopic("t")
         let consumers = try (0..<10).map { _ in try fixture.connect() }
