@@ -138,6 +138,25 @@ struct QuorumMachineTests {
         #expect(answers[2]?.error == .notLeaderOrFollower)
     }
 
+    @Test("repeats its vote only while the candidate's log is up to date")
+    func repeatedVote() {
+        var node = Fixture()
+        for (logEnd, isGranted) in [(10, true), (8, false), (10, true)] as [(Int64, Bool)] {
+            node.ask(1, Fixture.vote(2, epoch: 4, logEnd: logEnd))
+            #expect(node.settle()[1]?.isGranted == isGranted)
+        }
+    }
+
+    @Test("after a restart as a candidate, leads only in a new epoch")
+    func restartedCandidate() {
+        var node = Fixture(election: ElectionState(epoch: LeaderEpoch(4), vote: Fixture.replica(1)))
+        #expect(node.machine.role.name == "unattached")
+        node.ask(1, Fixture.vote(2, epoch: 4))
+        #expect(node.settle()[1]?.isGranted == false)
+        node.lead()
+        #expect(node.machine.role.name == "leader" && node.machine.epoch == LeaderEpoch(5))
+    }
+
     @Test("lets a leader hold its Fetch for less than its own timeouts")
     func shortTimeout() {
         var settings = QuorumSettings(replica: Fixture.replica(1), isController: true)

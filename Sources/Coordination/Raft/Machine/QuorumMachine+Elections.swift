@@ -184,7 +184,8 @@ extension QuorumMachine {
     private func mayVote(for candidate: QuorumReplica, isUpToDate: Bool) -> Bool {
         switch role {
         case .unattached, .prospective:
-            if let vote { return vote == candidate }
+            // A candidate that asks again may have lost the end of its log in a power cut.
+            if let vote { return vote == candidate && isUpToDate }
             return knownLeader == nil && isUpToDate
         default: return false
         }

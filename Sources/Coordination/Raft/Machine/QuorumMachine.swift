@@ -71,6 +71,7 @@ package struct QuorumMachine: Sendable {
         restoreRole(from: state, at: now)
     }
 
+    /// A candidate does not go on in its epoch. It may have lost unsynced records that it got its votes for.
     private mutating func restoreRole(from state: ElectionState, at now: MonotonicTime) {
         let deadline = drawSearchDeadline(at: now)
         role = .unattached(.init(electionDeadline: deadline))
@@ -81,8 +82,6 @@ package struct QuorumMachine: Sendable {
             role = .resigned(.init(successors: otherVoters.map(\.replica), deadline: deadline))
         } else if let leader = state.leader {
             role = self.role(following: QuorumPeer(id: leader), orStandingAt: deadline, at: now)
-        } else if vote == settings.replica, canStand {
-            role = .candidate(.init(ballot: Ballot(of: settings.replica.id), deadline: deadline))
         }
     }
 
