@@ -102,15 +102,20 @@ final class ShardLease<Shard: CoordinatorShard & ~Copyable>: Sendable {
 
     /// Takes a step that nobody waits for.
     func perform(_ body: @escaping @Sendable (inout Shard, ShardTime) -> [Shard.Effect]) {
-        steps.run { [self] in if scope.isOpen { driver.hotValue.perform(body) } }
+        whileOpen { $0.driver.hotValue.perform(body) }
     }
 
     func run(_ job: @escaping @Sendable (ShardDriver<Shard>) -> Void) {
-        steps.run { [self] in if scope.isOpen { job(driver.hotValue) } }
+        whileOpen { job($0.driver.hotValue) }
     }
 
     /// Each order gets a job of its own, because thousands may be due at once.
     func handle(_ order: Shard.Order) {
-        steps.run { [self] in if scope.isOpen { handleOrder(order, self) } }
+        whileOpen { $0.handleOrder(order, $0) }
+    }
+
+    /// A late job is not even queued: after the broker's stop it would wait for good, and keep the queue in memory.
+    @inline(__always) private func whileOpen(_ job: @escaping @Sendable (ShardLease) -> Void) {
+        if scope.isOpen { steps.run { [self] in if scope.isOpen { job(self) } } }
     }
 }

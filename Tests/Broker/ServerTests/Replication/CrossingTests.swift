@@ -137,6 +137,32 @@ final class CrossingTests {
         }
     }
 
+    @Test("flushes that end after the broker has stopped do not keep a coordinator in memory")
+    func lateFlushes() throws {
+        weak var queue: StepQueue?
+        do {
+            let world = World.posix(log: CollectedLog())
+            let group = try EventLoopGroup(count: 1, world: world)
+            let steps = StepQueue(home: group.loops[0], among: group.loops, world: world)
+            let loader = ShardLoader(world: world, clocks: KnownClocks(), pieceBytes: 1000) {
+                TransactionShard(settings: TransactionSettings(), cluster: $0)
+            }
+            let driver = ShardDriver(
+                of: partition, in: partition.generation, loader, steps: steps,
+                topic: try BrokerConfiguration().transactionsTopic, cluster: lone.image
+            ) { _, _ in }
+            let lease = ShardLease(
+                LoopBound(driver, on: steps), on: steps, in: Scope(on: steps), epoch: .zero
+            ) { _, _ in }
+            steps.run { lease.scope.end() }
+            try eventually { !lease.scope.isOpen }
+            group.shutdown(drainMilliseconds: 0)
+            for _ in 0..<2 { lease.run { _ in } }
+            queue = steps
+        }
+        #expect(queue == nil)
+    }
+
     @Test("a coordinator that is elected while its log is cut loads what is left")
     func loadAfterCut() throws {
         try append()
