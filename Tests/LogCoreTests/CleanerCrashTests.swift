@@ -146,6 +146,46 @@ import Testing
         }
     }
 
+    /// The cleaner offset passes them in the first round, or when it is reset to the log start offset.
+    @Test(
+        "deleted records that count as clean stay deleted after a crash", arguments: [false, true])
+    func deletedRecords(isReset: Bool) throws {
+        let scene = try Scene.compacted()
+        let (directory, log) = try scene.create()
+        if isReset {
+            try log.rollByFilling(at: scene.now)
+            try log.clean(at: scene.now)
+        }
+        try log.put(("a", "1"), at: scene.now)
+        try log.put(("a", nil), at: scene.now)
+        let start = try log.put(("b", "1"), at: scene.now)
+        try log.rollByFilling(at: scene.now)
+        try log.flush()
+        try log.advanceLogStart(to: start)
+        if isReset {
+            _ = try log.cleaningRange(now: ClusterTime(soleClock: scene.now))
+        } else {
+            try log.clean(at: scene.now)
+        }
+        let cleaned = try #require(log.cleanedUpTo)
+        #expect(cleaned >= start)
+        log.shut()
+
+        let copy = scene.directory.path + "/copy"
+        try TemporaryDirectory.copy(scene.path, to: copy)
+        let again = try scene.open(copy: copy)
+        let reopened = try #require(again.log(scene.partition))
+        #expect(try reopened.logStartOffset == start)
+        for _ in 0..<2 {
+            try reopened.rollByFilling(at: scene.now)
+            try reopened.clean(at: scene.now)
+            scene.clock.advance(by: 10_000)
+        }
+        #expect(try Self.newest(reopened)["a"] == nil)
+        try again.close()
+        withExtendedLifetime(directory) {}
+    }
+
     /// Also where the high watermark's checkpoint is older than the round.
     @Test("a transaction whose marker was cleaned away is over after a crash, too")
     func spentMarker() throws {

@@ -42,7 +42,7 @@ struct ScheduleTests {
 
     @Test(
         "random lives of a log keep what they were promised",
-        arguments: 1...40 as ClosedRange<UInt64>)
+        arguments: Array(1...40 as ClosedRange<UInt64>) + [8_509_857])
     func seeds(seed: UInt64) throws {
         var run = LogSeed(seed: seed)
         try run.run()

@@ -15,6 +15,7 @@ internal import ApusRecordFormat
 ///
 /// The log is synced before the round, and its checkpoints are raised to the end of the range. So no record
 /// is removed for one that a power cut could lose, and no start replays from before a removed marker.
+/// The log start offset is made durable too, because the map leaves out the records below it.
 ///
 /// Each group goes through these steps. `S` is a sync of the directory. After a crash, `PartitionFiles`
 /// finishes or undoes them.

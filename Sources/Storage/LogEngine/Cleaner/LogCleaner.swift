@@ -86,6 +86,7 @@ package struct LogCleaner {
     /// from it.
     private func makeDurable(_ range: CleaningRange, end: Offset) throws(LogError) {
         try log.flush(below: end)
+        try log.makeStartDurable()
         try log.checkpoints.recoveryPoint.raise(log.topicPartition, to: range.end, context) {
             log.checkpointValues()?.recoveryPoint
         }

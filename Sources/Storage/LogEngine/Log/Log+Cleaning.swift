@@ -44,6 +44,7 @@ extension Log {
                     "log \(topicPartition) does not contain its cleaner offset "
                         + "\(checkpoint ?? .none): the whole log counts as dirty")
             }
+            try makeStartDurable()
             // Recovery accepts gaps below the cleaner offset. So it must not exceed the recovery point,
             // above which a gap may come from a crash.
             try checkpoints.cleaner.set(topicPartition, context) {
@@ -51,5 +52,18 @@ extension Log {
             }
         }
         return range
+    }
+
+    /// Call this before the records below the log start offset count as clean. The cleaner does not map
+    /// their keys. If a crash brought them back, a value among them would outlive its tombstone.
+    func makeStartDurable() throws(LogError) {
+        let start = try logStartOffset
+        guard start > checkpoints.logStart[topicPartition] ?? .zero else { return }
+        // A log that starts with its first segment needs no entry, once a running deletion has ended.
+        try restructure { () throws(LogError) in
+            try checkpoints.logStart.raise(topicPartition, to: start, context) {
+                checkpointValues()?.start
+            }
+        }
     }
 }
