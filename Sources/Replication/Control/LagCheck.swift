@@ -3,17 +3,19 @@ package import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSettings
 internal import ApusWireProtocol
+internal import Synchronization
 
 /// Keeps followers from holding up the partitions that this broker leads.
 ///
 /// - One that lags for `replica.lag.time.max.ms` leaves the in-sync set.
 /// - One that sends no Fetch at all is *silent*, much sooner (`FollowerHistory`). If a commit waits for it, it leaves the
 ///   in-sync set, provided that acks=all can do without it. It stays while this broker is stalled and gives up its
-///   partitions, because removing it could leave too few replicas to replace this broker.
+///   partitions, because removing it could leave too few replicas to replace this broker. It also stays for the
+///   few ticks that this broker needs to find out whether it is stalled.
 /// - Commits also wait for one that is about to join. That ends when its log has not grown for `silenceSeconds`, whatever
 ///   else it fetches. This goes by the clock, because it costs the follower no place.
 /// - If several are silent, the fault is more likely this broker's. It asks the controller to let another replica
-///   lead (`Handovers`).
+///   lead (`Handovers`). If several are on probation and still in sync, the health check is told of their links.
 ///
 /// A producer with few requests in flight reaches its next partition only when the previous one responds. So after a removal
 /// or an offer, the partitions are judged many times a second.
@@ -42,6 +44,9 @@ package final class LagCheck: Sendable {
         var history: FollowerHistory
         var handovers = Handovers()
         var requestsInFlight = 0
+        /// Ticks in a row at which a thread or a disk of this broker had waited for `ownWaitSeconds`.
+        var ownWaitTicks = 0
+        var reportTicksLeft = 0
         /// Since the last tick, the partitions that silent followers were asked to leave, and whether any was offered.
         var shrinking: Set<TopicPartition> = []
         var hasOffered = false
@@ -55,6 +60,12 @@ package final class LagCheck: Sendable {
     private static let tickMilliseconds: Int64 = 1000
     /// Between two checks after a removal or an offer. Each 100 partitions add a millisecond.
     private static let hurryMilliseconds: Int64 = 20
+    /// A wait of this broker that is so long may be why a follower is silent.
+    private static let ownWaitSeconds: Int32 = 2
+    /// The `ownWaitTicks` during which the wait may yet turn out to be a stall.
+    private static let undecidedTicks = 1...4
+    /// Unsteady links are reported for so much longer, because after a handover the successor has yet to notice them.
+    private static let reportTicks = 10
     /// Partitions in one request.
     private static let limit = 2000
 
@@ -111,7 +122,7 @@ package final class LagCheck: Sendable {
         var shrinking: [TopicPartition] = []
         let liveness = partitions.view.liveness
         let accepted = liveness.acceptedSets.withLock { $0 }
-        let isGivingWay = liveness.isOnlyStalled
+        let mayGiveWay = liveness.isOnlyStalled || Self.undecidedTicks.contains(state.ownWaitTicks)
         for var led in state.led where led.followers.contains(where: silent.contains) {
             if state.shrinking.contains(led.partition.id) { continue }
             // With a disk that hangs, the view does not show this broker's own last proposal.
@@ -121,7 +132,7 @@ package final class LagCheck: Sendable {
                 led.partition.id, situation, silent: silent, fading: state.history.fading,
                 canOffer: state.requestsInFlight == 0)
             if !verdict.witnesses.isEmpty { offers.append((led, verdict.witnesses)) }
-            if verdict.removesSilent, !isGivingWay, led.partition.remove(silent) {
+            if verdict.removesSilent, !mayGiveWay, led.partition.remove(silent) {
                 shrinking.append(led.partition.id)
             }
         }
@@ -163,10 +174,24 @@ package final class LagCheck: Sendable {
         findFollowers()
         state.handovers.tick()
         state.history.tick(liveness.tick(expecting: state.followers), inSync: state.inSync)
+        let isWaiting = liveness.waitSeconds.load(ordering: .relaxed) >= Self.ownWaitSeconds
+        state.ownWaitTicks = isWaiting ? state.ownWaitTicks + 1 : 0
+        reportUnsteadyLinks()
         for id in liveness.putOnProbation(state.history.onProbation).sorted() {
             partitions.context.warn(
                 "broker \(id) fetches on and off: until it is steady, it joins only the in-sync replicas that need it"
             )
+        }
+    }
+
+    private func reportUnsteadyLinks() {
+        let unsteady = state.history.onProbation.intersection(state.inSync)
+        if unsteady.count > 1 {
+            state.reportTicksLeft = Self.reportTicks
+            partitions.view.liveness.reportUnsteadyLinks(to: unsteady)
+        } else if state.reportTicksLeft > 0 {
+            state.reportTicksLeft -= 1
+            if state.reportTicksLeft == 0 { partitions.view.liveness.reportUnsteadyLinks(to: []) }
         }
     }
 

@@ -39,6 +39,7 @@ package final class Liveness: Sendable {
     /// How long it has lately had to wait for its slowest part, on average.
     package let meanWaitMilliseconds = Atomic<Int64>(0)
     let acceptedSets = Guarded(AcceptedInSyncSets())
+    private let unsteadyLinks = Guarded(Set<BrokerID>())
 
     package init() {}
 
@@ -71,9 +72,10 @@ package final class Liveness: Sendable {
     package func report(_ troubles: [BrokerTrouble]) { state.withLock { $0.troubles = troubles } }
 
     package var troubles: [BrokerTrouble] {
-        state.withLock { state in
+        let unsteady = unsteadyLinks.withLock { $0 }
+        return state.withLock { state in
             state.troubles + (isSelfFenced ? [BrokerTrouble(.selfFenced, "")] : [])
-                + state.unreachable.sorted().map {
+                + state.unreachable.union(unsteady).sorted().map {
                     BrokerTrouble(.unreachableBroker, "", Int64($0.rawValue))
                 }
         }
@@ -115,6 +117,11 @@ package final class Liveness: Sendable {
     /// Replaces the followers that are on probation (`FollowerHistory`), and returns the new ones.
     func putOnProbation(_ followers: Set<BrokerID>) -> Set<BrokerID> {
         state.withLock { followers.subtracting(exchange(&$0.onProbation, with: followers)) }
+    }
+
+    /// Replaces the followers that the health check is told are unreachable, although their links are up now and then.
+    func reportUnsteadyLinks(to followers: Set<BrokerID>) {
+        unsteadyLinks.withLock { $0 = followers }
     }
 
     /// Whether a follower may join in-sync sets that can do without it. One that is on probation would hold up
