@@ -32,6 +32,24 @@ struct BreakageTests {
         try #require(try BreakageCase.all(containing: [name]).first).run()
     }
 
+    @Test("a leader with a stalled loop keeps the follower that it needs to be replaced")
+    func followerOnStalledLoop() throws {
+        let target = BreakageTarget(layout: .dedicated, role: .leader)
+        let cases = try BreakageCase.all(for: target, of: [ProcessBreakage.self])
+        let stall = try #require(cases.first { $0.breakage.name == "stall, loop 1" })
+        try stall.run(trace: { line in
+            #expect(line.firstRange(of: "followers do not fetch") == nil)
+        })
+    }
+
+    @Test("the health check names a leader whose links all go on and off")
+    func unsteadyLeader() throws {
+        let name = "intermittent, 3 s on and 1 s off, link, packets from all nodes"
+        let target = BreakageTarget(layout: .dedicated, role: .leader)
+        let cases = try BreakageCase.all(for: target, of: [Intermittent.self])
+        try #require(cases.first { $0.breakage.name == name }).run()
+    }
+
     @Test(
         "writes do not keep waiting for a former leader",
         arguments: [

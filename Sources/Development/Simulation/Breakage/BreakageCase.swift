@@ -61,9 +61,11 @@ package struct BreakageCase: Sendable, CustomStringConvertible {
         trace: (@Sendable (String) -> Void)?
     ) throws(Violation) -> BreakageOutcome {
         let trial = try BreakageTrial(target, terms: breakage.terms, trace: trace)
+        let loops = trial.clients.loops(on: trial.victim)
         try breakage.inflict(in: trial)
         let judgement = BreakageJudgement(trial)
-        let outcome = try judgement.endure()
+        var outcome = try judgement.endure()
+        outcome.loops = loops
         try breakage.conclude(in: trial)
         if !trial.terms.destroysRecords { try judgement.checkRecovery() }
         return outcome
@@ -76,6 +78,12 @@ package struct BreakageCase: Sendable, CustomStringConvertible {
         let unhealed: BreakageOutcome
         do throws(Violation) {
             let trial = try BreakageTrial(target, terms: breakage.terms, heals: false, trace: trace)
+            // A producer on a stalled loop waits for its own timeout, so both runs must have the same ones there.
+            if target.role == .leader,
+                case .loop(_, isOfQuorum: false)? = breakage as? ProcessBreakage
+            {
+                try trial.clients.move(to: outcome.loops, on: trial.victim)
+            }
             try breakage.inflict(in: trial)
             unhealed = try outcome.repeated(in: trial)
         } catch {

@@ -57,6 +57,21 @@ final class BreakageClients: @unchecked Sendable {
         try drain()
     }
 
+    /// For each producer, the node's event loop that serves it.
+    func loops(on node: SimulatedNode) -> [Int?] { producers.map { $0.loop(on: node) } }
+
+    /// Has each producer connect again until the given loop of the leader serves it.
+    func move(to loops: [Int?], on leader: SimulatedNode) throws(Violation) {
+        for (producer, loop) in zip(producers, loops) {
+            for _ in 0..<4 * leader.loopCount where producer.loop(on: leader) != loop {
+                producer.disconnect(from: leader)
+                producer.write()
+                try drain()
+            }
+        }
+        try require(self.loops(on: leader) == loops, "the producers do not reach their loops")
+    }
+
     /// Has the consumer read the committed records below `end`, each time from the start.
     func keepReading(to end: Int64) {
         consumer.read(to: end)

@@ -14,6 +14,8 @@ struct BreakageOutcome {
     /// Milliseconds from the breakage until the repair, and until the producers stopped.
     var repair: Int64 = 0
     var end: Int64 = 0
+    /// The victim's event loops that served the producers before the breakage.
+    var loops: [Int?] = []
 
     static let harmless = BreakageOutcome()
 

@@ -100,6 +100,18 @@ final class DefaultClient: @unchecked Sendable {
     /// Does nothing unless it is idle.
     func read(to end: Int64) { begin(.reading(0..<end)) }
 
+    /// The node's event loop that serves this client; nil without a connection.
+    func loop(on node: SimulatedNode) -> Int? {
+        guard let link = peers.first(where: { $0.node === node })?.link else { return nil }
+        return scene.fabric.links.first { link.uses($0.client) }
+            .flatMap { node.index(of: $0.server.home) }
+    }
+
+    /// Only while it is idle.
+    func disconnect(from node: SimulatedNode) {
+        peers.first { $0.node === node }?.link.take()?.stop()
+    }
+
     private func begin(_ work: Work) {
         if current != nil { return }
         current = (work, scene.agenda.now)

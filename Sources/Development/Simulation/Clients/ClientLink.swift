@@ -77,6 +77,11 @@ final class ClientLink: ConnectionHandler, @unchecked Sendable {
         return false
     }
 
+    func uses(_ connection: SimulatedConnection) -> Bool {
+        if case .open(let own) = phase { return own === connection }
+        return false
+    }
+
     /// Both ends of the connection exist and can reach each other.
     var isWhole: Bool {
         if case .open(let connection) = phase { return connection.isWhole }

@@ -392,6 +392,8 @@ final class SimulatedNode: @unchecked Sendable {
         trace?(.info, "has a stalled event loop \(index)")
     }
 
+    func index(of loop: SimulatedLoop) -> Int? { run?.network.allLoops.firstIndex { $0 === loop } }
+
     /// The threads of one lane of its process stand still until `repair`.
     func stall(lane: BackgroundLane) {
         isStalled = true
