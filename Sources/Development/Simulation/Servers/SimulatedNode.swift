@@ -94,7 +94,7 @@ final class SimulatedNode: @unchecked Sendable {
     /// Gives each process that starts from now on its bucket.
     var makeObjectStore: ((Lifetime, _ trace: (any LogSink)?) -> any ObjectStore)?
 
-    var broker: Broker? {
+    private var broker: Broker? {
         if case .up(_, let process) = state { process as? Broker } else { nil }
     }
 

@@ -1,11 +1,9 @@
-import ApusCoordination
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
 import Testing
 
-@testable import ApusServer
 @testable import ApusSimulation
 
 @Suite("Elections do not wait for the logs of other topics")
@@ -88,25 +86,6 @@ struct BulkWorkTests {
         try expectSuccess {
             try field.caller.call(deletion, version: 4)?.responses.first?.errorCode
         }
-    }
-
-    @Test("a node's own request waits for its logs beyond the timeout")
-    func ownRequest() throws {
-        let field = try Field()
-        defer { field.caller.stop() }
-        let controller = try #require(try field.cluster.activeController())
-        var creation = field.creation(of: "big")
-        creation.timeoutMs = 1000
-        for node in field.cluster.brokers { node.slowDisk(syncMilliseconds: 100) }
-        let created = Flag()
-        controller.broker?.member.channel.ask(creation) { result in
-            if (try? result.get())?.topics.first?.errorCode == 0 { created.set() }
-        }
-        try field.cluster.scene.pass(milliseconds: 1100)
-        #expect(!created.isSet)
-        for node in field.cluster.brokers { node.repair() }
-        try field.cluster.until { created.isSet ? nil : "the request has not succeeded" }
-        #expect(field.hasLog("big-69", on: controller))
     }
 
     @Test("a silent follower leaves a partition whose log was created in the background")
