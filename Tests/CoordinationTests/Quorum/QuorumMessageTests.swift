@@ -230,7 +230,7 @@ struct QuorumMessageTests {
     func log() throws {
         var leader = RecordedNode(
             id: 2, logEnd: 0,
-            election: ElectionState(epoch: LeaderEpoch(7), vote: RecordedNode.replica(2)))
+            election: ElectionState(epoch: LeaderEpoch(6)))
         leader.winElection()
         /// The end of the log when the request came, and up to where voter 1 had it.
         let moments: [(time: Int, end: Int64, fetched: Int64?)] = [
@@ -257,6 +257,7 @@ private struct RecordedNode {
     private var machine: QuorumMachine
     private var sent: [QuorumRequestID] = []
     private var lastTicket: UInt64 = 0
+    private var now = MonotonicTime(nanoseconds: 0)
 
     static func replica(_ id: Int32) -> QuorumReplica {
         QuorumReplica(id: BrokerID(id), directoryID: UUID128(high: 0, low: UInt64(99 + id)))
@@ -289,7 +290,7 @@ private struct RecordedNode {
         while !events.isEmpty {
             var effects: [QuorumEffect] = []
             machine.step(
-                events.removeFirst(), at: MonotonicTime(nanoseconds: 0), into: &effects)
+                events.removeFirst(), at: now, into: &effects)
             for effect in effects {
                 switch effect {
                 case .persist: events.append(.electionPersisted)
@@ -308,8 +309,11 @@ private struct RecordedNode {
         return step(.request(QuorumTicket(lastTicket), request)).last
     }
 
+    /// Grants the pre-votes, and then the votes of the next epoch.
     mutating func winElection() {
-        for id in sent {
+        now = now.adding(milliseconds: 100)
+        _ = step(.timePassed)
+        while let id = sent.popLast() {
             _ = step(
                 .answered(
                     id,
