@@ -47,7 +47,8 @@ import Testing
         let sum = "TABLE t AS SELECT k, SUM(n) FROM o GROUP BY k"
         let drop = "DROP TABLE T DELETE TOPIC"
         let endings: KeyValuePairs = [
-            "CREATE \(sum)": "\(drop), and create it again after \(earliest.dropLast())",
+            "CREATE \(sum)":
+                "\(drop) (which deletes all records of the topic T), and create it again after \(earliest.dropLast())",
             "\(earliest) CREATE \(sum)": drop,
             "\(earliest) CREATE OR REPLACE \(sum) HAVING k > ''": drop,
             "CREATE TABLE t AS SELECT * FROM c": drop,
