@@ -14,7 +14,8 @@ struct ClosingTests {
     func deletionMeanwhile() throws {
         let scene = try Scene()
         let count: Int32 = 60
-        let directory = try scene.open()
+        // The scene's file system hides the limit on descriptors, which may be as low as 256.
+        let directory = try LogDirectory.open(scene.path, world: scene.world, openFiles: 64)
         for number in 0..<count {
             let log = try directory.createLog(
                 Self.partition(number), topicID: TopicID(high: 1, low: 2),
