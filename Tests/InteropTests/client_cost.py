@@ -2,9 +2,10 @@
 """Compares `apus perf` with librdkafka's `rdkafka_performance`, against one broker on this machine.
 
 Both write with acks=all, idempotence, a linger of 5 ms and no compression. Both read from the start
-without a group, and verify checksums. Rates and processor times are those of the whole process, so they
-include its start; they need a quiet machine. With --counts, valgrind counts instructions and allocations
-instead, as the difference between two runs of different lengths. Those hardly depend on the load.
+without a group, and verify checksums. Rates and processor times are those of the whole process, and need a
+quiet machine. A rate leaves out the time of a run with one record, because librdkafka idles for up to a
+second when it starts. With --counts, valgrind counts instructions and allocations instead, as the
+difference between two runs of different lengths. Those hardly depend on the load.
 """
 
 import argparse
@@ -96,7 +97,13 @@ def measure(
                 for short, long in zip(run("short", few), run("long", many), strict=True)
             ]
         records = options.megabytes * 1_000_000 // size
-        return [(records / clock, 1e6 * used / records) for clock, used in run("load", records)]
+        figures = []
+        for *starts, (clock, used) in zip(run("first", 1), run("second", 1), run("load", records), strict=True):
+            working = clock - min(seconds for seconds, _ in starts)
+            if working <= 0:
+                raise SystemExit("the load took no longer than one record; raise --megabytes")
+            figures.append((records / working, 1e6 * used / records))
+        return figures
 
 
 def service(options: argparse.Namespace) -> float:
