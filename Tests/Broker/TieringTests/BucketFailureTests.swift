@@ -37,8 +37,9 @@ import Testing
             let outOfRange = ErrorCode.offsetOutOfRange.rawValue
             #expect(try await cluster.fetch([("t", 0, 2)])[0].errorCode == outOfRange)
             #expect(try cluster.log(of: "t").logStartOffset == Offset(20))
-            let metrics = try cluster.backlog()
-            #expect(metrics.problem != nil)
+            try await cluster.retry(until: "the problem is known") {
+                try cluster.backlog().problem != nil
+            }
             try await cluster.retry(until: "the lag is known") {
                 try cluster.backlog().partitions.first?.bytes ?? 0 >= 20 * 60
             }

@@ -13,7 +13,7 @@ from clients.member import NEW_PROTOCOL
 from confluent_kafka import ConsumerGroupState
 from confluent_kafka.admin import NewTopic
 from crowd import PARTITIONS, crowd
-from harness import Context, case
+from harness import Context, case, require
 
 #: The broker's own; short, so that groups of one start soon, and the new protocol's times like
 #: those of `clients/member.py`.
@@ -113,10 +113,8 @@ def migration(context: Context):
             group.take(1).leave()
         group.add(1)
         group.finish()
-        log = broker.log_text()
         for step in ("becomes a consumer group", "becomes a classic group"):
-            if step not in log:
-                raise AssertionError(f"the broker does not say that the group {step}")
+            require(f"the log says {step!r}", True, lambda s=step: s in broker.log_text())
 
 
 @case("groups: consumers that subscribe and unsubscribe in quick succession go on reading", 240)

@@ -66,7 +66,8 @@ def logins(context: Context):
         security.require_refused(
             "kcat", lambda: security.by_kcat(address, MECHANISM, None, "x", unsigned)
         )
-        assert 'algorithm is "none"' in broker.log_text(), broker.tail()
+        line = 'algorithm is "none"'
+        require(f"the log says {line!r}", True, lambda: line in broker.log_text() or broker.tail())
         assert signature not in broker.log_text() and signed not in broker.log_text()
 
 

@@ -72,10 +72,11 @@ struct ClusterTests {
         #expect(try client.call(deletion, version: 5).responses.map(\.errorCode) == [0])
         for number in 0..<10 { try client.createTopic("new-\(number)") }
         try cluster.start([3])
-        #expect(
+        try eventually {
             cluster.log.all.contains {
                 $0.hasPrefix("info the metadata log begins with the leader's snapshot")
-            })
+            }
+        }
         for restarts in 0..<2 {
             let back = try cluster.connect(to: 3)
             try eventually { try leaders(of: "new-9", back).count == 1 }

@@ -1,3 +1,4 @@
+import ApusNetworking
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
@@ -120,7 +121,11 @@ extension Array where Element == UInt8 {
 
 extension BrokerFixture {
     /// One scrape over a connection of its own.
-    func scrape() throws -> PrometheusText { try HTTPClient(self).scrape() }
+    func scrape() throws -> PrometheusText {
+        // A loop counts a response's time and errors after it has sent the response.
+        for loop in broker.network.loops { loop.settle() }
+        return try HTTPClient(self).scrape()
+    }
 }
 
 extension TestClient {

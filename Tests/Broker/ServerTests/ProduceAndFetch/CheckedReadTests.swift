@@ -87,10 +87,11 @@ struct CheckedReadTests {
             at: filled.position(ofBatch: 7, byte: byte), of: "t", on: filled.leader)
         #expect(try filled.cluster.connect(to: filled.leader).consume(12) == Self.expected)
         #expect(try filled.isWhole)
-        #expect(
+        try eventually {
             filled.cluster.log.all.contains {
                 $0.contains("from broker") && $0.contains("was damaged")
-            })
+            }
+        }
     }
 
     @Test("records that have left the page cache are checked, however recently they were written")

@@ -84,10 +84,11 @@ struct BrokerSettingsTests {
         let client = try fixture.connect()
         #expect(try alter(client, [(name, "5")]).code == .noError)
         #expect(try described(name, client)?.value == "5")
-        #expect(
+        try eventually {
             fixture.log.all.contains {
                 $0.hasPrefix("warn") && $0.contains(name) && $0.contains("no effect")
-            })
+            }
+        }
     }
 
     @Test(

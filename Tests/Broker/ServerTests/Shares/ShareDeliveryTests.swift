@@ -232,7 +232,9 @@ import Testing
         try eventually { try queue.storedStart() == 5 }
         #expect(try queue.admin.values("dlq.t", from: 0).count == 3)
         let labels = ["sharegroup": "g", "reason": "deleted"]
-        #expect(try queue.fixture.scrape()["kafka_server_share_dropped_records_total", labels] == 1)
+        let dropped = "kafka_server_share_dropped_records_total"
+        try eventually { try queue.fixture.scrape()[dropped, labels] != 0 }
+        #expect(try queue.fixture.scrape()[dropped, labels] == 1)
     }
 
     @Test("pending letters are written after a restart, although nobody fetches")
