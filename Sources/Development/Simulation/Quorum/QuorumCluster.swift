@@ -29,6 +29,8 @@ final class QuorumCluster: Scene, @unchecked Sendable {
     var batchesInAnswer = 8
     /// Nodes that stop by themselves are started again.
     var restartsStoppedNodes = false
+    /// Does not start until `endFaults`, even if an earlier fault has scheduled its start.
+    var keptDown: BrokerID?
     /// Controllers without a vote ask for one.
     var joinsByItself = false
     /// Ports of nodes that do not have the usual one, from their next start on.
@@ -167,6 +169,7 @@ extension QuorumCluster {
     func startAll() { for id in ids { start(id) } }
 
     func start(_ id: BrokerID) {
+        if keptDown == id { return }
         if nodes[id]?.disk.canStart == false {
             trace?("\(id) cannot start: the beginning of its log is damaged")
             // Where the others are too few, its operator has a copy.

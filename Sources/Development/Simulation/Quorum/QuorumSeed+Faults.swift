@@ -118,6 +118,7 @@ extension QuorumSeed {
         if random.chance(2) {
             scene.trace?("all is well but for \(id), which is down")
             scene.crash(id, losingPower: true)
+            scene.keptDown = id
         } else {
             scene.trace?("all is well but for \(id), which is cut off")
             scene.network.cuts = Set(linksOf(id))
@@ -171,6 +172,7 @@ extension QuorumCluster {
         network.heal()
         slowestSync = 2
         crashesAtMilestones = 0
+        keptDown = nil
         for id in ids {
             nodes[id]?.disk.isFull = false
             goOn(id)
