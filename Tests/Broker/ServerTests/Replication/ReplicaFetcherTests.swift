@@ -37,7 +37,7 @@ private final class Requests: Sendable {
     }
 }
 
-@Suite("A follower whose leader epoch ends while it is busy")
+@Suite("A follower whose leader changes or goes silent")
 final class ReplicaFetcherTests {
     private let lone: LonePartition
     private let clock = MovableClock(isFrozen: true)
@@ -102,6 +102,34 @@ final class ReplicaFetcherTests {
         response.responses[0].partitions[0].errorCode = code.rawValue
         call.answer(response)
         return try #require(request.topics.first?.partitions.first)
+    }
+
+    /// Lets time pass, and returns whether the fetcher has a stream afterwards.
+    private func isStreaming(after milliseconds: Int64) -> Bool {
+        clock.advance(milliseconds: milliseconds)
+        network.loops[0].settle()
+        let result = Atomic(false)
+        fetcher.execute { result.store($0.session.isStreaming, ordering: .relaxed) }
+        network.loops[0].settle()
+        return result.load(ordering: .relaxed)
+    }
+
+    @Test("gives up a stream 30 s after its last response")
+    func silentStream() throws {
+        try follow(in: 6)
+        var response = FetchResponse()
+        (response.sessionId, response.streamRequests) = (1, 0)
+        try leader.next(FetchRequest.self).call.answer(response)
+        let first = try leader.next(FetchRequest.self).call
+        #expect(isStreaming(after: 10_000))
+
+        response.streamRequests = 1
+        first.answer(response)
+        let receipt = try leader.next(FetchRequest.self)
+        defer { receipt.call.answer(response) }
+        #expect(receipt.request.streamResponses == 1)
+        #expect(isStreaming(after: 29_000))
+        #expect(!isStreaming(after: 1100))
     }
 
     @Test("does not tell the next leader of records that it is truncating")
