@@ -123,6 +123,36 @@ struct ShareGroupTests {
         #expect(a.assigned.topics.map(\.id) == [world.id(of: "t")])
     }
 
+    @Test(
+        "a topic that is newer than the subscription starts at 0 after a restart",
+        arguments: ["creation", "order", "leave"])
+    func awaitedTopic(restartAfter event: String) throws {
+        let world = try ConsumerScenario(topics: [("old", 1)])
+        var a = try world.worker("a", topics: ["old", "t"])
+        if event == "leave" { try world.leave(try world.worker("b")) }
+        try world.create("t", 2)
+        if event == "order" { try world.beat(&a) }
+        try world.restart()
+        try world.beat(&a)
+        #expect(world.finishOrders().map(\.startOffsets) == [[0, 0]])
+    }
+
+    @Test(
+        "a topic that is older than the subscription does not start at 0 after a restart",
+        arguments: [false, true])
+    func olderTopic(subscribesBeforeRestart: Bool) throws {
+        let world = try ConsumerScenario(topics: [("old", 1)])
+        var a = try world.worker("a")
+        try world.create("t", 1)
+        // This order stays open, so no record lists "old" as initializing.
+        try world.beat(&a)
+        a.topics = ["old", "absent"]
+        if subscribesBeforeRestart { try world.beat(&a, listsTopics: true) }
+        try world.restart()
+        try world.beat(&a, listsTopics: true)
+        #expect(world.finishOrders().map(\.startOffsets) == [[-1]])
+    }
+
     @Test("a member that changes its subscription loses the old topic at once")
     func resubscription() throws {
         let world = try ConsumerScenario(topics: [("t", 2), ("u", 1)])
