@@ -90,6 +90,7 @@ extension ShareGroup {
         var earlier = image.partitions.topicNames(missingIn: cluster)
         if !earlier.isEmpty { earlier.formIntersection(image.subscribedNames) }
         earlier.formUnion(awaitedTopics)
+        if image.awaitsTopics { earlier.formUnion(image.subscribedNames) }
         return next.subscribedNames.filter { name in
             guard let topic = cluster.topic(named: name.text) else { return true }
             return earlier.contains(name) && image.partitions.initialized[topic.id].isEmpty
@@ -114,17 +115,22 @@ extension ShareGroup {
         let isOutdated =
             draft.image.epoch <= draft.image.assignmentEpoch
             && image.targetedPartitions != subscribed.intersection(initialized)
-        if isChanged || isOutdated || !missing.isEmpty {
-            draft.write(.shareGroup(id, epoch: draft.image.epoch.next))
+        let newer = Set(awaited.compactMap { context.cluster.topicIDs[$0] })
+        // A partition added to a topic that the group reads starts at 0, or `latest` would skip its
+        // first records (KAFKA-20742). So does a topic that is newer than the subscription.
+        func startsAtZero(_ topic: TopicID) -> Bool {
+            newer.contains(topic) || !initialized[topic].isEmpty
+        }
+        let awaitsTopics = !awaited.isEmpty && subscribed.topics.allSatisfy { startsAtZero($0.id) }
+        let raisesEpoch = isChanged || isOutdated || !missing.isEmpty
+        if raisesEpoch || awaitsTopics != image.awaitsTopics {
+            let epoch = raisesEpoch ? draft.image.epoch.next : draft.image.epoch
+            draft.write(.shareGroup(id, epoch: epoch, awaitsTopics: awaitsTopics))
         }
         if partitions != image.partitions { draft.write(.shareGroup(id, partitions: partitions)) }
         if missing.isEmpty { return nil }
-        // A partition added to a topic that the group reads starts at 0, or `latest` would skip its
-        // first records (KAFKA-20742). So does a topic that is newer than the subscription.
-        let newer = Set(awaited.compactMap { context.cluster.topicIDs[$0] })
         let order = ShareStateOrder(draft.image, missing) { topic, _ in
-            let isNew = newer.contains(topic) || !initialized[topic].isEmpty
-            return .initialize(startOffset: isNew ? .zero : .none)
+            .initialize(startOffset: startsAtZero(topic) ? .zero : .none)
         }
         return ShareOperation(order: order, started: context.now)
     }

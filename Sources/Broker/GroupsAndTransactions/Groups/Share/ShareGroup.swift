@@ -31,6 +31,7 @@ package struct ShareGroup: Sendable {
     /// After a failed initialization: the earliest time of the next attempt.
     private(set) var retryAt: MonotonicTime?
     /// Topics that members subscribed to before they were created, until they are initialized.
+    /// After a restart, the next heartbeat finds them again if the image has `awaitsTopics`.
     private(set) var awaitedTopics: Set<ExactString> = []
     private var nextCheck: MonotonicTime?
     private var backoff = Backoff(1_000...30_000)

@@ -9,9 +9,14 @@ package import ApusWireProtocol
 package struct ShareGroupImage: GroupImage, Sendable {
     /// Kafka's epoch for a group and a target that have no record yet.
     static let firstEpoch = GroupEpoch(1)
+    /// The metadata hash that stands for `awaitsTopics`. Kafka and older versions of Apus overwrite it
+    /// when a subscription changes.
+    static let awaitingHash: Int64 = 1
 
     package let id: String
     package private(set) var epoch = firstEpoch
+    /// If set, every subscribed topic without initialized partitions is newer than its subscription.
+    private(set) var awaitsTopics = false
     /// The epoch of `targets`; below `epoch` while a new assignment is due.
     private(set) var assignmentEpoch = firstEpoch
     package private(set) var members = SharedMap<ExactString, ConsumerMember>()
@@ -55,7 +60,9 @@ extension ShareGroupImage {
     /// Applies a record of this group. The shard drops the group at the tombstone of its epoch.
     package mutating func replay(_ record: GroupRecord) {
         switch record {
-        case .shareGroupMetadata(_, let value?): epoch = GroupEpoch(value.epoch)
+        case .shareGroupMetadata(_, let value?):
+            epoch = GroupEpoch(value.epoch)
+            awaitsTopics = value.metadataHash == Self.awaitingHash
         case .shareGroupMemberMetadata(let key, let value?):
             change(key.memberId) { $0.profile = ConsumerProfile(value) }
         case .shareGroupMemberMetadata(let key, nil):

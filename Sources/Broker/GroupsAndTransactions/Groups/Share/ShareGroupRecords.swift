@@ -4,11 +4,16 @@ package import ApusWireProtocol
 
 /// The records of share groups, types 10 to 15. No value: a tombstone.
 extension GroupRecord {
-    /// The hash of the topics' metadata stays 0. The group compares its partitions with the cluster's
-    /// instead, and Kafka only raises the epoch once when it finds another hash than its own.
-    static func shareGroup(_ group: String, epoch: GroupEpoch?) -> GroupRecord {
-        .shareGroupMetadata(
-            .init(of: group), epoch.map { epoch in .with { $0.epoch = epoch.rawValue } })
+    /// The hash of the topics' metadata holds only `awaitsTopics`. The group compares its partitions
+    /// with the cluster's instead. Kafka only raises the epoch once when it finds another hash.
+    static func shareGroup(
+        _ group: String, epoch: GroupEpoch?, awaitsTopics: Bool = false
+    ) -> GroupRecord {
+        guard let epoch else { return .shareGroupMetadata(.init(of: group), nil) }
+        var value = ShareGroupMetadataValue()
+        value.epoch = epoch.rawValue
+        value.metadataHash = awaitsTopics ? ShareGroupImage.awaitingHash : 0
+        return .shareGroupMetadata(.init(of: group), value)
     }
 
     static func shareGroup(_ group: String, assignmentEpoch: GroupEpoch?) -> GroupRecord {
@@ -110,7 +115,7 @@ extension ShareGroupImage {
         let all = Array(members.values)
         let targets = targets.sorted { $0.key < $1.key }
         return all.map { .shareGroup(id, member: $0.id, profile: $0.profile) }
-            + [.shareGroup(id, epoch: epoch)]
+            + [.shareGroup(id, epoch: epoch, awaitsTopics: awaitsTopics)]
             + targets.map { .shareGroup(id, member: $0.key.text, target: $0.value) }
             + [.shareGroup(id, assignmentEpoch: assignmentEpoch)]
             + all.map { .shareGroup(id, member: $0.id, state: $0.state) }
@@ -123,7 +128,7 @@ extension ShareGroupImage {
             .shareGroup(id, member: member, state: nil),
             .shareGroup(id, member: member, target: nil),
             .shareGroup(id, member: member, profile: nil),
-            .shareGroup(id, epoch: epoch.next),
+            .shareGroup(id, epoch: epoch.next, awaitsTopics: awaitsTopics),
         ]
     }
 
