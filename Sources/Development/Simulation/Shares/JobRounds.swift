@@ -29,9 +29,8 @@ final class JobRounds: SideClient, @unchecked Sendable {
     private var round = 0
     private var memberEpoch: Int32 = 0
     private var isFinishing = false
-    /// The coordinator that has taken the subscription, until it assigns the topic. Only it knows that the topic is new.
-    private var witness: LeaderTerm?
-    private var hasSubscribed = false
+    /// From the subscription to a new topic until its assignment.
+    private var awaitsTopic = false
     /// A DeleteGroups without a response may yet delete a later group.
     private var mayBeDeletedLate = false
 
@@ -120,12 +119,11 @@ final class JobRounds: SideClient, @unchecked Sendable {
     }
 
     private func subscribe() {
-        (witness, hasSubscribed) = (coordinator, false)
+        awaitsTopic = false
         heartbeat { [self] hasSucceeded in
             guard hasSucceeded else { return later { [self] in subscribe() } }
             scene.trace?(.info, "round \(round) has \(jobs.topic), with cleanup \(jobs.cleanup)")
-            hasSubscribed = true
-            if witness == nil { firstDue = nil }
+            awaitsTopic = true
             create(jobs.topic, jobs.settings) { [self] in work() }
         }
     }
@@ -156,13 +154,13 @@ final class JobRounds: SideClient, @unchecked Sendable {
             else {
                 memberEpoch = 0
                 // The member may have been removed, and an empty group forgets its subscription.
-                if witness != nil, hasSubscribed { firstDue = nil }
+                if awaitsTopic { firstDue = nil }
                 return done(false)
             }
             memberEpoch = response.memberEpoch
             if let id = response.assignment?.topicPartitions.first?.topicId {
                 topicID = id
-                if let witness = witness.take(), witness != coordinator { firstDue = nil }
+                awaitsTopic = false
             }
             done(true)
         }
