@@ -6,7 +6,8 @@ internal import ApusReplication
 
 /// Looks after the groups that name a dead-letter topic, also while no member fetches. Callable from any thread.
 ///
-/// States: *idle*, without a timer, while no group names such a topic; *polling*. Input: each new view. Effects:
+/// States: *idle*, without a timer, while no group names such a topic; *polling*; *stopped*, for good.
+/// Input: each new view. Effects:
 ///
 /// - A warning in the log when a group's topic becomes unusable.
 /// - While it polls, it asks the share coordinators for pending letters, and loads their share partitions.
@@ -16,6 +17,7 @@ final class DeadLetterWatch: Sendable {
 
     private struct State {
         var isPolling = false
+        var isStopped = false
         /// In the order of their groups.
         var problems: [Problem] = []
     }
@@ -50,7 +52,13 @@ final class DeadLetterWatch: Sendable {
         setPolling(!view.image.deadLetterTopics.isEmpty)
     }
 
-    func stop() { setPolling(false) }
+    /// Idles until the next view.
+    func pause() { setPolling(false) }
+
+    func stop() {
+        state.withLock { $0.isStopped = true }
+        pause()
+    }
 
     /// The groups whose dead-letter topic is unusable, in order.
     static func problems(in view: ClusterView) -> [Problem] {
@@ -69,7 +77,7 @@ final class DeadLetterWatch: Sendable {
 
     /// On the loop.
     private func schedulePoll(_ backoff: Backoff) {
-        guard state.withLock({ $0.isPolling }) else { return alarm.value.cancel() }
+        guard state.withLock({ $0.isPolling && !$0.isStopped }) else { return alarm.value.cancel() }
         var next = backoff
         let delay = next.next()
         alarm.value.set(after: delay) { [self, next] in

@@ -141,7 +141,7 @@ package final class ShareLeader: Sendable {
     /// settings and leader epoch.
     package func metadataChanged() {
         let cluster = view.now
-        guard SupportedFeatures.hasShareGroups(cluster.image) else { return stop() }
+        guard SupportedFeatures.hasShareGroups(cluster.image) else { return dropAll() }
         watch.metadataChanged(to: cluster)
         for driver in partitions.all {
             do throws(Refusal) {
@@ -157,9 +157,15 @@ package final class ShareLeader: Sendable {
         }
     }
 
-    /// Drops every share partition and session.
+    /// Drops every share partition and session. Requests and views that arrive later load nothing.
     package func stop() {
+        partitions.close()
         watch.stop()
+        dropAll()
+    }
+
+    private func dropAll() {
+        watch.pause()
         for driver in partitions.all { driver.end() }
         for change in sessions.withLock({ $0.closeAll() }) { carryOut(change) }
     }

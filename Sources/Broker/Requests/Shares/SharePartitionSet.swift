@@ -5,6 +5,7 @@ internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusSettings
 internal import ApusWireProtocol
+internal import Synchronization
 
 /// The share partitions that this broker has loaded. Callable from any thread.
 final class SharePartitionSet: Sendable {
@@ -12,6 +13,8 @@ final class SharePartitionSet: Sendable {
 
     let context: ShareContext
     private let drivers = Guarded<[SharePartitionKey: SharePartitionDriver]>([:])
+    /// Set under the lock.
+    private let isClosed = Atomic(false)
 
     init(_ context: ShareContext) { self.context = context }
 
@@ -25,7 +28,11 @@ final class SharePartitionSet: Sendable {
     ) throws(Refusal) -> SharePartitionDriver {
         while true {
             var outdated: SharePartitionDriver?
-            let driver = drivers.withLock { drivers -> SharePartitionDriver? in
+            let driver = try drivers.withLock {
+                (drivers) throws(Refusal) -> SharePartitionDriver? in
+                if isClosed.load(ordering: .relaxed) {
+                    throw Refusal(.notLeaderOrFollower, "this broker is stopping")
+                }
                 if let found = drivers[key], found.serves(led.partition, in: led.epoch) {
                     return found
                 }
@@ -44,6 +51,9 @@ final class SharePartitionSet: Sendable {
             if driver.attach() { return driver }
         }
     }
+
+    /// Loads no more share partitions. One that is never ended would keep the set in memory.
+    func close() { drivers.withLock { _ in isClosed.store(true, ordering: .relaxed) } }
 
     private func remove(_ driver: SharePartitionDriver) {
         drivers.withLock { if $0[driver.key] === driver { $0[driver.key] = nil } }
