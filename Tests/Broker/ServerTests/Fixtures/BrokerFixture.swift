@@ -16,6 +16,7 @@ final class BrokerFixture {
     /// False between a stop and a start that was refused.
     private var isRunning = true
     let log: CollectedLog
+    private let clock: any Clock
     private let files: any FileSystem
     private let background: (any BackgroundWork)?
 
@@ -24,7 +25,7 @@ final class BrokerFixture {
     ///   - background: what it takes for the machine's background threads; nil for those.
     init(
         _ overrides: [String] = [], files: any FileSystem = PosixFileSystem(),
-        background: (any BackgroundWork)? = nil
+        background: (any BackgroundWork)? = nil, clock: any Clock = PosixClock()
     ) throws {
         directory = "/tmp/apus-server-\(UUID128.random(PosixRandom()))"
         try PosixFileSystem().createDirectory(directory)
@@ -32,7 +33,8 @@ final class BrokerFixture {
         log = CollectedLog()
         self.files = files
         self.background = background
-        broker = try Self.start(directory, overrides, log, files, background)
+        self.clock = clock
+        broker = try Self.start(directory, overrides, log, files, background, clock)
     }
 
     deinit {
@@ -43,7 +45,8 @@ final class BrokerFixture {
     /// - Parameter wrap: makes of the network of this machine the one that the broker is given.
     private static func start(
         _ directory: String, _ overrides: [String], _ log: CollectedLog, _ files: any FileSystem,
-        _ background: (any BackgroundWork)?, wrap: (any Network) -> any Network = { $0 }
+        _ background: (any BackgroundWork)?, _ clock: any Clock,
+        wrap: (any Network) -> any Network = { $0 }
     ) throws -> Broker {
         let arguments =
             ["listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=\(directory)/data"] + overrides
@@ -54,7 +57,7 @@ final class BrokerFixture {
         }
         let machine = World.posix(log: log)
         let world = World(
-            clock: machine.clock, random: machine.random, files: files,
+            clock: clock, random: machine.random, files: files,
             background: background ?? machine.background, log: RootLogger(log))
         let limits = ConnectionLimits(configuration)
         let network = wrap(try EventLoopGroup(count: 2, world: world, limits: limits))
@@ -90,7 +93,7 @@ final class BrokerFixture {
         stop()
         overrides = newOverrides ?? overrides
         try change("\(directory)/data")
-        broker = try Self.start(directory, overrides, log, files, background, wrap: wrap)
+        broker = try Self.start(directory, overrides, log, files, background, clock, wrap: wrap)
         isRunning = true
     }
 
