@@ -103,13 +103,14 @@ package struct Coordinators: LeadershipObserver {
         deadLetterPeers.giveUpFenced()
     }
 
-    /// Refuses everyone who waits: the broker stops.
-    package func stop() {
+    /// Refuses everyone who waits: the broker stops. Calls `done` when the loops may be shut down.
+    package func stop(_ done: @escaping @Sendable () -> Void = {}) {
         transactions.stop()
         markers.stop()
         verifier.stop()
         latestOffsets.stop()
-        groups.stop()
+        // Only groups take steps in the background.
+        groups.stop(done)
         shareStates.stop()
         shares.stop()
         deadLetterPeers.loop.execute { [deadLetterPeers] in deadLetterPeers.close() }

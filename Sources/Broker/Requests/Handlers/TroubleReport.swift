@@ -1,3 +1,4 @@
+internal import ApusGroupsAndTransactions
 internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusPrimitives
@@ -12,6 +13,7 @@ struct TroubleReport: Sendable {
 
     let storage: Storage
     let liveness: Liveness
+    let groups: GroupCoordinator
     var archive: (any ArchiveAdministration)?
     /// When the certificate of each listener expires.
     let certificateEnds: @Sendable () -> [(listener: String, end: Timestamp)]
@@ -19,7 +21,7 @@ struct TroubleReport: Sendable {
     /// Blocks.
     func troubles(_ view: ClusterView) -> [BrokerTrouble] {
         liveness.troubles + directoryTroubles + replicaTroubles(view) + certificateTroubles
-            + (archive?.troubles ?? [])
+            + groups.stalls + (archive?.troubles ?? [])
     }
 
     private var directoryTroubles: [BrokerTrouble] {

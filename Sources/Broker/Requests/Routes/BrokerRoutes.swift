@@ -29,7 +29,9 @@ package enum BrokerRoutes {
         let suspect: @Sendable (Partition, Offset) -> Void = { damage.suspect($0, at: $1) }
         let produce = ProduceHandler(
             view: view, world: world, contentLimit: contentLimit, verifier: coordinators.verifier)
-        let report = TroubleReport(storage: storage, liveness: view.liveness, archive: archive) {
+        let report = TroubleReport(
+            storage: storage, liveness: view.liveness, groups: coordinators.groups, archive: archive
+        ) {
             certificates.ends
         }
         let clientRoutes = [

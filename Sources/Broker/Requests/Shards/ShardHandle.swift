@@ -5,6 +5,12 @@ internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
 
+/// How long a stop waits for the steps under way. After that, the closed log refuses their records.
+private let stopMilliseconds: Int64 = 5000
+
+/// A step that is in the background for so long is reported to the health check.
+private let stallSeconds: Int64 = 30
+
 /// The way to a `ShardDriver` from any thread. Each call becomes a job of the driver's `StepQueue`.
 final class ShardHandle<Shard: CoordinatorShard & ~Copyable>: Sendable {
     typealias Step = ShardDriver<Shard>.Step
@@ -72,8 +78,20 @@ final class ShardHandle<Shard: CoordinatorShard & ~Copyable>: Sendable {
         steps.run { [self] in driver.value.metadataChanged(image) }
     }
 
-    /// Refuses everyone who waits, because the partition is led elsewhere or the broker stops.
+    /// Refuses everyone who waits, because the partition is led elsewhere.
     func resign() { steps.run { [self] in driver.value.resign() } }
+
+    /// As `resign`, because the broker stops. Calls `done` when the loops may be shut down.
+    func stop(_ done: @escaping @Sendable () -> Void) {
+        steps.finish(with: { [self] in driver.value.resign() }, within: stopMilliseconds, done)
+    }
+
+    /// The broker keeps its partitions during such a stall, because the step may take as long on any other.
+    var stall: BrokerTrouble? {
+        let seconds = steps.backgroundMilliseconds / 1000
+        if seconds < stallSeconds { return nil }
+        return BrokerTrouble(.stalled, "the coordinator for \(partition.id)", seconds)
+    }
 }
 
 /// The way back to one load of a shard, from any thread. It does nothing once that load has been given up: the

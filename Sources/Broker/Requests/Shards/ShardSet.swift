@@ -106,14 +106,18 @@ extension ShardSet where Shard: ~Copyable {
             topic: topic, cluster: image, handleOrder: handleOrder)
     }
 
-    /// Refuses everyone who waits: the broker stops.
-    func stop() {
+    /// Refuses everyone who waits: the broker stops. Calls `done` when the loops may be shut down.
+    func stop(_ done: @escaping @Sendable () -> Void = {}) {
         let drivers = state.withLock { state in
             defer { (state.drivers, state.isStopped) = ([:], true) }
             return state.inOrder
         }
-        for driver in drivers { driver.resign() }
+        let gathered = Gathered<Void>(drivers.count) { _ in done() }
+        for (index, driver) in drivers.enumerated() { driver.stop { gathered.put((), at: index) } }
     }
+
+    /// The shards that a step in the background has held up for too long.
+    var stalls: [BrokerTrouble] { state.withLock { $0.inOrder }.compactMap { $0.stall } }
 
     /// The partition that the id belongs to; nil while the topic does not exist.
     func partition(of id: String, in image: MetadataImage) -> TopicPartition? {

@@ -43,6 +43,7 @@ final class StepQueue: EventLoop {
         /// The rest of the job that is running.
         var sequel: Waiting?
         var waiting = Queue<Waiting>()
+        var backgroundStart: MonotonicTime?
     }
 
     private struct Timers {
@@ -122,6 +123,29 @@ final class StepQueue: EventLoop {
         state.withLock { $0.sequel = Waiting(job: job, isLong: { true }) }
     }
 
+    /// Runs `job` before the loops end, unless the jobs ahead of it take longer than `milliseconds`.
+    ///
+    /// - Parameter done: called once, when the loops may be shut down.
+    func finish(with job: @escaping Job, within milliseconds: Int64, _ done: @escaping Job) {
+        let once = Once(done)
+        let last = Waiting(job: {
+            job()
+            once.run()
+        })
+        if take(orQueue: last) {
+            // A loop runs the jobs that it gets before its shutdown.
+            workAtHome(from: last)
+            return once.run()
+        }
+        let deadline = clock.monotonic().adding(milliseconds: milliseconds)
+        home.execute { [home] in _ = home.schedule(at: deadline) { once.run() } }
+    }
+
+    /// For how long the current job has been in the background lane, waiting or running; 0 if it is not there.
+    var backgroundMilliseconds: Int64 {
+        state.withLock { $0.backgroundStart }.map { clock.monotonic().milliseconds(since: $0) } ?? 0
+    }
+
     private var currentLoop: Int? { loops.firstIndex { $0.isCurrent } }
 
     /// Returns whether the queue was free, in which case the caller has to run the job.
@@ -146,13 +170,19 @@ final class StepQueue: EventLoop {
     private func moveToBackground(ifLong waiting: Waiting) -> Bool {
         guard waiting.isLong?() == true else { return false }
         let index = runner.exchange(-1, ordering: .relaxed)
+        let start = clock.monotonic()
+        state.withLock { $0.backgroundStart = start }
         let isAccepted = background.submit(to: .coordinating) { [self] in
             backgroundRunner.store(Self.currentThread, ordering: .relaxed)
             waiting.run()
             backgroundRunner.store(nil, ordering: .relaxed)
+            state.withLock { $0.backgroundStart = nil }
             if let next = next() { workAtHome(from: next) }
         }
-        if !isAccepted { runner.store(index, ordering: .relaxed) }
+        if !isAccepted {
+            state.withLock { $0.backgroundStart = nil }
+            runner.store(index, ordering: .relaxed)
+        }
         return isAccepted
     }
 

@@ -245,7 +245,7 @@ package final class Broker: Sendable {
         watches?.stopWatchingFollowers()
         _ = network.wait { partitions.stop($0) }
         // Members that wait for a rebalance would hold up their connections.
-        coordinators.stop()
+        _ = network.wait { coordinators.stop($0) }
         shares.stop()
         longPolls.end()
         bucket?.close()

@@ -124,6 +124,18 @@ final class StepQueueTests: Sendable {
         try expect(["on a loop: false", "next"])
     }
 
+    @Test("a stop does not wait for good for a long job")
+    func hangingJob() throws {
+        let wake = WakeUp()
+        queue.run({ wake.sleep() }, isLong: { true })
+        let last: StepQueue.Job = { [self] in note("last") }
+        queue.finish(with: last, within: 1) { [self] in
+            note("done")
+            wake.wake()
+        }
+        try expect(["done", "last"])
+    }
+
     @Test("a long job runs on its loop if the lane is full")
     func fullLane() throws {
         background.refuse([.coordinating])
