@@ -71,6 +71,28 @@ struct LongHeartbeatTests {
         #expect(longSteps() == 1)
     }
 
+    @Test("a classic join leaves the loops only if the coordinator assigns many topics for it")
+    func classicJoin() throws {
+        func longSteps(joining group: String, _ topics: [String]) throws -> Int {
+            let subscription = ConsumerProtocolSubscription.with { $0.topics = topics }
+            var request = JoinGroupRequest()
+            (request.groupId, request.protocolType) = (group, "consumer")
+            (request.sessionTimeoutMs, request.rebalanceTimeoutMs) = (60_000, 60_000)
+            request.protocols = [
+                .with { ($0.name, $0.metadata) = ("range", subscription.versionPrefixed(0)) }
+            ]
+            // A new classic group delays its first rebalance, so only the member id is asked for there.
+            let response = try client.call(request, version: group == "g" ? 3 : 9)
+            #expect(!response.memberId.isEmpty)
+            return self.longSteps()
+        }
+        #expect(try join(["t1"]).errorCode == 0)
+        #expect(try longSteps(joining: "classic", topics) == 0)
+        #expect(try longSteps(joining: "g", ["t1"]) == 0)
+        #expect(try longSteps(joining: "g", topics) == 1)
+        #expect(try longSteps(joining: "g", ["t1"]) == 1)
+    }
+
     @Test("a small group stays on the loops")
     func smallGroup() throws {
         #expect(try join(["t1"]).assignment?.topicPartitions.count == 1)
