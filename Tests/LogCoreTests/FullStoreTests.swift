@@ -1,6 +1,7 @@
 import ApusLogEngine
 import ApusLogShapes
 import ApusPrimitives
+import ApusTestSupport
 import Dispatch
 import Testing
 
@@ -159,6 +160,26 @@ struct FullStoreTests {
         // The markers have left some room.
         rig.disk.fill()
         try store.deleteTopic("t")
+    }
+
+    @Test("a commit is tried again if another thread has made room, although nothing is rewritten")
+    mutating func commitAfterRoom() throws {
+        // Without a reserve, the cursors' log is never rewritten.
+        rig.reserveBytes = 0
+        let topic = try rig.open().createTopic("t")
+        try topic.append([NewRecord("a"), NewRecord("b")], durability: .synced)
+        let (store, partition, disk) = (topic.store, try topic.partition(0), rig.disk)
+        let cursor = try store.cursor(named: "c")
+        try cursor.commit(1, in: partition)
+        disk.fill()
+        let committer = try store.retention.withLock { _ in
+            let thread = try PosixThread(name: "committer") { try? cursor.commit(2, in: partition) }
+            try eventually { store.directory.isFull }
+            disk.makeRoom()
+            return thread
+        }
+        committer.join()
+        #expect(try cursor.position(of: partition) == 2)
     }
 
     @Test("appends never get the space that the reserve has lent")
