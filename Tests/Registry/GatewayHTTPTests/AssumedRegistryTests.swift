@@ -11,14 +11,18 @@ import Testing
 struct AssumedRegistryTests {
     /// Knows `"long"` as id 1, and names no topic.
     private struct ForeignRegistry: HTTPService {
-        final class Switch: Sendable { let isRefusing = Guarded(false) }
+        final class Switch: Sendable {
+            let isRefusing = Guarded(false)
+            let polls = Guarded(0)
+        }
         static let bodyLimit = 1 << 10
         let state = Switch()
 
         func respond(
-            to _: HTTPRequest, on _: any Connection,
+            to request: HTTPRequest, on _: any Connection,
             _ completion: @escaping @Sendable (HTTPResponse) -> Void
         ) {
+            if request.path == "/" { state.polls.withLock { $0 += 1 } }
             let body = #"{"id":1,"subject":"t-value","version":1,"schema":"\"long\""}"#
             let status: HTTPStatus = state.isRefusing.withLock { $0 } ? .unauthorized : .ok
             completion(HTTPResponse(status, contentType: "application/json", body: Bytes(body)))
@@ -26,6 +30,16 @@ struct AssumedRegistryTests {
 
         func response(to _: HTTPRefusal, on _: any Connection) -> HTTPResponse? { nil }
         func closed(_: any Connection) {}
+    }
+
+    private func serve(_ foreign: ForeignRegistry, on network: EventLoopGroup) throws
+        -> any Listener
+    {
+        var options = ListenerOptions()
+        options.connection.framing = .none
+        return try network.listen(
+            on: Endpoint(host: "127.0.0.1", port: 0), name: "HTTP", options: options
+        ) { HTTPConnection($0, service: foreign, clock: PosixClock()) }
     }
 
     private func produce(_ site: Site) async throws -> String {
@@ -70,11 +84,7 @@ struct AssumedRegistryTests {
         let foreign = ForeignRegistry()
         let network = try EventLoopGroup(count: 1, name: "foreign", world: .posix(log: NoLog()))
         defer { network.shutdown(drainMilliseconds: 0) }
-        var options = ListenerOptions()
-        options.connection.framing = .none
-        let listener = try network.listen(
-            on: Endpoint(host: "127.0.0.1", port: 0), name: "HTTP", options: options
-        ) { HTTPConnection($0, service: foreign, clock: PosixClock()) }
+        let listener = try serve(foreign, on: network)
         try await Site.with { site in
             try await site.create("t")
             try await site.startGateway {
@@ -87,6 +97,32 @@ struct AssumedRegistryTests {
             foreign.state.isRefusing.withLock { $0 = true }
             let body = try await produce(site)
             #expect(body.contains(expected), "\(body)")
+        }
+    }
+
+    @Test("polls the registry more often once it falls back, so that it notices an outage soon")
+    func pollsWhileAssuming() async throws {
+        let (working, failing) = (ForeignRegistry(), ForeignRegistry())
+        failing.state.isRefusing.withLock { $0 = true }
+        let network = try EventLoopGroup(count: 1, name: "foreign", world: .posix(log: NoLog()))
+        defer { network.shutdown(drainMilliseconds: 0) }
+        let listeners = try [working, failing].map { try serve($0, on: network) }
+        try await Site.with { site in
+            try await site.create("t")
+            for listener in listeners {
+                try await site.startGateway {
+                    $0.remoteRegistry = ["schema.registry.url": "http://\(listener.endpoint)"]
+                    $0.watchMilliseconds = 20
+                }
+            }
+            #expect(try await produce(site).contains(#""schema_id":1"#))
+            // The other proxy is the measure, so the machine's speed does not matter.
+            let before = working.state.polls.withLock { $0 }
+            failing.state.polls.withLock { $0 = 0 }
+            try await eventually {
+                let usual = working.state.polls.withLock { $0 } - before
+                return failing.state.polls.withLock { $0 } > 2 * usual + 10
+            }
         }
     }
 }
