@@ -69,11 +69,12 @@ final class NamedRegistry: RecordSchemas {
     }
 
     /// Compares the topics until it is cancelled, so that the answer is known when the registry goes down.
-    /// A registry that has only ever had another topic is asked seldom.
+    /// A registry that has only ever had another topic, or none, is asked seldom, unless records fall
+    /// back: each of them waits for the registry until this loop finds it down.
     func watch() async {
         var pauses = 0
         while !Task.isCancelled {
-            if pauses == 0 || state.withLock({ $0.wasShared }) {
+            if pauses == 0 || state.withLock({ $0.wasShared || $0.isAssuming && $0.mayAssume }) {
                 pauses = await compareTopics() == false ? 20 : 1
             }
             await kafka.cluster.pause(milliseconds: settings.watchMilliseconds)
