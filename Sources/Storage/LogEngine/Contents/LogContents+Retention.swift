@@ -153,12 +153,14 @@ extension LogContents {
     /// deletes its files.
     mutating func removeOldest() -> Segment? {
         guard segments.count > 1, segments[1].baseOffset <= startOffset else { return nil }
+        isDeletingOldest = true
         return segments.removeFirst()
     }
 
     /// Call this once the deletion of segments is durable. Returns the paths of the snapshots that are
     /// no longer needed.
     mutating func finishDeletion() -> [String] {
+        isDeletingOldest = false
         let first = segments[0].baseOffset
         // Use the base offset, because records below the log start offset may be unflushed. Do it only
         // now, because a segment that a crash brought back would count as flushed.

@@ -44,6 +44,8 @@ struct LogContents: Sendable {
     var unsyncedSnapshots: [Offset] = []
     /// Retention has rolled at this offset on a full disk, and the snapshot's file is still empty.
     var owedSnapshot: Offset?
+    /// A segment has left the list, and a crash may still bring its files back.
+    var isDeletingOldest = false
     /// Files were created or renamed since the directory was last synced.
     var hasUnsyncedNames = false
     /// Records appended since the last flush.

@@ -11,7 +11,8 @@ extension Log {
                 // While the log is being emptied, its files still hold the old records.
                 let ceiling = contents.recoveryCeiling
                 let hidesStart =
-                    ceiling != nil || contents.startOffset > contents.segments[0].baseOffset
+                    ceiling != nil || contents.isDeletingOldest
+                    || contents.startOffset > contents.segments[0].baseOffset
                 // Until the log is claimed, it is not known whether it has replicas.
                 let unset =
                     state.isClaimed ? contents.endOffset : state.restoredHighWatermark ?? .zero
