@@ -23,7 +23,7 @@ struct ModelTests {
 
     @Test(
         "a store reads what it has evicted, and is restored as it was at one moment",
-        arguments: 1...2 as ClosedRange<UInt64>)
+        arguments: [1, 2, 9_500_128] as [UInt64])
     func archive(seed: UInt64) throws {
         let round = StoreArchiveRound(seed: seed)
         try round.run()

@@ -139,6 +139,23 @@ struct StoreRecoveryTests {
         #expect(failure(restored.archiveNow).contains("takeOverArchive"))
     }
 
+    @Test("a restore passes damage that it finds in the middle of a piece", arguments: 1..<6)
+    func damagedPiece(block: Int) throws {
+        let settings = scene.settings(sizes: ArchiveSizes(pieceBytes: 16_000, rangeBytes: 256))
+        let store = try scene.open("/store", settings)
+        try fill(store, 8)
+        try store.archiveNow()
+        try scene.flip(objects(".piece", of: store)[0], at: 256 * block + 7)
+        var options = RestoreOptions()
+        options.acceptsLoss = true
+        let summary = try LogStore.restore(
+            from: settings, to: "/new", options: options, world: scene.world)
+        let lost = try #require(summary.losses.first).offsets
+        let restored = try scene.open("/new", nil)
+        try fill(restored, 1)
+        #expect(try offsets(restored) == evens(9).filter { !lost.contains($0) })
+    }
+
     @Test("evicted records that are lost are reported until they are put back or skipped")
     func lostEvicted() throws {
         let store = try scene.open("/store", scene.settings(localBytes: 0))
