@@ -261,6 +261,7 @@ struct StoreRestore {
             throw connection.refusal(
                 "the archive of \(source.entry.partition) has nothing at \(copy.next)")
         }
+        try engine { () throws(LogError) in try copy.truncate(before: first) }
         let open = try engine { () throws(LogError) in try copy.transaction(cutOffBy: first) }
         guard let open else {
             try engine { () throws(LogError) in try copy.append(slice, first: first) }
