@@ -64,7 +64,8 @@ def fetch_rate(address: str, end: int) -> float:
     with wire.Connection(address) as connection, connection.socket.makefile("rb") as stream:
         buffer = memoryview(bytearray(2 * MIB))
         while offset < end:
-            request = wire.fetch_body([("history", 0, offset, MIB)], wait=500)
+            # On a busy machine MinIO is slow, and a short wait would end without records.
+            request = wire.fetch_body([("history", 0, offset, MIB)], wait=10_000)
             connection.socket.sendall(connection.frame(wire.FETCH, 11, request))
             size = stream.readinto(buffer[: int.from_bytes(stream.read(4), "big")])
             assert size > len(BATCH), f"no records at {offset}: {bytes(buffer[:size])!r}"
