@@ -35,7 +35,7 @@ package final class Broker: Sendable {
     private let partitions: PartitionSet
     private let damage: DamageWatch
     let coordinators: Coordinators
-    private let shares: ShareLeader
+    let shares: ShareLeader
     private let longPolls: LongPolls
     private let housekeeping: Housekeeping
     private let compaction: Compaction
