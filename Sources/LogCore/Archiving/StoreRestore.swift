@@ -270,7 +270,10 @@ struct StoreRestore {
         var read = ArchiveRead(from: max(open, source.entry.head.start), maxBytes: 1)
         read.isCommitted = true
         let aborted = try download(read, from: source).mapError(connection.translate).get().aborted
-        let isAborted = aborted.contains { $0.firstOffset == open }
+        // The log may lack the transaction's first batches, or have a marker for an earlier gap.
+        let isAborted = aborted.contains {
+            $0.producerID == .embeddedStore && $0.firstOffset <= open && open <= $0.lastOffset
+        }
         try engine { () throws(LogError) in
             try copy.end(as: isAborted ? .abort : .commit, in: first)
         }

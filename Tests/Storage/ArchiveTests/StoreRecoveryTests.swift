@@ -2,6 +2,7 @@ import ApusArchive
 import ApusLogEngine
 import ApusObjectStorage
 import ApusPrimitives
+import ApusRecordFormat
 import Testing
 
 @testable import LogCore
@@ -154,6 +155,34 @@ struct StoreRecoveryTests {
         let restored = try scene.open("/new", nil)
         try fill(restored, 1)
         #expect(try offsets(restored) == evens(9).filter { !lost.contains($0) })
+    }
+
+    @Test("a transaction that has lost two pieces stays aborted", arguments: [[0, 2], [1, 3]])
+    func abortedAcrossGaps(lost: [Int64]) throws {
+        let settings = scene.settings(sizes: ArchiveSizes(pieceBytes: 1))
+        let store = try scene.open("/store", settings)
+        let log = try fill(store, 0).core.log
+        for offset in Int64(0)...5 {
+            var batch = RecordBatchBuilder(
+                baseOffset: Offset(offset), leaderEpoch: LeaderEpoch(0), producer: .embeddedStore,
+                isTransactional: true, isControl: offset == 5)
+            if offset == 5 {
+                batch.append(
+                    .endTransaction(.abort, coordinatorEpoch: 0), timestamp: scene.clock.wall())
+            } else {
+                batch.append(timestamp: scene.clock.wall(), key: nil, value: Bytes("never"))
+            }
+            try log.appendAsFollower(batch.build())
+        }
+        try fill(store, 1)
+        try store.archiveNow()
+        for path in try objects(".piece", of: store) {
+            let first = try RecordBatchHeader(reading: files.readAll(path, limit: 1 << 20))
+            if lost.contains(first.baseOffset.rawValue) { try files.remove(path) }
+        }
+        let losses = try restore("/new") { $0.acceptsLoss = true }.losses
+        #expect(losses.map(\.offsets.lowerBound) == lost)
+        #expect(try offsets(scene.open("/new", nil)) == [6])
     }
 
     @Test("evicted records that are lost are reported until they are put back or skipped")
