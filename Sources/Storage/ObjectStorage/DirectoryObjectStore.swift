@@ -148,7 +148,12 @@ public final class DirectoryObjectStore: ObjectStore {
 
     private func write(_ data: ObjectData, to key: String) throws(FileError) {
         let (files, directories) = (world.files, directories(of: key))
-        if try files.attributes(root) == nil { try files.createDirectoryDurably(root) }
+        if try files.attributes(root) == nil {
+            try files.createDirectoryDurably(root)
+        } else {
+            // Its creator may have died before it synced the name. The parent need not be readable.
+            try? files.createDirectoryDurably(root)
+        }
         try files.createDirectory(directories[0])
         let temporary = "\(directories[0])/\(UUID128.random(world.random))\(Self.temporarySuffix)"
         do throws(FileError) {

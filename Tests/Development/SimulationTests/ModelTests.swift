@@ -14,7 +14,7 @@ struct ModelTests {
 
     @Test(
         "a store's follower, backups and key indexes agree with what was committed",
-        arguments: 1...4 as ClosedRange<UInt64>)
+        arguments: [1, 2, 3, 4, 9_501_271] as [UInt64])
     func store(seed: UInt64) throws {
         let round = StoreRound(seed: seed)
         try round.run()

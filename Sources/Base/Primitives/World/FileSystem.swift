@@ -196,7 +196,13 @@ extension FileSystem {
     public func createDirectoryDurably(_ path: String) throws(FileError) {
         guard let parent = Self.parent(of: path) else { return }
         if try attributes(path) == nil {
-            if try attributes(parent) == nil { try createDirectoryDurably(parent) }
+            if try attributes(parent) == nil {
+                try createDirectoryDurably(parent)
+            } else if let above = Self.parent(of: parent) {
+                // A process may have died just after it created `parent`. If somebody else has
+                // created it, `above` may be unreadable.
+                try? synchronizeDirectory(above)
+            }
             try createDirectory(path)
         }
         try synchronizeDirectory(parent)
