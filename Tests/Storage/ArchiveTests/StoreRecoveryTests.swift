@@ -142,11 +142,11 @@ struct StoreRecoveryTests {
 
     @Test("a restore passes damage that it finds in the middle of a piece", arguments: 1..<6)
     func damagedPiece(block: Int) throws {
-        let settings = scene.settings(sizes: ArchiveSizes(pieceBytes: 16_000, rangeBytes: 256))
+        let settings = scene.settings(sizes: ArchiveSizes(pieceBytes: 16_000, rangeBytes: 1024))
         let store = try scene.open("/store", settings)
-        try fill(store, 8)
+        try fill(store)
         try store.archiveNow()
-        try scene.flip(objects(".piece", of: store)[0], at: 256 * block + 7)
+        try scene.flip(objects(".piece", of: store)[0], at: 1024 * block + 7)
         var options = RestoreOptions()
         options.acceptsLoss = true
         let summary = try LogStore.restore(
@@ -154,7 +154,7 @@ struct StoreRecoveryTests {
         let lost = try #require(summary.losses.first).offsets
         let restored = try scene.open("/new", nil)
         try fill(restored, 1)
-        #expect(try offsets(restored) == evens(9).filter { !lost.contains($0) })
+        #expect(try offsets(restored) == evens(21).filter { !lost.contains($0) })
     }
 
     @Test("a transaction that has lost two pieces stays aborted", arguments: [[0, 2], [1, 3]])
