@@ -99,6 +99,15 @@ CONSOLE: list[tuple[str, str, Any]] = [
     ("POST", "/produce", {"topic": "t", "key": "k", "value": "v"}),
     ("POST", "/logout", {}),
 ]
+STREAM = "CREATE OR REPLACE STREAM s (v STRING) WITH (KAFKA_TOPIC = 't', VALUE_FORMAT = 'KAFKA');"
+SQL: list[tuple[str, str, Any]] = [
+    ("GET", "/info", None),
+    ("POST", "/ksql", {"ksql": STREAM}),
+    ("POST", "/ksql", {"ksql": "SHOW TOPICS; SHOW STREAMS; SHOW TABLES; SHOW QUERIES;"}),
+    ("POST", "/ksql", {"ksql": "DESCRIBE missing;"}),
+    ("POST", "/query", {"ksql": "SELECT ROWTIME FROM s LIMIT 1;"}),
+    ("GET", "/healthcheck", None),
+]
 PROBES: list[tuple[str, str, Any]] = [("GET", f"/{n}z", None) for n in ("live", "health", "ready")]
 # Each prints a table, and with --json objects.
 LISTINGS = [
@@ -228,9 +237,10 @@ def survey(programs: Path, folder: Path, wanted: dict[str, set[str]]) -> dict[st
         "offsets.topic.num.partitions": "1",
         "transaction.state.log.num.partitions": "1",
     }
+    sql = {"sql.listeners": "http://127.0.0.1:0", "sql.state.dir": f"{folder}/state"}
     with (
         Broker(str(programs / "brokerd"), folder / "broker", settings) as broker,
-        Gateway(str(programs / "gatewayd"), folder / "gateway", broker.address) as gateway,
+        Gateway(str(programs / "gatewayd"), folder / "gateway", broker.address, sql) as gateway,
     ):
 
         def apus(*words: str) -> str:
@@ -243,6 +253,7 @@ def survey(programs: Path, folder: Path, wanted: dict[str, set[str]]) -> dict[st
         apus("topic", "create", "t", "--config", "retention.ms=-1")
         found["gatewayd"] |= {*ready_words(gateway), *routes("registry", gateway.address, REGISTRY)}
         found["gatewayd"] |= {*routes("records", gateway.records_address, RECORDS)}
+        sql_address = re.findall(r" sql=http://(\S+)", gateway.ready_line)[0]
         apus("group", "reset-offsets", "g", "--topic", "t", "--to-earliest", "--execute")
         found["brokerd"] |= {*ready_words(broker), *routes("console", listener("console"), CONSOLE)}
         # Some metrics and keys appear only after work in the background, such as the first catalog.
@@ -250,7 +261,7 @@ def survey(programs: Path, folder: Path, wanted: dict[str, set[str]]) -> dict[st
         while True:
             found["brokerd"] |= {*routes("metrics", listener("metrics"), PROBES)}
             found["brokerd"] |= {*metrics(listener("metrics"))}
-            found["gatewayd"] |= {*metrics(gateway.address)}
+            found["gatewayd"] |= {*metrics(gateway.address), *routes("sql", sql_address, SQL)}
             found["apus"] |= {*listings(apus)}
             is_complete = wanted and all(lines <= found[name] for name, lines in wanted.items())
             if is_complete or time.monotonic() > deadline:
