@@ -151,8 +151,7 @@ public final class DirectoryObjectStore: ObjectStore {
         if try files.attributes(root) == nil {
             try files.createDirectoryDurably(root)
         } else {
-            // Its creator may have died before it synced the name. The parent need not be readable.
-            try? files.createDirectoryDurably(root)
+            try files.synchronizeName(ofExisting: root)
         }
         try files.createDirectory(directories[0])
         let temporary = "\(directories[0])/\(UUID128.random(world.random))\(Self.temporarySuffix)"

@@ -198,14 +198,23 @@ extension FileSystem {
         if try attributes(path) == nil {
             if try attributes(parent) == nil {
                 try createDirectoryDurably(parent)
-            } else if let above = Self.parent(of: parent) {
-                // A process may have died just after it created `parent`. If somebody else has
-                // created it, `above` may be unreadable.
-                try? synchronizeDirectory(above)
+            } else {
+                try synchronizeName(ofExisting: parent)
             }
             try createDirectory(path)
         }
         try synchronizeDirectory(parent)
+    }
+
+    /// Syncs the name of a directory whose creator may have been killed before it did so.
+    package func synchronizeName(ofExisting path: String) throws(FileError) {
+        guard let parent = Self.parent(of: path) else { return }
+        do throws(FileError) {
+            try synchronizeDirectory(parent)
+        } catch {
+            // If somebody else has created it, its parent may be read-only or closed to this process.
+            if error.isUnreadable || error.isShortage { throw error }
+        }
     }
 
     /// The directory that holds `path`; nil for the root.
