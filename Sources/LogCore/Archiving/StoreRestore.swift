@@ -224,8 +224,8 @@ struct StoreRestore {
         while copy.next < entry.head.end {
             let head = source.entry.head
             guard let loss = try copySlice(from: source, into: &copy) else { continue }
-            losses += try mend(&source, reading: copy.next..<head.end)
-            if source.entry.head == head { throw connection.translate(loss) }
+            losses += try mend(&source, reading: loss.from..<head.end)
+            if source.entry.head == head { throw connection.translate(loss.error) }
         }
         try engine { () throws(LogError) in try copy.finish() }
         return (copy.copiedBytes, source.entry.head)
@@ -247,14 +247,14 @@ struct StoreRestore {
         return lost
     }
 
-    /// - Returns: the error, if an object is missing or damaged.
+    /// - Returns: the error and the offset of the read, if an object is missing or damaged.
     private func copySlice(from source: PartitionRepair, into copy: inout PartitionCopy)
-        throws(LogStoreError) -> ArchiveError?
+        throws(LogStoreError) -> (error: ArchiveError, from: Offset)?
     {
         let slice: ArchiveSlice
         switch try download(copy.nextRead, from: source) {
         case .success(let found): slice = found
-        case .failure(let loss): return loss
+        case .failure(let loss): return (loss, copy.next)
         }
         guard let first = try? RecordBatchHeader(reading: slice.records), slice.end > copy.next
         else {
@@ -269,7 +269,11 @@ struct StoreRestore {
         }
         var read = ArchiveRead(from: max(open, source.entry.head.start), maxBytes: 1)
         read.isCommitted = true
-        let aborted = try download(read, from: source).mapError(connection.translate).get().aborted
+        let aborted: [AbortedTransaction]
+        switch try download(read, from: source) {
+        case .success(let found): aborted = found.aborted
+        case .failure(let loss): return (loss, open)
+        }
         // The log may lack the transaction's first batches, or have a marker for an earlier gap.
         let isAborted = aborted.contains {
             $0.producerID == .embeddedStore && $0.firstOffset <= open && open <= $0.lastOffset

@@ -157,8 +157,11 @@ struct StoreRecoveryTests {
         #expect(try offsets(restored) == evens(21).filter { !lost.contains($0) })
     }
 
-    @Test("a transaction that has lost two pieces stays aborted", arguments: [[0, 2], [1, 3]])
-    func abortedAcrossGaps(lost: [Int64]) throws {
+    @Test(
+        "a transaction that has lost several pieces stays aborted",
+        arguments: [([0, 2], []), ([1, 3], []), ([5], [4]), ([5], [3, 4]), ([1], [5])]
+            as [([Int64], [Int64])])
+    func abortedAcrossGaps(missing: [Int64], damaged: [Int64]) throws {
         let settings = scene.settings(sizes: ArchiveSizes(pieceBytes: 1))
         let store = try scene.open("/store", settings)
         let log = try fill(store, 0).core.log
@@ -177,11 +180,19 @@ struct StoreRecoveryTests {
         try fill(store, 1)
         try store.archiveNow()
         for path in try objects(".piece", of: store) {
-            let first = try RecordBatchHeader(reading: files.readAll(path, limit: 1 << 20))
-            if lost.contains(first.baseOffset.rawValue) { try files.remove(path) }
+            let content = try files.readAll(path, limit: 1 << 20)
+            let offset = try RecordBatchHeader(reading: content).baseOffset.rawValue
+            if missing.contains(offset) { try files.remove(path) }
+            guard damaged.contains(offset) else { continue }
+            // A plain read needs neither the marker's section of aborts nor the snapshot of the producers.
+            let section: ArchiveSeal.Kind = offset == 5 ? .aborts : .producers
+            let seal = Array("APUS".utf8) + [section.rawValue]
+            let bytes = (0..<content.count).map { content[$0] }
+            let position = try #require(bytes.firstRange(of: seal)).lowerBound
+            try scene.flip(path, at: position)
         }
         let losses = try restore("/new") { $0.acceptsLoss = true }.losses
-        #expect(losses.map(\.offsets.lowerBound) == lost)
+        #expect(losses.map(\.offsets.lowerBound) == (missing + damaged).sorted())
         #expect(try offsets(scene.open("/new", nil)) == [6])
     }
 

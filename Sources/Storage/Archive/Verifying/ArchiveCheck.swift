@@ -53,7 +53,38 @@ package struct ArchiveCheck: Sendable {
             case .failure(let error): then(.failure(.store(error)))
             case .success(let listed):
                 findings.withLock { $0.listed = listed }
-                checkManifest(direct, findings, then: finish)
+                checkManifest(
+                    direct, findings,
+                    then: onSuccess(orElse: finish) {
+                        inTurn(findings.withLock { $0.losses }, then: finish) {
+                            checkFooter(before: $0, direct, findings, then: $1)
+                        }
+                    })
+            }
+        }
+    }
+
+    /// A repair learns from the last sound piece which transactions a lost piece has aborted. So that piece counts as
+    /// sound only if its footer can be read.
+    private func checkFooter(
+        before loss: ArchiveLoss, _ direct: DirectReader, _ findings: Locked<ArchiveFindings>,
+        then: @escaping ArchiveCompletion<Void>
+    ) {
+        guard let lowest = loss.entry?.lowestAborted else { return then(.success(())) }
+        Repetition.run { again in
+            guard isWanted() else { return then(.failure(.busy)) }
+            let last = findings.withLock { $0.pieces.last { $0.end <= loss.offsets.lowerBound } }
+            guard let piece = last, piece.end > lowest else { return then(.success(())) }
+            direct.footer(of: piece) { result in
+                guard case .failure(let error) = result else { return then(.success(())) }
+                guard case .success = note(error, of: piece, in: findings) else {
+                    return then(.failure(error))
+                }
+                findings.withLock { found in
+                    found.pieces.removeAll { $0 == piece }
+                    found.losses.sort { $0.offsets.lowerBound < $1.offsets.lowerBound }
+                }
+                again()
             }
         }
     }
