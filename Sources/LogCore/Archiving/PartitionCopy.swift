@@ -24,12 +24,6 @@ struct PartitionCopy {
 
     var nextRead: ArchiveRead { ArchiveRead(from: next, maxBytes: min(segmentBytes, 4 << 20)) }
 
-    /// Truncates what was copied of `first`'s offsets. A damaged piece is given up from a mark of its index, which
-    /// may lie before the batch that could not be read.
-    func truncate(before first: RecordBatchHeader) throws(LogError) {
-        if copiedBytes > 0, first.baseOffset < next { try log.truncate(to: first.baseOffset) }
-    }
-
     /// Where the transaction begins whose marker was among the offsets of `first`, if those were given up.
     func transaction(cutOffBy first: RecordBatchHeader) throws(LogError) -> Offset? {
         guard first.recordCount == 0, !first.hasProducerID else { return nil }

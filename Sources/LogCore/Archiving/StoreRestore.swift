@@ -214,21 +214,46 @@ struct StoreRestore {
             && catalog.topics[entry.partition.topic]?.allowsEviction == true
     }
 
-    /// Returns the bytes that it has downloaded, and the head under which it has read the last of them.
+    /// Returns the bytes that it has copied, and the head under which it has read the last of them.
     private func copy(
         _ entry: ArchiveLedger.Entry, to log: Log, isSound: Bool, _ losses: inout [LostRecords]
     ) throws(LogStoreError) -> (bytes: Int, head: ArchiveHead) {
         var copy = try engine { () throws(LogError) in try PartitionCopy(entry, to: log) }
         var source = repairInMemory(entry)
-        if !isSound { losses += try mend(&source, reading: nil) }
+        var lost: [LostRecords] = []
+        if !isSound, try !mend(&source, reading: nil).isEmpty {
+            (source, lost) = try mendInFull(entry)
+        }
         while copy.next < entry.head.end {
             let head = source.entry.head
             guard let loss = try copySlice(from: source, into: &copy) else { continue }
-            losses += try mend(&source, reading: loss.from..<head.end)
+            let isWhole = try mend(&source, reading: loss.from..<head.end).isEmpty
             if source.entry.head == head { throw connection.translate(loss.error) }
+            if isWhole { continue }
+            let known = lost.map(\.offsets)
+            (source, lost) = try mendInFull(entry)
+            if !lost.isEmpty, lost.map(\.offsets) == known {
+                throw connection.translate(loss.error)
+            }
+            // The log may have records that are now given up, and whose abort is no longer known.
+            copy = try engine { () throws(LogError) -> PartitionCopy in
+                try log.truncateFully(startingAt: .zero)
+                return try PartitionCopy(entry, to: log)
+            }
         }
         try engine { () throws(LogError) in try copy.finish() }
+        losses += lost
         return (copy.copiedBytes, source.entry.head)
+    }
+
+    /// Lost aborts are inferred from the pieces around them, so records are given up only by one repair that has read
+    /// all of the partition.
+    private func mendInFull(_ entry: ArchiveLedger.Entry) throws(LogStoreError)
+        -> (PartitionRepair, [LostRecords])
+    {
+        var source = repairInMemory(entry)
+        let lost = try mend(&source, reading: Offset.zero..<entry.head.end)
+        return (source, lost)
     }
 
     /// Makes all offsets readable, and returns those that it had to give up.
@@ -261,7 +286,6 @@ struct StoreRestore {
             throw connection.refusal(
                 "the archive of \(source.entry.partition) has nothing at \(copy.next)")
         }
-        try engine { () throws(LogError) in try copy.truncate(before: first) }
         let open = try engine { () throws(LogError) in try copy.transaction(cutOffBy: first) }
         guard let open else {
             try engine { () throws(LogError) in try copy.append(slice, first: first) }

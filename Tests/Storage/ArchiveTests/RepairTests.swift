@@ -128,14 +128,9 @@ import Testing
     @Test("a transaction whose abort marker is skipped stays aborted", arguments: [false, true])
     func skippedAbort(isManifestLost: Bool) throws {
         let leader = try Leader(cacheBytes: 0)
-        let (producer, now) = (ProducerID(7), leader.scene.clock.wall())
+        let producer = ProducerID(7)
         try leader.beginTransaction(of: producer)
-        var marker = RecordBatchBuilder(
-            producer: .init(id: producer, epoch: ProducerEpoch(0), baseSequence: -1),
-            isTransactional: true, isControl: true)
-        marker.append(.endTransaction(.abort, coordinatorEpoch: 0), timestamp: now)
-        try leader.log.append(marker.build(), leaderEpoch: LeaderEpoch(0), now: now)
-        try leader.upload()
+        try abortTransaction(of: producer, leader)
         try leader.remove(try leader.keys(".piece")[1])
         if isManifestLost {
             for key in try leader.keys(".manifest") { try leader.remove(key) }
@@ -144,6 +139,33 @@ import Testing
         #expect(failure { _ = try leader.read(from: 0) }.contains("has no object"))
         try leader.repair(usesLog: false, skipping: Self.everything)
         #expect(try leader.read(from: 0).aborted.map(\.producerID) == [producer])
+    }
+
+    @Test("a skipped abort is inferred even if the piece before it has a damaged footer")
+    func skippedAbortAfterDamage() throws {
+        let (leader, producer) = (try Leader(cacheBytes: 0), ProducerID(7))
+        try leader.beginTransaction(of: producer)
+        try leader.append(3)
+        try leader.upload()
+        try abortTransaction(of: producer, leader)
+        let pieces = try leader.keys(".piece")
+        let size = try #require(try leader.scene.world.files.attributes("/bucket/" + pieces[1]))
+            .size
+        try leader.damage(pieces[1], at: size - 1)
+        try leader.remove(pieces[2])
+        #expect(try leader.check().losses.map(\.key) == [pieces[1], pieces[2]])
+        try leader.repair(usesLog: false, skipping: Self.everything)
+        #expect(try leader.read(from: 0).aborted.map(\.producerID) == [producer])
+    }
+
+    private func abortTransaction(of producer: ProducerID, _ leader: Leader) throws {
+        let now = leader.scene.clock.wall()
+        var marker = RecordBatchBuilder(
+            producer: .init(id: producer, epoch: ProducerEpoch(0), baseSequence: -1),
+            isTransactional: true, isControl: true)
+        marker.append(.endTransaction(.abort, coordinatorEpoch: 0), timestamp: now)
+        try leader.log.append(marker.build(), leaderEpoch: LeaderEpoch(0), now: now)
+        try leader.upload()
     }
 
     @Test("a transaction that was open before a skipped last piece stays open")

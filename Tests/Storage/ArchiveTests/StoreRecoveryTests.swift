@@ -159,7 +159,10 @@ struct StoreRecoveryTests {
 
     @Test(
         "a transaction that has lost several pieces stays aborted",
-        arguments: [([0, 2], []), ([1, 3], []), ([5], [4]), ([5], [3, 4]), ([1], [5])]
+        arguments: [
+            ([0, 2], []), ([1, 3], []), ([5], [4]), ([5], [3, 4]), ([1], [5]), ([4], [3, 5]),
+            ([3], [1, 5]),
+        ]
             as [([Int64], [Int64])])
     func abortedAcrossGaps(missing: [Int64], damaged: [Int64]) throws {
         let settings = scene.settings(sizes: ArchiveSizes(pieceBytes: 1))

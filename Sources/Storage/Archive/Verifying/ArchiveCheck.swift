@@ -64,17 +64,35 @@ package struct ArchiveCheck: Sendable {
         }
     }
 
-    /// A repair learns from the last sound piece which transactions a lost piece has aborted. So that piece counts as
-    /// sound only if its footer can be read.
+    /// If a piece has lost its footer, a repair learns from the last sound piece which transactions it has aborted.
+    /// So that piece counts as sound only if its own footer can be read.
     private func checkFooter(
         before loss: ArchiveLoss, _ direct: DirectReader, _ findings: Locked<ArchiveFindings>,
         then: @escaping ArchiveCompletion<Void>
     ) {
-        guard let lowest = loss.entry?.lowestAborted else { return then(.success(())) }
+        guard let lost = loss.entry, lost.isPiece, let lowest = lost.lowestAborted,
+            lowest < lost.start
+        else { return then(.success(())) }
+        let offsets = lowest..<lost.start
+        if loss.damage == nil { return findLastFooter(in: offsets, direct, findings, then: then) }
+        direct.footer(of: lost) { result in
+            guard case .failure(let error) = result else { return then(.success(())) }
+            guard error.isLoss else { return then(.failure(error)) }
+            findLastFooter(in: offsets, direct, findings, then: then)
+        }
+    }
+
+    /// Goes back through the pieces that end within the offsets, and records each as a loss until one has a footer.
+    private func findLastFooter(
+        in offsets: Range<Offset>, _ direct: DirectReader, _ findings: Locked<ArchiveFindings>,
+        then: @escaping ArchiveCompletion<Void>
+    ) {
         Repetition.run { again in
             guard isWanted() else { return then(.failure(.busy)) }
-            let last = findings.withLock { $0.pieces.last { $0.end <= loss.offsets.lowerBound } }
-            guard let piece = last, piece.end > lowest else { return then(.success(())) }
+            let last = findings.withLock { $0.pieces.last { $0.end <= offsets.upperBound } }
+            guard let piece = last, piece.end > offsets.lowerBound else {
+                return then(.success(()))
+            }
             direct.footer(of: piece) { result in
                 guard case .failure(let error) = result else { return then(.success(())) }
                 guard case .success = note(error, of: piece, in: findings) else {
