@@ -158,6 +158,26 @@ import Testing
         #expect(try leader.read(from: 0).aborted.map(\.producerID) == [producer])
     }
 
+    @Test("an abort is inferred if its page and the piece before it are lost too", arguments: 0..<2)
+    func skippedAbortWithoutPage(page: Int) throws {
+        let (leader, producer) = (try Leader(cacheBytes: 0), ProducerID(7))
+        try leader.beginTransaction(of: producer)
+        for piece in 1..<8 {
+            try leader.append(3)
+            if piece == 2 {
+                try abortTransaction(of: producer, leader)
+            } else {
+                try leader.upload()
+            }
+        }
+        try leader.sweep()
+        let (pieces, pages) = (try leader.keys(".piece"), try leader.keys(".page"))
+        for key in [pieces[1], pieces[2], pages[page]] { try leader.remove(key) }
+        try leader.repair(usesLog: false)
+        try leader.repair(usesLog: false, skipping: Self.everything)
+        #expect(try leader.read(from: 0).aborted.map(\.producerID) == [producer])
+    }
+
     private func abortTransaction(of producer: ProducerID, _ leader: Leader) throws {
         let now = leader.scene.clock.wall()
         var marker = RecordBatchBuilder(

@@ -13,6 +13,8 @@ internal import ApusRecordFormat
 struct RepairPlan: Sendable {
     enum Step: Sendable, Equatable {
         case keep(ArchiveEntry)
+        /// Keeps the entry of a piece that stays missing or damaged.
+        case keepLost(ArchiveEntry)
         /// Stores the piece's batches in the range under a new name.
         case copy(ArchiveEntry, Range<Offset>)
         /// Cuts pieces from the log.
@@ -85,7 +87,7 @@ struct RepairPlan: Sendable {
         if staysLost, let piece = loss.entry, piece.isPiece,
             !piece.isPlaceholder || filling.count == 1
         {
-            return steps.append(.keep(piece))
+            return steps.append(.keepLost(piece))
         }
         steps += filling
         isChange = true

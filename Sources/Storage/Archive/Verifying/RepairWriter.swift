@@ -44,6 +44,7 @@ struct RepairWriter: Sendable {
             guard isWanted() else { return done(.failure(.busy)) }
             switch step {
             case .keep(let piece): done(.success(add(piece)))
+            case .keepLost(let piece): keep(lost: piece, done)
             case .copy(let piece, let offsets): copy(offsets, of: piece, done)
             case .cut(let offsets): cut(offsets, done)
             case .lose(let offsets, let entry): lose(offsets, of: entry, done)
@@ -56,6 +57,16 @@ struct RepairWriter: Sendable {
         progress.withLock { progress in
             progress.entries.append(piece)
             if !piece.isPlaceholder { progress.lastSound = piece }
+        }
+    }
+
+    /// It says which transactions are open only if its footer can be read.
+    private func keep(lost piece: ArchiveEntry, _ done: @escaping Done) {
+        if piece.isPlaceholder { return done(.success(add(piece))) }
+        direct.footer(of: piece) { result in
+            guard case .failure(let error) = result else { return done(.success(add(piece))) }
+            guard error.isLoss else { return done(.failure(error)) }
+            done(.success(add(piece, inPlaceOf: piece)))
         }
     }
 
