@@ -225,6 +225,10 @@ struct RefillTests {
         if isKilled {
             // It does not know that its records are committed.
             lagging.kill()
+            // Otherwise the next write may time out, and leave a record that was never acknowledged.
+            try cluster.scene.within(30_000, "it leaves the ISR") {
+                topic.partition?.isr.count == 1
+            }
         } else {
             try cluster.scene.pass(milliseconds: 600)
             try cluster.stop([lagging])
