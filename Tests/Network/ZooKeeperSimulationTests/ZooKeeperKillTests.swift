@@ -55,6 +55,19 @@ struct ZooKeeperKillTests {
     }
 
     @Test(
+        "ZooKeeper loses its data, and the first member notices only when its request times out",
+        arguments: 1...6 as ClosedRange<UInt64>)
+    func memberNoticesLate(seed: UInt64) throws {
+        let field = try ZooKeeperField(of: 3, seed: seed)
+        field.zooKeeper.lastAnsweredWrite = 5
+        for broker in field.brokers { broker.start() }
+        try field.scene.within(30_000, "a member writes") { field.zooKeeper.unansweredHost != nil }
+        let record = try #require(field.zooKeeper["/kafka/cluster/id"])
+        field.zooKeeper.wipe()
+        #expect(record.contains(try field.formOneCluster()))
+    }
+
+    @Test(
         "a founder that is alone loses power at each change of its disk, and the others come before it is back",
         arguments: sample(Array(0..<24)))
     func whileFormatting(changes: Int) throws {

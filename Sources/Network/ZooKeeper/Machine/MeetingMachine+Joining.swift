@@ -112,6 +112,11 @@ extension MeetingMachine {
                 logWait("waiting for broker \(member.id) to record its cluster in ZooKeeper")
                 return []
             }
+            if let membersReturn, now < membersReturn {
+                logWait(
+                    "the session with ZooKeeper has ended: waiting for other brokers to reconnect")
+                return []
+            }
             return hasWaited(since: delayStart) ? storing(newRecord(survey), survey) : []
         }
         let answer = recentAnswer(of: record.id)

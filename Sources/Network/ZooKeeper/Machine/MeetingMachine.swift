@@ -4,7 +4,7 @@ package import ApusPrimitives
 ///
 /// States: *offline*; with a session *resting*, *reading* or *writing*. A round reads all znodes, and makes at most one
 /// change. No round relies on an earlier one's writes, so a lost reply, a new session and a ZooKeeper that has lost its
-/// data need no handling of their own. What a round does depends on the node's `MeetingStage`.
+/// data need no writes of their own. What a round does depends on the node's `MeetingStage`.
 ///
 /// Inputs: `MeetingEvent`. Outputs: `MeetingEffect`.
 ///
@@ -12,7 +12,8 @@ package import ApusPrimitives
 /// - A cluster is founded by one conditional write of its record. That names disks, not only nodes.
 /// - A node is in the record before it formats its disk. It then is a founder, or has heard that the cluster has a leader.
 /// - A record is replaced only when each of its members is back with another disk, and none of them responds.
-/// - Members restore a missing record, and an empty node waits for that before it founds a cluster.
+/// - Members restore a missing record, and an empty node waits for that before it founds a cluster. After losing a
+///   session it waits a session's timeout longer.
 /// - A member that finds another cluster's record writes nothing. It does not start, or logs errors if it runs.
 package struct MeetingMachine {
     private enum Round {
@@ -53,6 +54,8 @@ package struct MeetingMachine {
 
     /// Since when each round of this session has found that the founding delay applies.
     var delayStart: MonotonicTime?
+    /// Set if a session has ended. ZooKeeper may have lost its data, and by this time the members have noticed that.
+    private(set) var membersReturn: MonotonicTime?
     /// Since when this session has found another process with this node's id.
     var rival: (process: UUID128?, since: MonotonicTime)?
     /// This process has had the entry of its id.
@@ -95,6 +98,7 @@ package struct MeetingMachine {
         case .timePassed: break
         case .reached(let stage): enter(stage)
         case .connected(let session):
+            if sessionID != 0 { membersReturn = now.adding(milliseconds: session.timeout) }
             (sessionID, own.timeout) = (session.id, session.timeout)
             (delayStart, rival, takeovers) = (nil, nil, 0)
             round = .resting(until: now)
