@@ -66,6 +66,8 @@ import Testing
     func waiting() throws {
         let queue = try Queue()
         let workers = try (0..<3).map { try queue.worker("\($0)") }
+        // The optimiser frees an array after its last use, which would close all three connections.
+        defer { withExtendedLifetime(workers) {} }
         for worker in workers { #expect(try worker.call(worker.request()).acquired == []) }
         let correlations = try workers.map { worker in
             var request = worker.request(maxWaitMs: .max)
