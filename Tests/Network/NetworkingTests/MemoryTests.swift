@@ -40,6 +40,8 @@ import Testing
                     connection.reserveReply(), with: framed(frame.isEmpty ? answer : frame))
             })
         let greedy = try (0..<8).map { _ in try fixture.connect() }
+        // The optimiser frees an array after its last use, which would close these connections.
+        defer { withExtendedLifetime(greedy) {} }
         for client in greedy {
             try client.write(framed([]) + framed([]))
             fixture.settle()
