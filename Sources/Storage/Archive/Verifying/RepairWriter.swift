@@ -60,7 +60,7 @@ struct RepairWriter: Sendable {
         }
     }
 
-    /// It says which transactions are open only if its footer can be read.
+    /// A lost piece becomes `lastSound` only if its footer can be read.
     private func keep(lost piece: ArchiveEntry, _ done: @escaping Done) {
         if piece.isPlaceholder { return done(.success(add(piece))) }
         direct.footer(of: piece) { result in
