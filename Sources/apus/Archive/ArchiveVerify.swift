@@ -117,7 +117,9 @@ struct ArchiveSkipLost: ClusterCommand {
     private func skip(_ verdict: inout PartitionVerdict, _ session: ClusterSession) async throws {
         if verdict.obstacles.isEmpty { try await verdict.skipLost(session) }
         guard verdict.lost.isEmpty else {
-            let reason = verdict.obstacles.first ?? "a replica has yet to catch up"
+            let reason =
+                verdict.obstacles.first
+                ?? "a replica has yet to catch up, or more is lost: run apus archive verify, and try again"
             throw ClientError.invalid("the lost records of \(verdict.id) stay, because \(reason)")
         }
         guard session.usesJSON else {

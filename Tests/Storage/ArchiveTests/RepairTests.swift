@@ -149,9 +149,7 @@ import Testing
         try leader.upload()
         try abortTransaction(of: producer, leader)
         let pieces = try leader.keys(".piece")
-        let size = try #require(try leader.scene.world.files.attributes("/bucket/" + pieces[1]))
-            .size
-        try leader.damage(pieces[1], at: size - 1)
+        try leader.damageFooter(pieces[1])
         try leader.remove(pieces[2])
         #expect(try leader.check().losses.map(\.key) == [pieces[1], pieces[2]])
         try leader.repair(usesLog: false, skipping: Self.everything)
@@ -178,6 +176,52 @@ import Testing
         #expect(try leader.read(from: 0).aborted.map(\.producerID) == [producer])
     }
 
+    @Test("a piece is not skipped while the one before it may still be put back")
+    func skippedAfterLoss() throws {
+        let (leader, producer) = (try Leader(cacheBytes: 0), ProducerID(7))
+        try leader.beginTransaction(of: producer)
+        try abortTransaction(of: producer, leader)
+        let (pieces, before) = (try leader.keys(".piece"), leader.head)
+        let saved = try finished {
+            leader.scene.objects.get(pieces[0], range: 0..<1 << 20, then: $0)
+        }
+        for key in pieces { try leader.remove(key) }
+        try leader.skip(Offset(1)..<Offset(2))
+        #expect(leader.head == before)
+        try finished { leader.scene.objects.put(pieces[0], saved, then: $0) }
+        try leader.skip(Offset(1)..<Offset(2))
+        #expect(try leader.read(from: 0).aborted.map(\.producerID) == [producer])
+    }
+
+    @Test("an abort is inferred past an earlier skip that could not read the footer before it")
+    func skippedTwice() throws {
+        let (leader, producer) = (try Leader(cacheBytes: 0), ProducerID(7))
+        try leader.beginTransaction(of: producer)
+        for _ in 0..<2 {
+            try leader.append(3)
+            try leader.upload()
+        }
+        try abortTransaction(of: producer, leader)
+        let pieces = try leader.keys(".piece")
+        try leader.damageFooter(pieces[1])
+        for key in pieces[2...] {
+            try leader.remove(key)
+            for loss in try leader.check().losses { try leader.skip(loss.offsets) }
+        }
+        #expect(try leader.read(from: 0).aborted.map(\.producerID) == [producer])
+    }
+
+    @Test("an abort is inferred even if more transactions were open than offsets are skipped")
+    func skippedAmongMany() throws {
+        let leader = try Leader(cacheBytes: 0)
+        for id in Int64(0)..<3 { try leader.beginTransaction(of: ProducerID(id)) }
+        try abortTransaction(of: ProducerID(2), leader)
+        try leader.remove(try leader.keys(".piece")[3])
+        for key in try leader.keys(".manifest") + leader.keys(".page") { try leader.remove(key) }
+        try leader.skip(Self.everything)
+        #expect(try leader.read(from: 2).aborted.map(\.producerID).contains(ProducerID(2)))
+    }
+
     private func abortTransaction(of producer: ProducerID, _ leader: Leader) throws {
         let now = leader.scene.clock.wall()
         var marker = RecordBatchBuilder(
@@ -188,14 +232,19 @@ import Testing
         try leader.upload()
     }
 
-    @Test("a transaction that was open before a skipped last piece stays open")
-    func skippedEnd() throws {
+    @Test(
+        "a transaction that was open before a skipped last piece stays open",
+        arguments: [false, true])
+    func skippedEnd(isFooterDamaged: Bool) throws {
         let leader = try Leader(cacheBytes: 0)
         try leader.beginTransaction(of: ProducerID(7))
-        try leader.append()
-        try leader.upload()
-        try leader.remove(try leader.keys(".piece")[1])
-        try leader.repair(usesLog: false, skipping: Self.everything)
+        for _ in 0..<2 {
+            try leader.append(3)
+            try leader.upload()
+        }
+        if isFooterDamaged { try leader.damageFooter(try leader.keys(".piece")[1]) }
+        try leader.remove(try leader.keys(".piece")[2])
+        for loss in try leader.check().losses { try leader.skip(loss.offsets) }
         let found = try finished { leader.reader.installation(of: leader.archive, then: $0) }
         #expect(ProducerSnapshot.openTransactions(in: found.producers).map(\.start) == [.zero])
     }
@@ -242,6 +291,16 @@ extension Leader {
         try scene.flip("/bucket/" + key, at: position)
     }
 
+    fileprivate func damageFooter(_ key: String) throws {
+        let size = try #require(try scene.world.files.attributes("/bucket/" + key)).size
+        try damage(key, at: size - 1)
+    }
+
+    /// Like `skip-lost`, it downloads only the range that it gives up.
+    fileprivate func skip(_ offsets: Range<Offset>) throws {
+        try repair(usesLog: false, skipping: offsets, downloading: offsets)
+    }
+
     @discardableResult fileprivate func sweep() throws -> Int {
         try finished { reader.sweep(base: archive, then: $0) }
     }
@@ -254,10 +313,11 @@ extension Leader {
         return try finished { check.run(reader, then: $0) }
     }
 
-    fileprivate func repair(usesLog: Bool = true, skipping: Range<Offset> = .zero..<Offset.zero)
-        throws
-    {
-        let findings = try check(.zero..<head.end)
+    fileprivate func repair(
+        usesLog: Bool = true, skipping: Range<Offset> = .zero..<Offset.zero,
+        downloading: Range<Offset>? = nil
+    ) throws {
+        let findings = try check(downloading ?? .zero..<head.end)
         var repair = ArchiveRepair(findings, log: usesLog ? log : nil, topic: "t", uploads)
         repair.skipped = skipping
         guard let proposal = try finished({ repair.run(then: $0) }) else { return }

@@ -1,4 +1,6 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
+internal import ApusRecordFormat
 
 /// A *placeholder* stands for offsets whose piece was lost together with its name. No object has its token, so a
 /// read of those offsets fails as for any missing piece, and does not skip them.
@@ -11,6 +13,13 @@ extension ArchiveEntry {
     }
 
     var isPlaceholder: Bool { name.isPlaceholder }
+
+    /// Whether the piece has neither records nor producers. A skip stores such a piece when it knows of no open
+    /// transaction, which does not prove that there is none.
+    var isBlank: Bool {
+        size == RecordBatchHeader.size
+            && producerBytes == ProducerSnapshot.empty.count + ArchiveSeal.overhead
+    }
 }
 
 extension ObjectName {

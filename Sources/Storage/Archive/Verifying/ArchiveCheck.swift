@@ -64,13 +64,14 @@ package struct ArchiveCheck: Sendable {
         }
     }
 
-    /// If a piece has lost its footer, a repair learns from the last sound piece which transactions it has aborted.
-    /// So that piece counts as sound only if its own footer can be read.
+    /// If a piece has lost its footer, a repair learns from the last sound piece which transactions it has aborted,
+    /// or has left open at the archive's end. So that piece counts as sound only if its own footer can be read.
     private func checkFooter(
         before loss: ArchiveLoss, _ direct: DirectReader, _ findings: Locked<ArchiveFindings>,
         then: @escaping ArchiveCompletion<Void>
     ) {
-        guard let lost = loss.entry, lost.isPiece, let lowest = lost.lowestAborted,
+        guard let lost = loss.entry, lost.isPiece,
+            let lowest = lost.end == archive.head.end ? archive.head.start : lost.lowestAborted,
             lowest < lost.start
         else { return then(.success(())) }
         let offsets = lowest..<lost.start
@@ -89,7 +90,9 @@ package struct ArchiveCheck: Sendable {
     ) {
         Repetition.run { again in
             guard isWanted() else { return then(.failure(.busy)) }
-            let last = findings.withLock { $0.pieces.last { $0.end <= offsets.upperBound } }
+            let last = findings.withLock {
+                $0.pieces.last { $0.end <= offsets.upperBound && !$0.isBlank }
+            }
             guard let piece = last, piece.end > offsets.lowerBound else {
                 return then(.success(()))
             }

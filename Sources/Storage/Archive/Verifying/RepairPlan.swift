@@ -6,7 +6,8 @@ internal import ApusRecordFormat
 ///
 /// A stray piece is kept if only a manifest or a page was lost, and no other piece overlaps it. All other offsets
 /// come from the log. Where that lacks them they are copied, from a stray piece or from what is left of a damaged one.
-/// The rest stays lost until it is skipped.
+/// The rest stays lost until it is skipped. A skip learns the open transactions from the piece before it, so it
+/// has to wait while that piece is lost and may be put back.
 ///
 /// Of overlapping pieces, any may be garbage that a sweep is about to delete, so none is kept. One may even belong to
 /// a history that a restore or a resume has abandoned, so the one that was stored last is copied.
@@ -79,7 +80,8 @@ struct RepairPlan: Sendable {
                 continue
             }
             lost.append(offsets)
-            let isSkipped = offsets.clamped(to: skipped) == offsets
+            let isSkipped =
+                offsets.clamped(to: skipped) == offsets && !(filling.isEmpty && endsInLoss)
             filling.append(isSkipped ? .skip(offsets, entry) : step)
             staysLost = staysLost || !isSkipped
         }
@@ -91,6 +93,17 @@ struct RepairPlan: Sendable {
         }
         steps += filling
         isChange = true
+    }
+
+    private var endsInLoss: Bool {
+        for step in steps.reversed() {
+            switch step {
+            case .keep(let piece) where piece.isBlank: continue
+            case .keepLost, .lose: return true
+            case .keep, .copy, .cut, .skip: return false
+            }
+        }
+        return false
     }
 
     private func fill(_ loss: ArchiveLoss) -> [Step] {

@@ -14,7 +14,7 @@ struct RepairWriter: Sendable {
         var entries: [ArchiveEntry] = []
         /// The places of the entries whose records are of unknown age.
         var undated: [Int] = []
-        /// The last piece that has its records.
+        /// The last piece whose footer tells which transactions are open.
         var lastSound: ArchiveEntry?
     }
 
@@ -56,7 +56,7 @@ struct RepairWriter: Sendable {
     private func add(_ piece: ArchiveEntry) {
         progress.withLock { progress in
             progress.entries.append(piece)
-            if !piece.isPlaceholder { progress.lastSound = piece }
+            if !piece.isPlaceholder, !piece.isBlank { progress.lastSound = piece }
         }
     }
 
@@ -236,8 +236,9 @@ struct RepairWriter: Sendable {
             transactions(
                 abortedIn: lost,
                 then: onSuccess(orElse: then) { open in
-                    // Each marker needs an offset of its own.
-                    let markers = offsets.lowerBound.rawValue..<offsets.upperBound.rawValue
+                    // Each marker needs an offset of its own. One beyond the piece hides nothing there, because a
+                    // read ignores the aborts of earlier pieces.
+                    let markers = offsets.lowerBound.rawValue..<Int64.max
                     let aborted = zip(markers, open).map { marker, one in
                         AbortedTransaction(
                             producerID: one.producer, firstOffset: one.start,
@@ -284,7 +285,7 @@ struct RepairWriter: Sendable {
         }
     }
 
-    /// Those at the end of the last piece that has its records; none if they cannot be read.
+    /// Those at the end of `lastSound`; none if they cannot be read.
     private func lastProducers(then: @escaping ArchiveCompletion<Bytes>) {
         guard let before = progress.withLock({ $0.lastSound }) else {
             return then(.success(ProducerSnapshot.empty))
