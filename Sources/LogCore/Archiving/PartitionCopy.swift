@@ -5,18 +5,23 @@ internal import ApusRecordFormat
 
 /// Fills an empty log with the batches that a restore downloads.
 ///
-/// Offsets that were given up come as one empty batch. If they held the marker of the store's transaction, that
-/// is written again, or the next transaction's marker would decide it.
+/// Offsets that were given up come as one empty batch. If they may have held a transaction's marker, that
+/// is written again, or the producer's next marker would decide the transaction.
 struct PartitionCopy {
+    /// With its abort, if the archive has one.
+    typealias OpenTransaction = (producer: ProducerDescription, abort: AbortedTransaction?)
+
     private let log: Log
     private let start: Offset
+    /// Every transaction that begins below it has ended in the archive.
+    private let stableEnd: Offset
     private let segmentBytes: Int
     /// Where the next download begins.
     private(set) var next: Offset
     private(set) var copiedBytes = 0
 
     init(_ entry: ArchiveLedger.Entry, to log: Log) throws(LogError) {
-        self.log = log
+        (self.log, stableEnd) = (log, entry.stableEnd)
         (start, segmentBytes) = (entry.head.start, log.configuration.segmentBytes)
         next = max(start, entry.evictedBelow)
         if next >= entry.head.end, next > .zero { try log.truncateFully(startingAt: next) }
@@ -24,10 +29,10 @@ struct PartitionCopy {
 
     var nextRead: ArchiveRead { ArchiveRead(from: next, maxBytes: min(segmentBytes, 4 << 20)) }
 
-    /// Where the transaction begins whose marker was among the offsets of `first`, if those were given up.
-    func transaction(cutOffBy first: RecordBatchHeader) throws(LogError) -> Offset? {
-        guard first.recordCount == 0, !first.hasProducerID else { return nil }
-        return try log.transactionStart(of: .embeddedStore)
+    /// The producers with an open transaction, if the offsets of `first` were given up.
+    func producers(cutOffBy first: RecordBatchHeader) throws(LogError) -> [ProducerDescription] {
+        guard first.recordCount == 0, !first.hasProducerID else { return [] }
+        return try log.producerStates.filter { $0.transactionStart != .none }
     }
 
     mutating func append(_ slice: ArchiveSlice, first: RecordBatchHeader) throws(LogError) {
@@ -39,23 +44,32 @@ struct PartitionCopy {
         (next, copiedBytes) = (slice.end, copiedBytes + slice.records.count)
     }
 
-    /// Writes a marker, and an empty batch for the other offsets of `gap`.
-    mutating func end(as outcome: ControlRecord.TransactionResult, in gap: RecordBatchHeader)
-        throws(LogError)
-    {
+    /// Writes a marker for each transaction that may have ended in `gap`, and an empty batch for its other offsets.
+    /// A transaction that is committed later gets one too, because the archive lists no commits.
+    mutating func end(_ open: [OpenTransaction], in gap: RecordBatchHeader) throws(LogError) {
+        if open.count > Int(gap.lastOffsetDelta) + 1 { warnOfCrowding(by: open.count, in: gap) }
+        let own = open.filter { $0.producer.id == .embeddedStore }
+        let clients = open.filter { $0.producer.id != .embeddedStore }
+        let aborted = clients.filter { $0.abort?.lastOffset ?? gap.nextOffset < gap.nextOffset }
+        let committed = clients.filter {
+            $0.abort == nil && $0.producer.transactionStart < stableEnd
+        }
         let epoch = gap.partitionLeaderEpoch
-        var marker = RecordBatchBuilder(
-            baseOffset: gap.baseOffset, leaderEpoch: epoch, producer: .embeddedStore,
-            isTransactional: true, isControl: true)
-        marker.append(
-            .endTransaction(outcome, coordinatorEpoch: 0),
-            timestamp: log.context.world.clock.wall())
-        var batches: [Bytes] = []
+        var (batches, offset) = ([Bytes](), gap.baseOffset)
         do throws(CompressionError) {
-            batches.append(try marker.build())
-            if gap.lastOffset > gap.baseOffset {
-                let rest = RecordBatchBuilder(
-                    baseOffset: gap.baseOffset.advanced(by: 1), leaderEpoch: epoch)
+            for (producer, abort) in own + aborted + committed where offset < gap.nextOffset {
+                var marker = RecordBatchBuilder(
+                    baseOffset: offset, leaderEpoch: epoch,
+                    producer: .init(id: producer.id, epoch: producer.epoch, baseSequence: -1),
+                    isTransactional: true, isControl: true)
+                marker.append(
+                    .endTransaction(abort == nil ? .commit : .abort, coordinatorEpoch: 0),
+                    timestamp: log.context.world.clock.wall())
+                batches.append(try marker.build())
+                offset = offset.advanced(by: 1)
+            }
+            if offset < gap.nextOffset {
+                let rest = RecordBatchBuilder(baseOffset: offset, leaderEpoch: epoch)
                 batches.append(try rest.build(lastOffset: gap.lastOffset))
             }
         } catch {
@@ -63,6 +77,15 @@ struct PartitionCopy {
         }
         for batch in batches { try log.appendAsFollower(batch) }
         next = gap.nextOffset
+    }
+
+    private func warnOfCrowding(by count: Int, in gap: RecordBatchHeader) {
+        log.context.world.log(
+            .warn,
+            "\(log.topicPartition): \(count) transactions were open at offsets \(gap.baseOffset) to "
+                + "\(gap.lastOffset), which cannot hold a marker for each. If a lost marker is not "
+                + "replaced, its transaction stays open until that producer's next marker decides it"
+        )
     }
 
     func finish() throws(LogError) { try log.advanceLogStart(to: start) }

@@ -220,7 +220,7 @@ struct StoreRestore {
     ) throws(LogStoreError) -> (bytes: Int, head: ArchiveHead) {
         var copy = try engine { () throws(LogError) in try PartitionCopy(entry, to: log) }
         var source = repairInMemory(entry)
-        var lost: [LostRecords] = []
+        var (lost, restarts) = ([LostRecords](), 0)
         if !isSound, try !mend(&source, reading: nil).isEmpty {
             (source, lost) = try mendInFull(entry)
         }
@@ -232,7 +232,8 @@ struct StoreRestore {
             if isWhole { continue }
             let known = lost.map(\.offsets)
             (source, lost) = try mendInFull(entry)
-            if !lost.isEmpty, lost.map(\.offsets) == known {
+            restarts += 1
+            if restarts == Self.attempts || (!lost.isEmpty && lost.map(\.offsets) == known) {
                 throw connection.translate(loss.error)
             }
             // The log may have records that are now given up, and whose abort is no longer known.
@@ -286,24 +287,25 @@ struct StoreRestore {
             throw connection.refusal(
                 "the archive of \(source.entry.partition) has nothing at \(copy.next)")
         }
-        let open = try engine { () throws(LogError) in try copy.transaction(cutOffBy: first) }
-        guard let open else {
-            try engine { () throws(LogError) in try copy.append(slice, first: first) }
-            return nil
-        }
-        var read = ArchiveRead(from: max(open, source.entry.head.start), maxBytes: 1)
-        read.isCommitted = true
-        let aborted: [AbortedTransaction]
-        switch try download(read, from: source) {
-        case .success(let found): aborted = found.aborted
-        case .failure(let loss): return (loss, open)
-        }
-        // The log may lack the transaction's first batches, or have a marker for an earlier gap.
-        let isAborted = aborted.contains {
-            $0.producerID == .embeddedStore && $0.firstOffset <= open && open <= $0.lastOffset
+        var open: [PartitionCopy.OpenTransaction] = []
+        for producer in try engine({ () throws(LogError) in try copy.producers(cutOffBy: first) }) {
+            let start = producer.transactionStart
+            var read = ArchiveRead(from: max(start, source.entry.head.start), maxBytes: 1)
+            read.isCommitted = true
+            switch try download(read, from: source) {
+            case .failure(let loss): return (loss, start)
+            case .success(let found):
+                // The log may lack the transaction's first batches, or have a marker for an earlier gap.
+                let abort = found.aborted.first {
+                    $0.producerID == producer.id && $0.firstOffset <= start
+                        && start <= $0.lastOffset
+                }
+                open.append((producer, abort))
+            }
         }
         try engine { () throws(LogError) in
-            try copy.end(as: isAborted ? .abort : .commit, in: first)
+            if open.isEmpty { return try copy.append(slice, first: first) }
+            try copy.end(open, in: first)
         }
         return nil
     }

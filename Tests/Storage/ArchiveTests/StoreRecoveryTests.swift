@@ -199,6 +199,72 @@ struct StoreRecoveryTests {
         #expect(try offsets(scene.open("/new", nil)) == [6])
     }
 
+    @Test(
+        "a Kafka client's transaction that has lost a piece ends as it did",
+        arguments: [
+            ("1r 1a 1r 1c", 1, [2]), ("1r 1c 1r 1a", 1, [0]), ("1r 1r 1r 1c", 1, [0, 2]),
+            ("1r 2r 2a 1c 2r 2c", 2, [0, 4]), ("1r 2r 2c 1a 2r 2a", 2, [1]), ("1r 1r 1r", 1, []),
+        ] as [(String, Int64, [Int64])])
+    func clientTransaction(history: String, missing: Int64, visible: [Int64]) throws {
+        let store = try scene.open("/store", scene.settings(sizes: ArchiveSizes(pieceBytes: 1)))
+        let (log, now) = (try fill(store, 0).core.log, scene.clock.wall())
+        // Each word is a producer's id, and a letter for a record, an abort or a commit.
+        for (offset, word) in zip(Int64(0)..., history.split(separator: " ")) {
+            let id = ProducerID(try #require(Int64(word.dropLast())))
+            var batch = RecordBatchBuilder(
+                baseOffset: Offset(offset), leaderEpoch: LeaderEpoch(0),
+                producer: .init(id: id, epoch: ProducerEpoch(3), baseSequence: -1),
+                isTransactional: true, isControl: word.last != "r")
+            if word.last == "r" {
+                batch.append(timestamp: now, key: nil, value: Bytes("x"))
+            } else {
+                batch.append(
+                    .endTransaction(word.last == "a" ? .abort : .commit, coordinatorEpoch: 0),
+                    timestamp: now)
+            }
+            try log.appendAsFollower(batch.build())
+        }
+        try store.archiveNow()
+        for path in try objects(".piece", of: store) {
+            let first = try RecordBatchHeader(reading: files.readAll(path, limit: 1 << 20))
+            if first.baseOffset.rawValue == missing { try files.remove(path) }
+        }
+        #expect(try restore("/new") { $0.acceptsLoss = true }.losses.count == 1)
+        #expect(try offsets(scene.open("/new", nil)) == visible)
+        let hasWarned = scene.messages.withLock {
+            $0.contains { $0.contains("2 transactions were open") }
+        }
+        #expect(hasWarned == history.contains("2r"))
+    }
+
+    @Test("a restore gives up if an object keeps vanishing and returning")
+    func flappingObject() throws {
+        let store = try scene.open("/store", scene.settings())
+        try fill(store, 1)
+        try store.archiveNow()
+        let (path, files) = (try objects(".piece", of: store)[0], files)
+        let entry = store.archiver?.archive.entry(of: try fill(store, 0).core.log)
+        let (listing, key) = (
+            "LIST " + (try #require(entry).archive.prefix), path.dropFirst("/bucket/".count)
+        )
+        let counts = Locked((checks: 0, reads: 0))
+        // The piece is there for the plan's check, and for every third check after it: the one that reads it all.
+        scene.objects.fail { call in
+            counts.withLock { counts in
+                if call == listing { counts = (counts.checks + 1, 0) }
+                if call.hasPrefix("GET " + key) { counts.reads += 1 }
+                let isThere =
+                    counts.checks % 3 == 1 && counts.reads <= min(counts.checks, 3)
+                    || counts.checks > 100
+                try? files.rename(isThere ? "/away" : path, to: isThere ? path : "/away")
+            }
+            return false
+        }
+        #expect(
+            failure { _ = try restore("/new") { $0.acceptsLoss = true } }.contains("has no object"))
+        #expect((10...30).contains(counts.withLock { $0.checks }))
+    }
+
     @Test("evicted records that are lost are reported until they are put back or skipped")
     func lostEvicted() throws {
         let store = try scene.open("/store", scene.settings(localBytes: 0))
