@@ -146,20 +146,24 @@ final class ClusterProducer: @unchecked Sendable {
             scene.judge.excuse(areEnough ? .belowMinimumWithCopies : .belowMinimumWithFormerCopies)
             return
         }
-        // Should others have joined, the metadata says so soon.
+        // Should others have joined, the metadata says so soon. A node that knows it now may have stopped by then.
+        let wasOutdated = isOutdated(before)
         link.later(Self.settling...Self.settling) { [weak self] in
             guard let self else { return }
-            let id = TopicPartition(topic: link.topic.name, partition: before.index)
             let hasChanged =
-                standing?.partitionEpoch != before.partitionEpoch
-                || nodes.contains {
-                    $0.servedImage?.partition(id).map { $0.partitionEpoch > before.partitionEpoch }
-                        == true
-                }
+                wasOutdated || isOutdated(before)
+                || standing?.partitionEpoch != before.partitionEpoch
             if scene.judge.excuse(.belowMinimumWhileChanging, if: hasChanged) { return }
             scene.judge.accuse(
                 "producer \(number): \(history.name) acknowledges for all while in sync are only "
                     + "\(before.isr)")
+        }
+    }
+
+    private func isOutdated(_ state: PartitionImage) -> Bool {
+        let id = TopicPartition(topic: link.topic.name, partition: state.index)
+        return nodes.contains {
+            $0.servedImage?.partition(id).map { $0.partitionEpoch > state.partitionEpoch } == true
         }
     }
 
