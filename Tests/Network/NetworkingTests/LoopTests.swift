@@ -189,6 +189,7 @@ struct LoopTests {
         let fixture = try Fixture(
             limits: ConnectionLimits(maximum: 1), isUnlimited: true, onFrame: echo)
         let clients = try (0..<3).map { _ in try fixture.connect() }
+        defer { withExtendedLifetime(clients) {} }
         for client in clients {
             try client.write(framed([1]))
             #expect(try client.readFrame() == [1])

@@ -119,6 +119,7 @@ struct TurnTests {
         network.withLock { $0 = fixture.group }
         defer { network.withLock { $0 = nil } }
         let clients = try (0..<8).map { _ in try fixture.connect() }
+        defer { withExtendedLifetime(clients) {} }
         for client in clients { try client.write(framed([1]) + framed([2]) + framed([3])) }
         #expect(all.wait(for: 24))
         // What a peer sends first says how long its requests take.

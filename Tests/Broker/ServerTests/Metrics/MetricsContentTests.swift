@@ -299,6 +299,7 @@ struct MetricsContentTests {
             return samples.compactMap { scrape.values[$0] }.reduce(0, +)
         }
         var clients = try (0..<3).map { _ in try fixture.connect() }
+        defer { withExtendedLifetime(clients) {} }
         for client in clients { _ = try client.call(ApiVersionsRequest(), version: 0) }
         #expect(try sum("count") == 3)
         #expect(try sum("creation_total") == 3)

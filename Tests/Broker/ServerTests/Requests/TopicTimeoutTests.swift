@@ -36,5 +36,6 @@ struct TopicTimeoutTests {
         try eventually { codes.withLock { !$0.isEmpty } }
         #expect(codes.withLock { $0 } == [0])
         #expect(try client.produce("own", batch(["first"])).errorCode == 0)
+        try eventually { try client.produce("other", batch(["first"])).errorCode == 0 }
     }
 }

@@ -73,6 +73,7 @@ struct BrokerUpkeepTests {
     @Test("a move to another directory that meets a truncation starts over")
     func moveDuringTruncation() throws {
         let lane = SteppedLane(.cleaning)
+        defer { lane.close() }
         let broker = try BrokerParts(background: lane)
         try broker.create("t", inSync: [2, 1])
         let partition = try #require(broker.partition)

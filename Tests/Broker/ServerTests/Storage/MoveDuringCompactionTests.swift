@@ -9,6 +9,7 @@ struct MoveDuringCompactionTests {
     @Test("tombstones begin to expire only after it has moved")
     func tombstones() throws {
         let background = SteppedLane(.cleaning)
+        defer { background.close() }
         let fixture = try BrokerFixture(["log.cleaner.enable=false"], background: background)
         let directories = ["data", "second"].map { "\(fixture.directory)/\($0)" }
         try fixture.restart(with: [
