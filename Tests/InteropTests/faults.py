@@ -1,5 +1,6 @@
 """What happens to the nodes of a cluster under load: one fault at a time, each on one node."""
 
+import contextlib
 import os
 import random
 import shutil
@@ -81,7 +82,11 @@ def _fill_disk(node, away):
 def _closed_segments(node):
     """Those of users' topics: nothing is written there any more."""
     logs = [log for log in (node.directory / "data").glob("*-*") if not log.name.startswith("__")]
-    return [segment for log in logs for segment in sorted(log.glob("*.log"))[:-1]]
+    segments = []
+    for log in logs:
+        with contextlib.suppress(FileNotFoundError):
+            segments += sorted(log.glob("*.log"))[:-1]
+    return segments
 
 
 def _flip(node, away):
