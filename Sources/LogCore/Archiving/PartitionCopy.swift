@@ -45,7 +45,7 @@ struct PartitionCopy {
     }
 
     /// Writes a marker for each transaction that may have ended in `gap`, and an empty batch for its other offsets.
-    /// A transaction that is committed later gets one too, because the archive lists no commits.
+    /// A transaction that ends later gets one too, with the same outcome, because the archive lists no commits.
     mutating func end(_ open: [OpenTransaction], in gap: RecordBatchHeader) throws(LogError) {
         if open.count > Int(gap.lastOffsetDelta) + 1 { warnOfCrowding(by: open.count, in: gap) }
         let own = open.filter { $0.producer.id == .embeddedStore }
@@ -54,10 +54,13 @@ struct PartitionCopy {
         let committed = clients.filter {
             $0.abort == nil && $0.producer.transactionStart < stableEnd
         }
+        // An inferred abort may lie beyond the gap only for lack of room.
+        let later = clients.filter { $0.abort?.lastOffset ?? .none >= gap.nextOffset }
         let epoch = gap.partitionLeaderEpoch
         var (batches, offset) = ([Bytes](), gap.baseOffset)
         do throws(CompressionError) {
-            for (producer, abort) in own + aborted + committed where offset < gap.nextOffset {
+            for (producer, abort) in own + aborted + committed + later where offset < gap.nextOffset
+            {
                 var marker = RecordBatchBuilder(
                     baseOffset: offset, leaderEpoch: epoch,
                     producer: .init(id: producer.id, epoch: producer.epoch, baseSequence: -1),

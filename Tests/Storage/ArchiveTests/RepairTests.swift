@@ -211,14 +211,23 @@ import Testing
         #expect(try leader.read(from: 0).aborted.map(\.producerID) == [producer])
     }
 
-    @Test("an abort is inferred even if more transactions were open than offsets are skipped")
-    func skippedAmongMany() throws {
+    @Test(
+        "an abort is inferred even if more transactions were open than offsets are skipped",
+        arguments: ["nothing", "another skip", "an upload"])
+    func skippedAmongMany(sequel: String) throws {
         let leader = try Leader(cacheBytes: 0)
         for id in Int64(0)..<3 { try leader.beginTransaction(of: ProducerID(id)) }
         try abortTransaction(of: ProducerID(2), leader)
         try leader.remove(try leader.keys(".piece")[3])
         for key in try leader.keys(".manifest") + leader.keys(".page") { try leader.remove(key) }
         try leader.skip(Self.everything)
+        if sequel == "another skip" {
+            try leader.damage(try leader.keys(".piece")[3])
+            try leader.skip(Self.everything)
+        } else if sequel == "an upload" {
+            leader.elect()
+            try abortTransaction(of: ProducerID(0), leader)
+        }
         #expect(try leader.read(from: 2).aborted.map(\.producerID).contains(ProducerID(2)))
     }
 

@@ -202,14 +202,24 @@ struct StoreRecoveryTests {
     @Test(
         "a Kafka client's transaction that has lost a piece ends as it did",
         arguments: [
-            ("1r 1a 1r 1c", 1, [2]), ("1r 1c 1r 1a", 1, [0]), ("1r 1r 1r 1c", 1, [0, 2]),
-            ("1r 2r 2a 1c 2r 2c", 2, [0, 4]), ("1r 2r 2c 1a 2r 2a", 2, [1]), ("1r 1r 1r", 1, []),
-        ] as [(String, Int64, [Int64])])
-    func clientTransaction(history: String, missing: Int64, visible: [Int64]) throws {
-        let store = try scene.open("/store", scene.settings(sizes: ArchiveSizes(pieceBytes: 1)))
+            ("1r [1a] 1r 1c", [2], false), ("1r [1c] 1r 1a", [0], false),
+            ("1r [1r] 1r 1c", [0, 2], false),
+            ("1r 2r [2a] 1c 2r 2c", [0, 4], true), ("1r 2r [2c] 1a 2r 2a", [1], true),
+            ("1r [1r] 1r", [], false),
+            ("1r [2r] 3r [1a 3a] 3r 3c 2c", [5], false),
+        ] as [(String, [Int64], Bool)])
+    func clientTransaction(history: String, visible: [Int64], isCrowded: Bool) throws {
+        let store = try scene.open(
+            "/store", scene.settings(sizes: ArchiveSizes(smallPieceBytes: 0)))
         let (log, now) = (try fill(store, 0).core.log, scene.clock.wall())
-        // Each word is a producer's id, and a letter for a record, an abort or a commit.
-        for (offset, word) in zip(Int64(0)..., history.split(separator: " ")) {
+        var missing: [Int64] = []
+        // A word is a producer's id, and a letter for a record, an abort or a commit. Lost pieces are in brackets.
+        for (offset, text) in zip(Int64(0)..., history.split(separator: " ")) {
+            if text.first == "[" {
+                try store.archiveNow()
+                missing.append(offset)
+            }
+            let word = text.filter { !"[]".contains($0) }
             let id = ProducerID(try #require(Int64(word.dropLast())))
             var batch = RecordBatchBuilder(
                 baseOffset: Offset(offset), leaderEpoch: LeaderEpoch(0),
@@ -223,18 +233,19 @@ struct StoreRecoveryTests {
                     timestamp: now)
             }
             try log.appendAsFollower(batch.build())
+            if text.last == "]" { try store.archiveNow() }
         }
         try store.archiveNow()
         for path in try objects(".piece", of: store) {
             let first = try RecordBatchHeader(reading: files.readAll(path, limit: 1 << 20))
-            if first.baseOffset.rawValue == missing { try files.remove(path) }
+            if missing.contains(first.baseOffset.rawValue) { try files.remove(path) }
         }
-        #expect(try restore("/new") { $0.acceptsLoss = true }.losses.count == 1)
+        #expect(try restore("/new") { $0.acceptsLoss = true }.losses.count == missing.count)
         #expect(try offsets(scene.open("/new", nil)) == visible)
         let hasWarned = scene.messages.withLock {
             $0.contains { $0.contains("2 transactions were open") }
         }
-        #expect(hasWarned == history.contains("2r"))
+        #expect(hasWarned == isCrowded)
     }
 
     @Test("a restore gives up if an object keeps vanishing and returning")

@@ -41,9 +41,9 @@ struct PieceCutter {
         var producers = try producers(at: next, isJoined ? draft.producers : nil, listing)
         var (first, aborted) = (next, [AbortedTransaction]())
         // Only within the active segment. Compaction leaves that alone, and it is rolled by age, so a slow
-        // topic's piece is not kept young for ever.
+        // topic's piece is not kept young for ever. A skipped piece is not merged, because its aborts are inferred.
         if isJoined, draft.producers != nil, let last = draft.entries.last,
-            last.size < sizes.smallPieceBytes,
+            last.size < sizes.smallPieceBytes, last.size > RecordBatchHeader.size,
             last.start >= listing.segments[listing.segments.count - 1].base
         {
             (first, aborted) = (last.start, draft.lastAborted)

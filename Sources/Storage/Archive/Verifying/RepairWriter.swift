@@ -123,9 +123,7 @@ struct RepairWriter: Sendable {
                         in: offsets, of: source, footer.index,
                         then: onSuccess(orElse: release) { bytes in
                             inBackground(release) { () throws(ArchiveError) in
-                                let aborted = footer.aborted.filter {
-                                    offsets.contains($0.lastOffset)
-                                }
+                                let aborted = aborts(in: offsets, of: source, footer)
                                 let piece = try build(
                                     bytes, within: offsets, aborted, footer.producers,
                                     time: source.ageTime)
@@ -135,6 +133,13 @@ struct RepairWriter: Sendable {
                         })
                 })
         }
+    }
+
+    /// An inferred abort beyond its piece belongs to the piece's last offset.
+    private func aborts(in offsets: Range<Offset>, of piece: ArchiveEntry, _ footer: PieceFooter)
+        -> [AbortedTransaction]
+    {
+        footer.aborted.filter { offsets.contains(min($0.lastOffset, piece.end.advanced(by: -1))) }
     }
 
     /// nil if no batch overlaps the offsets.
@@ -252,8 +257,7 @@ struct RepairWriter: Sendable {
             switch result {
             case .failure(let error): if error.isLoss { infer() } else { then(.failure(error)) }
             case .success(let footer):
-                let aborted = footer.aborted.filter { offsets.contains($0.lastOffset) }
-                then(.success((aborted, footer.producers)))
+                then(.success((aborts(in: offsets, of: lost, footer), footer.producers)))
             }
         }
     }
