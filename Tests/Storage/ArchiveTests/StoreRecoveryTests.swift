@@ -3,6 +3,7 @@ import ApusLogEngine
 import ApusObjectStorage
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestDoubles
 import Testing
 
 @testable import LogCore
