@@ -113,7 +113,7 @@ extension QuorumSeed {
     /// Ends all faults but for one voter, where the others are a majority: they have to get on without it.
     func sparing() {
         let id = scene.ids[random.below(scene.ids.count)]
-        guard random.chance(2), scene.canSpare(id) else { return }
+        guard random.chance(2), scene.canSpare(id), scene.canSpareAfterRemovals(id) else { return }
         scene.endFaults()
         if random.chance(2) {
             scene.trace?("all is well but for \(id), which is down")
@@ -131,9 +131,12 @@ extension QuorumCluster {
     /// Whether most of the voters keep their disks without this node's.
     func canSpareDisk(of id: BrokerID) -> Bool {
         // Where ids alone vote, a lost disk is a broken promise.
-        guard configured.count == 0, canSpare(id) else { return false }
-        // A removal that a leader has accepted may be in no log yet. The smaller set needs a majority too.
-        return removals.allSatisfy { ticket, removed in
+        configured.count == 0 && canSpare(id) && canSpareAfterRemovals(id)
+    }
+
+    /// A removal that a leader has accepted may be in no log yet. The smaller set needs a majority too.
+    fileprivate func canSpareAfterRemovals(_ id: BrokerID) -> Bool {
+        removals.allSatisfy { ticket, removed in
             outcomes[ticket] != nil
                 || hasMajority(
                     of: Set(nodes.values.filter { $0.id != id }.map(\.replica)), without: removed)
