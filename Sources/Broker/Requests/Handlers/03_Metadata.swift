@@ -13,6 +13,8 @@ internal import ApusWireProtocol
 ///   answer then waits for the creation and describes the new topic, where Kafka makes the client
 ///   ask again. It stays unknown while the client is over its `controller_mutation_rate`.
 /// - Brokers are listed with their address on the listener that was asked.
+/// - If all brokers are fenced, a response with topics lists this one. Otherwise librdkafka would forget every
+///   broker, and not reconnect.
 /// - The controller id is this broker's own, where Kafka names a random one.
 struct MetadataHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...13
@@ -70,12 +72,6 @@ struct MetadataHandler: RequestHandler {
         let image = view.now.image
         var response = MetadataResponse()
         response.clusterId = image.clusterID
-        let brokers = image.reachableBrokers(on: call.connection.listenerName)
-        response.brokers = brokers.messages { broker, node in
-            (broker.nodeId, broker.rack) = (node.id.rawValue, node.rack)
-            (broker.host, broker.port) = (node.host, node.port)
-        }
-        response.controllerId = brokers.forwarder(preferring: view.now.settings.nodeID).rawValue
         let withOperations = request.includeTopicAuthorizedOperations
         if let asked = request.topics, !(call.version == 0 && asked.isEmpty) {
             var named = NamedOnce<TopicKey>()
@@ -89,6 +85,18 @@ struct MetadataHandler: RequestHandler {
                 response.topics.append(topic.described(in: image, withOperations: withOperations))
             }
         }
+        let (listener, own) = (call.connection.listenerName, view.now.settings.nodeID)
+        var brokers = image.reachableBrokers(on: listener)
+        if brokers.isEmpty, !response.topics.isEmpty {
+            brokers = image.reachableBrokers(on: listener, includingFenced: true).filter {
+                $0.id == own
+            }
+        }
+        response.brokers = brokers.messages { broker, node in
+            (broker.nodeId, broker.rack) = (node.id.rawValue, node.rack)
+            (broker.host, broker.port) = (node.host, node.port)
+        }
+        response.controllerId = brokers.forwarder(preferring: own).rawValue
         if request.includeClusterAuthorizedOperations {
             response.clusterAuthorizedOperations = AuthorizedOperations.cluster
         }

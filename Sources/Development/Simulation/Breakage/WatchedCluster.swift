@@ -127,7 +127,10 @@ final class WatchedCluster {
         try ask(anyBroker, HealthSurvey.quorum, for: &facts)
         for broker in brokers {
             let id = BrokerID(Int32(broker.id))
-            if metadata.brokers.contains(where: { $0.nodeId == id.rawValue }) {
+            // Without a controller id, the one broker that is listed is fenced too.
+            if metadata.controllerId >= 0,
+                metadata.brokers.contains(where: { $0.nodeId == id.rawValue })
+            {
                 try ask(broker, HealthSurvey.directories(of: id), for: &facts)
             } else {
                 facts.fencedBrokers.append(id)

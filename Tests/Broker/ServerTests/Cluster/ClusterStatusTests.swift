@@ -60,6 +60,17 @@ struct ClusterStatusTests {
         // Again and again, for it may be back before anybody looks.
         try eventually { try controller.call(request, version: 1).errorCode == 0 && isFenced() }
         try eventually { try !isFenced() }
+
+        // librdkafka does not reconnect after a response that has topics and no broker.
+        var question = MetadataRequest()
+        (question.topics, question.allowAutoTopicCreation) = ([.init()], false)
+        question.topics?[0].name = "t"
+        try eventually {
+            _ = try controller.call(request, version: 1)
+            let response = try client.call(question, version: 9)
+            #expect(response.brokers.map(\.nodeId) == [1])
+            return response.controllerId == -1
+        }
     }
 
     @Test("metrics of every node name the same leader; one that stops is counted as fenced")
