@@ -47,15 +47,21 @@ final class JobInstance: @unchecked Sendable {
                 var log = log
                 if settings.isNamed { log.instance = name }
                 if settings.hasStateDirectory { log.stateDirectory = "/state" }
+                var completedRuns = 0
                 while true {
                     self?.runs.begun += 1
                     do {
                         try await log.run(job, until: settings.stopsAtEnd ? .end : .cancelled)
                         self?.returned()
+                        completedRuns += 1
                     } catch let error where self?.excuses(error) == true {
+                        completedRuns = 0
                         process.note("runs the job again: \(error)")
                     }
-                    try await process.sleep(milliseconds: Int64(process.random.below(300)))
+                    // Each run joins and leaves the group. Without longer pauses, instances that have
+                    // nothing to do might never give another one the time to load its state.
+                    let longest = completedRuns < 15 ? 300 : 10_000
+                    try await process.sleep(milliseconds: Int64(process.random.below(longest)))
                 }
             }
         }

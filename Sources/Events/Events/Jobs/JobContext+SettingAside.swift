@@ -132,7 +132,7 @@ extension JobContext {
 final class JobWarnings: Sendable {
     enum Kind: Hashable {
         case future, placement, strayKey, splitKey, ownInput, shape, emptyState, waiting,
-            trimming
+            trimming, rebalances
     }
 
     private static let intervalMilliseconds: Int64 = 600_000

@@ -9,6 +9,8 @@ internal import Synchronization
 final class JobRunner: Worker, @unchecked Sendable {
     /// A merge that has waited this long gets new ends, and the wait is reported.
     private static let longWaitMilliseconds: Int64 = 10_000
+    /// So many loads of the state without a commit are reported.
+    private static let wastedLoadLimit = 10
 
     let drainsFeed = true
     let stage: JobStage
@@ -25,6 +27,7 @@ final class JobRunner: Worker, @unchecked Sendable {
     private var post = 0
     /// nil until the epoch's partitions are loaded.
     private var epoch: Epoch?
+    private var loadsSinceCommit = 0
     private var nextTrim: MonotonicTime
     /// How far the job has read its steps' topics, where that is not deleted yet.
     private var untrimmed: [Place: Int64] = [:]
@@ -131,7 +134,7 @@ final class JobRunner: Worker, @unchecked Sendable {
 
     nonisolated(nonsending) func didCommit(_ output: EventOutput, ends: [Place: Int64]) async throws
     {
-        uncommitted = nil
+        (uncommitted, loadsSinceCommit) = (nil, 0)
         guard let rounds = epoch?.rounds else { return }
         var counts = exchange(&rounds.context.effects.counts, with: JobBoard.Counts())
         counts.commits = 1
@@ -209,9 +212,20 @@ final class JobRunner: Worker, @unchecked Sendable {
         let new = Set(rounds.shares.filter(\.isNew).map(\.number))
         guard try await loader.requireNothingLost(in: new, of: logs) else { return false }
         epoch = Epoch(rounds: rounds, inbox: inbox, laneCount: lanes)
+        if !loaded.isEmpty { noteLoad() }
         stage.job.board.update(post) { $0.partitions = numbers.map { ($0, nil) } }
         publish(.running)
         return true
+    }
+
+    private func noteLoad() {
+        defer { loadsSinceCommit += 1 }
+        guard loadsSinceCommit >= Self.wastedLoadLimit else { return }
+        run.warnings.warn(
+            .rebalances,
+            "the job \(stage.job.name) has loaded its state \(loadsSinceCommit) times without "
+                + "a commit; do other instances keep starting and stopping? Each time, all of them load again"
+        )
     }
 
     /// Blocks.
