@@ -13,7 +13,7 @@ internal import ApusWireProtocol
 ///   answer then waits for the creation and describes the new topic, where Kafka makes the client
 ///   ask again. It stays unknown while the client is over its `controller_mutation_rate`.
 /// - Brokers are listed with their address on the listener that was asked.
-/// - If all brokers are fenced, a response with topics lists this one. Otherwise librdkafka would forget every
+/// - If all brokers are fenced, a response with topics lists them anyway. Otherwise librdkafka would forget every
 ///   broker, and not reconnect.
 /// - The controller id is this broker's own, where Kafka names a random one.
 struct MetadataHandler: RequestHandler {
@@ -88,9 +88,7 @@ struct MetadataHandler: RequestHandler {
         let (listener, own) = (call.connection.listenerName, view.now.settings.nodeID)
         var brokers = image.reachableBrokers(on: listener)
         if brokers.isEmpty, !response.topics.isEmpty {
-            brokers = image.reachableBrokers(on: listener, includingFenced: true).filter {
-                $0.id == own
-            }
+            brokers = image.reachableBrokers(on: listener, includingFenced: true)
         }
         response.brokers = brokers.messages { broker, node in
             (broker.nodeId, broker.rack) = (node.id.rawValue, node.rack)

@@ -127,7 +127,7 @@ final class WatchedCluster {
         try ask(anyBroker, HealthSurvey.quorum, for: &facts)
         for broker in brokers {
             let id = BrokerID(Int32(broker.id))
-            // Without a controller id, the one broker that is listed is fenced too.
+            // Without a controller id, the brokers that are listed are fenced too.
             if metadata.controllerId >= 0,
                 metadata.brokers.contains(where: { $0.nodeId == id.rawValue })
             {

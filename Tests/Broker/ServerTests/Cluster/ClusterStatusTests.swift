@@ -3,6 +3,9 @@ import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
+@testable import ApusMetadata
+@testable import ApusServer
+
 @Suite("A cluster of three nodes says how it is", .serialized)
 struct ClusterStatusTests {
     private typealias Object = ClusterFixture.Object
@@ -61,6 +64,20 @@ struct ClusterStatusTests {
         try eventually { try controller.call(request, version: 1).errorCode == 0 && isFenced() }
         try eventually { try !isFenced() }
 
+        // The controller connects to a broker's address, so this one gets that of the first.
+        let first = try #require(cluster.nodes[1]?.image.broker(BrokerID(1))?.endpoints.first)
+        var second = BrokerRegistrationRequest()
+        (second.brokerId, second.clusterId) = (2, cluster.nodes[1]?.clusterID ?? "")
+        (second.logDirs, second.listeners) = ([UUID128(high: 7, low: 7)], [.init()])
+        second.listeners[0].name = first.name
+        (second.listeners[0].host, second.listeners[0].port) = (first.host, first.port)
+        second.features = SupportedFeatures.all.map { range in
+            var feature = BrokerRegistrationRequest.Feature()
+            (feature.name, feature.maxSupportedVersion) = (range.name, range.maximum)
+            return feature
+        }
+        try #require(try controller.call(second).errorCode == 0)
+
         // librdkafka does not reconnect after a response that has topics and no broker.
         var question = MetadataRequest()
         (question.topics, question.allowAutoTopicCreation) = ([.init()], false)
@@ -68,8 +85,8 @@ struct ClusterStatusTests {
         try eventually {
             _ = try controller.call(request, version: 1)
             let response = try client.call(question, version: 9)
-            #expect(response.brokers.map(\.nodeId) == [1])
-            return response.controllerId == -1
+            #expect(!response.brokers.isEmpty)
+            return response.controllerId == -1 && response.brokers.map(\.nodeId) == [1, 2]
         }
     }
 
