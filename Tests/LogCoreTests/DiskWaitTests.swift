@@ -99,6 +99,24 @@ private final class Bystander: Sendable {
         try directory.close()
     }
 
+    @Test("a log is unchanged if a full disk refuses to empty it", arguments: [0, 15, 25])
+    func refusedEmptying(room: Int) throws {
+        let scene = try Scene()
+        do {
+            let (directory, log) = try scene.create()
+            try log.append("a")
+            log.highWatermark = Offset(1)
+            try log.flush()
+            try directory.writeCheckpoints()
+            scene.faults.plan.withLock { $0.room = room }
+            #expect(throws: LogError.self) { try log.truncateFully(startingAt: Offset(62)) }
+            #expect(try log.recoveryPoint == Offset(1) && log.highWatermark == Offset(1))
+            scene.faults.plan.withLock { $0.room = nil }
+        }
+        let (_, log) = try scene.reopen()
+        #expect(try log.values() == ["a"])
+    }
+
     @Test("appends and reads go on while a flush writes leader epochs")
     func epochs() throws {
         let scene = try Scene()

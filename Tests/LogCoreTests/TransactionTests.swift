@@ -295,6 +295,29 @@ import Testing
         #expect(scene.lines.contains("\(name) is damaged"))
     }
 
+    @Test(
+        "an index that was removed with the other indexes is recreated", arguments: [true, false])
+    func removedWithOthers(isCleanStop: Bool) throws {
+        let scene = try Scene { $0.segmentBytes = 400 }
+        do {
+            let (directory, log) = try scene.create()
+            for number in 0..<5 {
+                try log.append(["a"], inTransactionOf: 1, sequence: Int32(number))
+                try log.end(.abort, transactionOf: 1)
+            }
+            try log.flush()
+            try directory.writeCheckpoints()
+            // The recovery point is now the base offset of the active segment.
+            try log.append(String(repeating: "b", count: 300))
+            if isCleanStop { try directory.close() }
+        }
+        for name in try scene.names() where name.hasSuffix("index") {
+            try PosixFileSystem().remove(scene.partitionPath + "/" + name)
+        }
+        let (_, log) = try scene.reopen()
+        #expect(try log.committedValues().count == 1)
+    }
+
     @Test("after a crash the index is recreated where it may be torn", arguments: [true, false])
     func crash(isRemoved: Bool) throws {
         let scene = try Scene { $0.segmentBytes = 400 }

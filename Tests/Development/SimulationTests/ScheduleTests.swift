@@ -22,6 +22,48 @@ struct ScheduleTests {
         #expect(failures.isEmpty, "\(failures.count): \(told)")
     }
 
+    @Test(
+        "a segment keeps whole indexes, whatever survives",
+        arguments: ["retention-aborted", "missing-indexes"])
+    func everySurvival(name: String) throws {
+        let schedule = try #require(LogSchedule.all.first { $0.name == name })
+        for cut in try schedule.cuts() {
+            for survival in Survival.all(of: cut.disk.unsynced) {
+                try schedule.trial(cut, survival)
+            }
+        }
+    }
+
+    @Test(
+        "the power may fail while a start finishes the renames of a killed process",
+        arguments: ["retention-aborted", "compaction"])
+    func killAndPowerCut(name: String) throws {
+        let schedule = try #require(LogSchedule.all.first { $0.name == name })
+        var trials = 0
+        for kill in try schedule.cuts().prefix(60) {
+            guard let last = kill.disk.unsynced.last, last.kind == .entry else { continue }
+            for cut in try schedule.cutsOfStart(afterKillAt: kill) {
+                for change in cut.disk.unsynced where change.number <= last.number {
+                    try schedule.trial(cut, .without(change.number))
+                    trials += 1
+                }
+            }
+        }
+        #expect(trials > 0)
+    }
+
+    @Test("a start that is cut short while it empties a log leaves no report of a loss")
+    func interruptedEmptying() throws {
+        let schedule = try #require(LogSchedule.all.first { $0.name == "delete-records" })
+        let kill = try #require(
+            try schedule.cuts().last { $0.disk.unsynced.contains { $0.kind == .resize } })
+        for cut in try schedule.cutsOfStart(afterKillAt: kill) {
+            for survival in Survival.all(of: cut.disk.unsynced) {
+                try schedule.trial(cut, survival)
+            }
+        }
+    }
+
     /// A schedule's own check lets a log forget a producer whose batches were all deleted.
     @Test("a transaction stays open while the one snapshot that tells of it is replaced")
     func replacedSnapshot() throws {
@@ -42,7 +84,9 @@ struct ScheduleTests {
 
     @Test(
         "random lives of a log keep what they were promised",
-        arguments: Array(1...40 as ClosedRange<UInt64>) + [8_509_857])
+        arguments: Array(1...40 as ClosedRange<UInt64>) + [
+            8_509_857, 10_507_838, 10_510_810, 10_519_200, 11_002_937, 11_014_425,
+        ])
     func seeds(seed: UInt64) throws {
         var run = LogSeed(seed: seed)
         try run.run()

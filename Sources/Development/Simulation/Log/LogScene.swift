@@ -119,6 +119,13 @@ package final class LogScene {
         mount(after)
     }
 
+    /// Durably removes files of a directory that is closed.
+    package func removeFiles(where isRemoved: (String) -> Bool) {
+        var state = disk.state.after(.everything)
+        for path in state.paths where isRemoved(path) { state.remove(path) }
+        mount(state)
+    }
+
     /// Opens the directory and checks what is in it.
     ///
     /// - Parameter quietly: nothing may have been lost since the last start: there is nothing to
@@ -133,6 +140,8 @@ package final class LogScene {
         } catch {
             return try outcome(of: error, "opening")
         }
+        // A start that could not flush a log still returns. Without power, nobody is there to see it.
+        if disk.isOff { return .powerLost }
         disk.endLies()
         if quietly {
             try require(
@@ -143,6 +152,7 @@ package final class LogScene {
         let adopted: DirectoryLedger
         do throws(Violation) {
             adopted = try check.run(opened)
+            if defects.isEmpty { try check.requireLeftoversSynced(opened) }
         } catch {
             if disk.isOff { return .powerLost }
             throw error

@@ -69,6 +69,17 @@ extension LogSchedule {
             try scene.appendTransactional(log, ProducerID(1))
         },
         LogSchedule(
+            "retention-aborted", "retention deletes aborted transactions below the recovery point"
+        ) { _ in
+        } prepare: { scene throws(Violation) in
+            try scene.begin()
+            try scene.abortTransactions(log, 8)
+            try scene.must(scene.flush(log))
+            try scene.must(scene.writeCheckpoints())
+        } run: { scene throws(Violation) in
+            try scene.must(scene.retain(log, bytes: 1500))
+        },
+        LogSchedule(
             "expired-producers",
             "a clean stop replaces the snapshot that alone tells of an open transaction"
         ) {
@@ -119,6 +130,13 @@ extension LogSchedule {
 }
 
 extension LogScene {
+    func abortTransactions(_ partition: TopicPartition, _ count: Int) throws(Violation) {
+        for _ in 0..<count {
+            try appendTransactional(partition, ProducerID(0))
+            try must(endTransaction(partition, of: ProducerID(0), .abort))
+        }
+    }
+
     fileprivate func appendTransactional(
         _ partition: TopicPartition, _ producer: ProducerID
     ) throws(Violation) {

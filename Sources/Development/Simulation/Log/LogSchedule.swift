@@ -68,6 +68,16 @@ package struct LogSchedule: Sendable {
         return scene.cuts
     }
 
+    /// The moments of the start that follows a kill at `cut`. There are none for a store.
+    package func cutsOfStart(afterKillAt cut: Cut) throws(Violation) -> [Cut] {
+        if runStore != nil { return [] }
+        let scene = LogScene(
+            cut.disk.after(.processDeath), ledger: cut.ledger, configuration: configuration)
+        scene.record()
+        try scene.must(scene.open())
+        return scene.cuts
+    }
+
     /// What becomes of one cut.
     package func trial(
         _ cut: Cut, _ survival: Survival, defects: DiskDefects = [], trace: (any LogSink)? = nil
@@ -263,6 +273,15 @@ package struct LogSchedule: Sendable {
         } run: { scene throws(Violation) in
             try scene.must(scene.open())
             try scene.fill(log, 2)
+        },
+        LogSchedule("missing-indexes", "a start rebuilds indexes that were removed by hand") { _ in
+        } prepare: { scene throws(Violation) in
+            try scene.begin()
+            try scene.abortTransactions(log, 6)
+            try scene.must(scene.close())
+            scene.removeFiles { $0.hasSuffix("index") }
+        } run: { scene throws(Violation) in
+            try scene.must(scene.open())
         },
         LogSchedule(
             "full-disk", "appends are refused for want of room, and go on when there is some"

@@ -32,6 +32,19 @@ struct RestartCheck {
         return adopted
     }
 
+    /// A start relies on what a killed process has written, so it has to sync that. The harm would show only
+    /// after a later checkpoint and a power cut, which few seeds have.
+    func requireLeftoversSynced(_ directory: LogDirectory) throws(Violation) {
+        if found.unsynced.isEmpty { return }
+        let now = disk.state
+        let logs = directory.logs.map { path + "/\($0.topicPartition)/" }
+        for file in now.paths where logs.contains(where: { file.hasPrefix($0) }) {
+            guard case .file(let id) = now.node(file), let oldest = now.files[id]?.unsynced.first
+            else { continue }
+            try require(oldest.number > found.changeCount, "a start leaves \(file) unsynced")
+        }
+    }
+
     private func check(
         _ log: Log, _ ledger: PartitionLedger, _ report: RecoveryReport
     ) throws(Violation) -> PartitionLedger {

@@ -71,6 +71,20 @@ final class OffsetCheckpointFile: Sendable {
         }
     }
 
+    /// Sets the offset, and calls `apply` under the file's lock to give the log that offset too. So no checkpoint
+    /// in between can write the old one back.
+    func set<Result: Sendable>(
+        _ partition: TopicPartition, to offset: Offset, _ context: DirectoryContext,
+        then apply: () throws(LogError) -> Result
+    ) throws(LogError) -> Result {
+        try stored.withLock { (stored) throws(LogError) in
+            if stored.offsets[partition] != offset {
+                try change([partition], to: offset, &stored, context)
+            }
+            return try apply()
+        }
+    }
+
     /// Like `set`, but only if the partition's offset is below `offset`.
     func raise(
         _ partition: TopicPartition, to offset: Offset, _ context: DirectoryContext,

@@ -64,6 +64,11 @@ extension Log {
                 contents.removeOldest()
             }
             guard let oldest else { break }
+            if oldest.transactionIndex != nil {
+                // Otherwise a power cut could bring the records back without their aborts.
+                try context.deleteLater([oldest.path(.log)], due: due)
+                try context.synchronizeNames(in: directory)
+            }
             try context.deleteLater(oldest.paths, due: due)
             // Sync before the next deletion. If only that one reached the disk, a crash would leave a
             // hole between segments.

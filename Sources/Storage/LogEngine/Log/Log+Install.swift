@@ -54,7 +54,7 @@ extension Log {
         if state.withLock({ $0.archiveNote == .unknown }) { noteArchive(head.archive, head: head) }
         try restructure { () throws(LogError) in
             try store(ArchiveFile(archive: head.archive, start: head.start, installedAt: head.end))
-            try lowerCheckpoints(flushedUpTo: .zero, end: .zero) { () throws(LogError) in
+            try lowerCheckpointsToZero { () throws(LogError) in
                 try staged.decide(epochs: archive.epochs, producers: archive.producers, context)
                 let old = try withContents { (contents, configuration) throws(LogError) in
                     let old = contents.forgetRecords(startingAt: head.end, now: now, configuration)

@@ -56,16 +56,37 @@ extension Log {
     }
 
     private func restart(at offset: Offset, now: Timestamp) throws(LogError) {
-        // First, so that the log continues here whatever a crash leaves of the old records.
-        try checkpoints.logStart.set(topicPartition, context) { () throws(LogError) in offset }
-        try lowerCheckpoints(flushedUpTo: .zero, end: .zero) { () throws(LogError) in
-            let old = try withContents { (contents, configuration) throws(LogError) in
-                contents.forgetRecords(startingAt: offset, now: now, configuration)
+        try lowerCheckpointsToZero { () throws(LogError) in
+            // The next start drops all records below this checkpoint. So it comes after everything else that
+            // a full disk can refuse.
+            let old = try checkpoints.logStart.set(topicPartition, to: offset, context) {
+                () throws(LogError) in
+                try withContents { (contents, configuration) throws(LogError) in
+                    contents.forgetRecords(startingAt: offset, now: now, configuration)
+                }
             }
             let fresh = try old.replace(context)
             try withContents { (contents, _) throws(LogError) in contents.segments = [fresh] }
             try writeEpochsIfRoom()
             try context.synchronizeNames(in: old.directory)
+        }
+    }
+
+    /// Like `lowerCheckpoints`, for emptying the log. If that is refused, the log gets its recovery point and its
+    /// high watermark back, without which retention could not make room.
+    func lowerCheckpointsToZero(before empty: () throws(LogError) -> Void) throws(LogError) {
+        let (count, point, mark) = try withContents { (contents, _) throws(LogError) in
+            (contents.truncationCount, contents.recoveryPoint, contents.highWatermark)
+        }
+        do throws(LogError) {
+            try lowerCheckpoints(flushedUpTo: .zero, end: .zero, before: empty)
+        } catch {
+            try? withContents { (contents, _) throws(LogError) in
+                guard contents.truncationCount == count else { return }
+                contents.recoveryPoint = max(contents.recoveryPoint, point)
+                if contents.highWatermark == .zero, let mark { contents.highWatermark = mark }
+            }
+            throw error
         }
     }
 

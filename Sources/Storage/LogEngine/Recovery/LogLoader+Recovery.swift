@@ -5,7 +5,7 @@ internal import ApusRecordFormat
 extension LogLoader {
     /// The segment that holds the recovery point. If that is its base offset, the previous segment
     /// instead: its records were flushed before the roll, but its last index entries may be torn.
-    func firstToScan(_ contents: LogContents) -> Int {
+    private func firstToScan(_ contents: LogContents) -> Int {
         guard let index = contents.segmentIndex(for: plan.recoveryPoint) else { return 0 }
         let begins = contents.segments[index].baseOffset == plan.recoveryPoint
         return begins ? max(index - 1, 0) : index
@@ -17,6 +17,9 @@ extension LogLoader {
         _ contents: inout LogContents, isSynced: Bool, _ scanned: (Int) -> Void
     ) throws(LogError) {
         let first = firstToScan(contents)
+        if !isSynced {
+            contents.unsyncedSnapshots = contents.snapshots.filter { $0 >= plan.recoveryPoint }
+        }
         var index = first
         var end = contents.segments[first].baseOffset
         // The epochs are synced before the records, so the checkpoint is right up to the recovery
@@ -30,7 +33,7 @@ extension LogLoader {
             try contents.segments[first].isComplete(
                 endingAt: flushed, indexInterval: configuration.indexIntervalBytes, context)
         {
-            if !isSynced { contents.segments[first].markUnsynced() }
+            if !isSynced { contents.segments[first].markAllUnsynced() }
             try context.reading { () throws(FileError) in
                 try contents.segments[first].opened(files).releaseReserved()
             }
@@ -46,7 +49,7 @@ extension LogLoader {
                 try removeSegments(from: index, &contents)
                 break
             }
-            if !isSynced { contents.segments[index].markUnsynced() }
+            if !isSynced { contents.segments[index].markAllUnsynced() }
             var epochs = contents.epochs
             var hasGaps = contents.hasCopiedGaps
             var next: Offset?
@@ -91,6 +94,8 @@ extension LogLoader {
                     reason: "the log ends at offset \(end), though it had been flushed up to "
                         + "\(plan.recoveryPoint)")
             }
+            // Deleted records are no loss. An interrupted start may have removed some of them.
+            if plan.recoveryPoint <= plan.startOffset { return }
             report(.endsBelowRecoveryPoint(end: end, recoveryPoint: plan.recoveryPoint))
         }
     }

@@ -66,7 +66,7 @@ struct LogLoader {
     mutating func load(
         isSynced: Bool, scanned: (Int) -> Void
     ) throws(LogError) -> LogContents {
-        let found = try listFiles()
+        let found = try listFiles(isSynced: isSynced || plan.isClean)
         var contents = LogContents(
             context: context, partition: partition, directory: directory,
             segments: try segments(found), startOffset: plan.startOffset,
@@ -92,8 +92,9 @@ struct LogLoader {
         if !isTrusted {
             // A crash before the first checkpoint: nothing is known to be replicated.
             contents.highWatermark = contents.highWatermark ?? .zero
-            // Only for the segments that `recover` does not scan.
-            try rebuildMissingIndexes(&contents, firstToScan(contents), found)
+            // Recovery rebuilds all indexes of the later segments.
+            let flushed = contents.segmentIndex(for: plan.recoveryPoint) ?? 0
+            try rebuildMissingIndexes(&contents, flushed, found)
             try recover(&contents, isSynced: isSynced, scanned)
         }
         if !isTrusted || epochs == nil { try readEarlierEpochs(&contents) }
@@ -103,11 +104,11 @@ struct LogLoader {
         return contents
     }
 
-    private func listFiles() throws(LogError) -> PartitionFiles {
-        let found = try PartitionFiles(in: directory, context)
+    private func listFiles(isSynced: Bool) throws(LogError) -> PartitionFiles {
+        let found = try PartitionFiles(in: directory, isSynced: isSynced, context)
         guard let end = found.installEnd else { return found }
         try StagedInstall(directory: directory, end: end).resume(context)
-        return try PartitionFiles(in: directory, context)
+        return try PartitionFiles(in: directory, isSynced: true, context)
     }
 
     /// Returns nil if the file is damaged. The head and the manifest say the same.
@@ -189,28 +190,37 @@ struct LogLoader {
         for index in 0..<count where contents.segments[index].size > 0 {
             let base = contents.segments[index].baseOffset
             if found.indexed.contains(base) { continue }
-            contents.segments[index].markUnsynced()
             context.world.log(
                 .warn,
                 "log \(partition): the indexes of segment \(base) are missing, and are rebuilt")
+            // Not in place, because no later start would notice that a crash has left them incomplete.
+            try context.writing { () throws(FileError) in
+                try contents.segments[index].beginTemporaryIndexes(files)
+            }
             var hasMarkers = false
             let scan = try contents.segments[index].scanForDamage(
                 trusted: base, before: contents.successor(ofSegment: index), context, configuration
             ) { if $0.attributes.isControl { hasMarkers = true } }
             // Its transaction index may have been removed with the others.
             if hasMarkers, !found.transactional.contains(base) { doubtful.insert(base) }
-            if let reason = scan.damage {
+            // Recovery truncates damage that follows the flushed records.
+            if let reason = scan.damage, plan.isClean || scan.nextOffset < plan.recoveryPoint {
                 throw .corrupt(
                     file: contents.segments[index].path(.log), position: scan.end, reason: reason)
             }
+            // With an inventory, the open log does this once it knows its gaps. Otherwise it comes first,
+            // because only the lack of the other indexes shows that it is needed.
+            if doubtful.contains(base), context.inventory == nil, scan.damage == nil {
+                // Without a high watermark, the replay starts at the segment's own snapshot.
+                let mark = contents.highWatermark.take()
+                defer { contents.highWatermark = mark }
+                contents.endOffset = scan.nextOffset
+                try contents.rebuildTransactionIndexes(index..<index + 1, now: now)
+            }
             try context.writing { () throws(FileError) in
-                try contents.segments[index].appendTimeEntry(files)
-                try contents.segments[index].writeIndexes(files)
-                // Sync now, because the next recovery will not check this segment's indexes.
-                for file in try contents.segments[index].filesToSynchronize(files) {
-                    try file.synchronize()
-                }
-                contents.segments[index].noteSync()
+                // The file may have just been copied here.
+                try contents.segments[index].opened(files).synchronize()
+                try contents.segments[index].publishIndexes(files)
             }
         }
     }

@@ -26,7 +26,10 @@ struct PartitionFiles {
     ///
     /// After a crash at any of these steps, the next opening reaches the same result. `CleaningRound`
     /// explains where the files come from.
-    init(in directory: String, _ context: DirectoryContext) throws(LogError) {
+    ///
+    /// - Parameter isSynced: the names are on disk. Otherwise they are synced before the first change, because
+    ///   a power cut could still undo the renames of a killed process, which these steps rely on.
+    init(in directory: String, isSynced: Bool, _ context: DirectoryContext) throws(LogError) {
         let names = try context.reading { () throws(FileError) in
             try context.files.list(directory)
         }
@@ -50,6 +53,7 @@ struct PartitionFiles {
             }
         }
         wasRepaired = !(leftovers.isEmpty && cleaned.isEmpty && swaps.isEmpty)
+        if !isSynced, wasRepaired || installEnd != nil { try Self.synchronize(directory, context) }
         try Self.remove(leftovers, in: directory, context)
         let isUnfinished = { (swap: SwapFile) in firstCleaned.map { swap.base >= $0 } ?? false }
         // In two steps, because a `.swap` file without its `.cleaned` file would look finished.
@@ -57,7 +61,7 @@ struct PartitionFiles {
         try Self.removeDurably(cleaned, in: directory, context)
         swaps.removeAll(where: isUnfinished)
         try Self.complete(swaps, &live, directory, context)
-        try sort(live, directory, context)
+        try sort(live, directory, isSynced: isSynced, context)
     }
 
     /// A file of a finished cleaning that does not have its final name yet.
@@ -148,7 +152,7 @@ struct PartitionFiles {
     }
 
     private mutating func sort(
-        _ live: Set<String>, _ directory: String, _ context: DirectoryContext
+        _ live: Set<String>, _ directory: String, isSynced: Bool, _ context: DirectoryContext
     ) throws(LogError) {
         for name in live.sorted() {
             guard case .live(let base, let kind) = LogFileName(name) else { continue }
@@ -167,6 +171,7 @@ struct PartitionFiles {
                     continue
                 }
                 context.world.log(.warn, "\(directory)/\(name) belongs to no segment: removed")
+                if !isSynced, !wasRepaired { try Self.synchronize(directory, context) }
                 wasRepaired = true
                 try context.committing { () throws(FileError) in
                     try context.files.remove(directory + "/" + name)

@@ -278,6 +278,8 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
         needsSync ? try opened(files).holding() : nil
     }
 
+    mutating func markUnsynced() { needsSync = true }
+
     /// Call this just before the file is synced.
     mutating func noteSync() {
         if needsSync { file?.noteSynchronization() }

@@ -88,17 +88,27 @@ extension Segment {
         lacksIndexes = true
     }
 
+    /// Starts an empty offset index and time index beside the segment's own, for `publishIndexes`.
+    mutating func beginTemporaryIndexes(_ files: any FileSystem) throws(FileError) {
+        offsetIndex = IndexFile(newAt: path(.index) + ".tmp")
+        timeIndex = IndexFile(newAt: path(.timeindex) + ".tmp")
+        resetMarks(latest: nil, bytesSinceIndexEntry: 0)
+        try files.removeIfPresent([offsetIndex.path, timeIndex.path])
+    }
+
+    /// Completes and syncs the temporary indexes, and gives them their final names. The caller syncs the directory.
+    mutating func publishIndexes(_ files: any FileSystem) throws(FileError) {
+        try appendTimeEntry(files)
+        offsetIndex = try offsetIndex.publish(as: path(.index), files)
+        timeIndex = try timeIndex.publish(as: path(.timeindex), files)
+    }
+
     /// Writes the offset index and the time index of a closed segment again, durably. Call it on a copy, without
     /// the log's lock.
     mutating func rebuildIndexes(interval: Int, _ context: DirectoryContext) throws(LogError) {
         let files = context.files
         var source = self
-        offsetIndex = IndexFile(newAt: path(.index) + ".tmp")
-        timeIndex = IndexFile(newAt: path(.timeindex) + ".tmp")
-        resetMarks(latest: nil, bytesSinceIndexEntry: 0)
-        try context.writing { () throws(FileError) in
-            try files.removeIfPresent([offsetIndex.path, timeIndex.path])
-        }
+        try context.writing { () throws(FileError) in try beginTemporaryIndexes(files) }
         transactionIndex = nil
         do throws(LogError) {
             _ = try source.walk(from: 0, context) { (found, _) throws(LogError) in
@@ -116,9 +126,7 @@ extension Segment {
             }
         }
         try context.writing { () throws(FileError) in
-            try appendTimeEntry(files)
-            offsetIndex = try offsetIndex.publish(as: source.path(.index), files)
-            timeIndex = try timeIndex.publish(as: source.path(.timeindex), files)
+            try publishIndexes(files)
             try files.synchronizeDirectory(directory)
         }
     }

@@ -210,8 +210,16 @@ struct Segment: Sendable {
         if offsetIndex.pendingCount + timeIndex.pendingCount > 0 { try writeIndexes(files) }
     }
 
-    /// Marks the segment as unsynced, because the last owner may have died before syncing it.
+    /// Makes the next flush sync the `.log` file.
     mutating func markUnsynced() { needsSync = true }
+
+    /// Makes the next flush sync the indexes too. The last owner may have died before it synced their entries.
+    mutating func markAllUnsynced() {
+        needsSync = true
+        offsetIndex.markUnsynced()
+        timeIndex.markUnsynced()
+        transactionIndex?.markUnsynced()
+    }
 
     /// One of its files has changed since the last sync.
     var isUnsynced: Bool {
