@@ -19,7 +19,9 @@ struct BrokenReplicationTests {
     @Test("a producer that waits for followers hears that another broker leads by now")
     func lostWait() throws {
         try requireNotice(of: .lostWait) { sabotage in
-            let field = try ClusterField(sabotage: sabotage)
+            // A leader that fences itself before it hears of its successor disconnects the producer instead.
+            let field = try ClusterField(
+                overrides: ["broker.self.fencing.enable=false"], sabotage: sabotage)
             let old = try field.leader()
             field.isolate(old, milliseconds: 4000)
             let answer = try field.produce(field.records(0..<1), to: old, timeout: 15_000)
@@ -34,10 +36,14 @@ struct BrokenReplicationTests {
     func sentAsConfirmed() throws {
         try requireNotice(of: .sentAsConfirmed) { sabotage in
             let field = try ClusterField(of: 5, sabotage: sabotage)
-            try field.insist(field.records(0..<1))
+            // The first record may be acknowledged before both followers have a stream.
+            for number in 0..<5 as Range<Int32> {
+                try field.insist(field.records(number..<number + 1))
+                try field.scene.pass(milliseconds: 20)
+            }
             let leader = try field.leader()
             field.isolate(leader, milliseconds: 4000)
-            if try field.produce(field.records(1..<2), to: leader)?.code == .noError {
+            if try field.produce(field.records(5..<6), to: leader)?.code == .noError {
                 throw Violation("only the leader has an acknowledged record")
             }
         }
