@@ -29,8 +29,8 @@ struct Results {
         if let limit = figure.limit, let ratio = figure.ratio {
             line += ", limit \(short(limit)), ratio \(short(ratio))"
         }
-        if let budget = figure.budget {
-            line += "  [budget \(budget): \(figure.isMet == true ? "met" : "NOT MET")]"
+        if let budget = figure.budget, let isMet = figure.isMet {
+            line += "  [budget \(budget): \(isMet ? "met" : "NOT MET")]"
         }
         return line
     }
