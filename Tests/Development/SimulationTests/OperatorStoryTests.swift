@@ -18,6 +18,9 @@ struct OperatorStoryTests {
     @Test("an operator who is repairing when the archive halts is told to resume")
     func haltDuringRepair() throws { #expect(try ArchiveSeed(seed: 7_500_118).run().batches > 0) }
 
+    @Test("after old disks, the operator waits for the halt and not for a passing complaint")
+    func passingComplaint() throws { #expect(try ArchiveSeed(seed: 12_500_044).run().batches > 0) }
+
     @Test("a story does not count on a copy whose eviction is waiting for a slow bucket")
     func slowEviction() throws { #expect(try ArchiveSeed(seed: 8_500_517).run().batches > 0) }
 

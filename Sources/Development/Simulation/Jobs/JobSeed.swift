@@ -132,9 +132,18 @@ package final class JobSeed {
     private func finish() throws(Violation) {
         ledger.failsOnce = false
         try startNodes()
+        let checksLastRun = script.settings.stopsAtEnd && instances.count == 1
+        if checksLastRun, let cluster = site as? ClusterSite, !cluster.busyIDs.isEmpty {
+            // A partition's end is its last stable offset, which an open transaction holds back.
+            try scene.within(Self.healing, "the input's transactions end") {
+                cluster.busyIDs.isEmpty
+            }
+            // The markers are written after the response to the abort.
+            try pass(microseconds: 500_000)
+        }
         let runsBefore = instances[0].runs.begun
         try startInstances(all: true)
-        if script.settings.stopsAtEnd, instances.count == 1 {
+        if checksLastRun {
             // A run that has begun after the last write returns only when it has committed everything.
             try scene.within(Self.healing, "the job reaches the end; \(diagnosis)") {
                 instances[0].runs.ended > runsBefore

@@ -111,7 +111,7 @@ final class ClusterSite: JobSite, @unchecked Sendable {
     private let servers: String
     private var operatorClient: Kafka?
     /// The transactional ids of transactions that are to abort, and have not yet.
-    private var busyIDs: Set<Int> = []
+    private(set) var busyIDs: Set<Int> = []
 
     init(_ nodes: [SimulatedNode]) {
         servers = nodes.map(\.endpoint.description).joined(separator: ",")

@@ -56,9 +56,11 @@ final class ArchiveOperator {
     }
 
     /// Waits as one does for an alert.
-    func waitForAdvice() throws(Violation) {
+    ///
+    /// - Parameter expected: no other advice counts, because a passing mishap of the bucket may cause one too.
+    func waitForAdvice(_ expected: Advice? = nil) throws(Violation) {
         try seed.persist("the cluster reports the accident") { () throws(Violation) in
-            try !complaints().flatMap(Advice.all).isEmpty
+            try complaints().flatMap(Advice.all).contains { expected == nil || $0 == expected }
         }
     }
 

@@ -61,7 +61,7 @@ extension StoryRun {
         if seed.random.chance(2) { try passDelays() }
         guard nodes.count < scene.nodes.count else {
             try replaceDisks(with: backups)
-            return try person.waitForAdvice()
+            return try person.waitForAdvice(.resume)
         }
         for (node, backup) in zip(nodes, backups) { node.replaceDisk(with: backup) }
         noteAccident()
