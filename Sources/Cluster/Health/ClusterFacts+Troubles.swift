@@ -64,7 +64,9 @@ extension ClusterFacts {
                     label: "records lost", subject: "Broker \(broker)",
                     sentence: "broker \(broker) has lost records of \(lost.firstFew), and no other "
                         + "broker has them; restore the files on every replica, each while its broker is "
-                        + "stopped, or restart broker \(broker) to accept the loss"))
+                        + "stopped, or restart broker \(broker) to accept the loss. If it logs that a log is not "
+                        + "usable, a restart helps only once that log's directory is restored or moved away"
+                ))
         }
         return found
     }

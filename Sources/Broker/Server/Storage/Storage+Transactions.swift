@@ -37,12 +37,12 @@ extension Storage {
             }
             world.log(
                 .warn,
-                "the last records before the machine's restart may be lost: transactional producers are fenced. "
+                "the last records before this start may be lost: transactional producers are fenced. "
                     + "Partitions with transactions that were aborted for it: \(aborts.count)")
         } catch {
             world.log(
                 .error,
-                "transactions cannot be ended after the machine's restart: \(error). "
+                "transactions cannot be ended after a possible loss of records: \(error). "
                     + "`apus transaction list --hanging` finds those that stay open")
         }
     }
