@@ -254,6 +254,36 @@ private final class BrokerLog {
         #expect(rig.log.loss == nil)
     }
 
+    @Test(
+        "aborted records stay hidden after a crash between the rebuilding of the two kinds of index",
+        arguments: [false, true]
+    )
+    func crashBeforeTransactionIndex(truncates: Bool) throws {
+        let rig = try BrokerLog()
+        try rig.restart {
+            try rig.files.remove(rig.scene.path + "/apus-inventory")
+            for kind in [LogFileName.Kind.index, .timeindex, .txnindex] {
+                try rig.files.remove(rig.path(4, kind))
+            }
+        }
+        #expect(try rig.log.logEndOffset == Offset(16))
+        if truncates {
+            try rig.log.truncate(to: Offset(7))
+            #expect(try rig.files.attributes(rig.path(4, .txnindex))?.size == 1)
+        }
+        let crashed = rig.scene.directory.path + "/crashed"
+        try TemporaryDirectory.copy(rig.scene.path, to: crashed)
+        try rig.restart {
+            try TemporaryDirectory.remove(rig.scene.path)
+            try TemporaryDirectory.copy(crashed, to: rig.scene.path)
+        }
+        // Only the open log may rebuild it, because it waits for gaps and for room.
+        if !truncates { #expect(logError { _ = try rig.log.committedValues() } != nil) }
+        rig.compare()
+        #expect(
+            try rig.log.committedValues() == Array(BrokerLog.committed.prefix(truncates ? 3 : 8)))
+    }
+
     @Test("a transaction index that is truncated between two writes hides aborted records too")
     func zeros() throws {
         let rig = try BrokerLog()

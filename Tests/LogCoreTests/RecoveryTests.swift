@@ -193,6 +193,26 @@ import Testing
         }
     }
 
+    @Test("a torn end after the recovery point is truncated in a segment without indexes too")
+    func tornEndWithoutIndexes() throws {
+        let scene = try Scene()
+        do {
+            let (directory, log) = try scene.create()
+            try log.append("a")
+            try log.roll(now: scene.now)
+            try log.flush()
+            try directory.writeCheckpoints()
+        }
+        let files = PosixFileSystem()
+        let stem = scene.partitionPath + "/00000000000000000000"
+        let size = try #require(try files.attributes(stem + ".log")).size
+        try files.open(stem + ".log", .readWrite).write(Bytes([1, 2, 3]), at: size)
+        for suffix in [".index", ".timeindex"] { try files.remove(stem + suffix) }
+        let (_, log) = try scene.reopen()
+        #expect(try log.values() == ["a"])
+        #expect(try files.attributes(stem + ".log")?.size == size)
+    }
+
     @Test("what a crash left half done is finished or undone")
     func leftovers() throws {
         let (scene, values) = try crashed()

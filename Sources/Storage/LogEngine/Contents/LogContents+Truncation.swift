@@ -183,7 +183,7 @@ extension LogContents {
     /// Drops all records, so that the log is empty at `start`. Appends wait until the caller has stored
     /// the result of `EmptiedLog.replace` in `segments`, and reset `isBeingTruncated`.
     ///
-    /// - Precondition: the recovery point has been lowered, in the checkpoint too.
+    /// - Precondition: the recovery point has been lowered, in the checkpoint too, or the `.log` files are gone.
     mutating func forgetRecords(
         startingAt start: Offset, now: Timestamp, _ configuration: LogConfiguration
     ) -> EmptiedLog {

@@ -27,8 +27,6 @@ package final class SyncedLogs: Sendable {
         var found: [(incarnation: UUID128, id: TopicPartition, topicID: TopicID)] = []
     }
 
-    package static let fileName = "apus-synced"
-
     private let directory: LogDirectory
     private let incarnation: UUID128
     private let state = Guarded(State())
@@ -36,7 +34,7 @@ package final class SyncedLogs: Sendable {
     private let file = Guarded((), rank: .checkpoint)
 
     private var context: DirectoryContext { directory.context }
-    private var path: String { directory.path + "/" + Self.fileName }
+    private var path: String { directory.path + "/" + DirectoryContext.syncedLogsName }
 
     /// Reads the file. One that cannot be read lists nothing.
     package init(of directory: LogDirectory, incarnation: UUID128) {
@@ -44,7 +42,7 @@ package final class SyncedLogs: Sendable {
         guard let content = try? context.readSmallFile(path) else { return }
         let lines = (try? CheckpointText.decode(content, fields: 4, file: path)) ?? []
         let report = directory.report
-        let damaged = Set(report.findings.filter { !$0.isTornEnd }.map(\.partition))
+        let damaged = Set(report.findings.filter { !$0.kind.isTornEnd }.map(\.partition))
         var found = State().found
         for fields in lines where report.keptJournal == nil {
             guard let index = Int32(fields[1]), let topicID = TopicID(fields[2]),
@@ -170,15 +168,5 @@ package final class SyncedLogs: Sendable {
     private func isWhole(_ id: TopicPartition, of topicID: TopicID) -> Bool {
         guard let log = directory.log(id) else { return false }
         return log.topicID == topicID && log.loss == nil && !log.isDamaged
-    }
-}
-
-extension RecoveryReport.Finding {
-    /// Whether it concerns only records that were not known to be on disk.
-    fileprivate var isTornEnd: Bool {
-        switch kind {
-        case .cut, .removedSegment: true
-        case .endsBelowRecoveryPoint, .missing, .damaged, .unchecked: false
-        }
     }
 }

@@ -19,6 +19,9 @@ struct MissingFiles: Sendable {
 }
 
 extension DirectoryContext {
+    /// The file that lists the logs which have on disk all that their broker has confirmed.
+    static let syncedLogsName = "apus-synced"
+
     /// Has the log compared with its files soon. It may be called under a log's lock.
     func suspect(_ partition: TopicPartition) {
         missingFiles.withLock { $0.suspects.insert(partition).inserted ? $0.observer : nil }?()

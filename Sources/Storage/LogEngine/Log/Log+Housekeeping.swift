@@ -55,7 +55,7 @@ extension Log {
         }
         try releaseJournal(below: firstKept)
         let due = context.world.clock.monotonic().adding(milliseconds: delay)
-        if LogInventory.covers(topicPartition) { try context.inventory?.withdraw(context) }
+        try withdrawInventory()
         // A new active segment must be on disk before the others are deleted.
         try context.synchronizeNames(in: directory)
         for _ in 0..<count {

@@ -24,9 +24,11 @@ extension Log {
         let now = context.world.clock.wall()
         try restructure { () throws(LogError) in
             guard try offset < logEndOffset else {
-                return try withContents { (contents, _) throws(LogError) in
+                try withContents { (contents, _) throws(LogError) in
                     contents.epochs.truncate(toEnd: offset)
                 }
+                // A full disk may have refused the last step of an earlier attempt.
+                return try checkpoints.logStart.lower(topicPartition, to: logEndOffset, context)
             }
             let gap = gaps.first { $0.lowerBound < offset && offset <= $0.upperBound }
             let target = max(gap?.lowerBound ?? offset, .zero)
@@ -34,17 +36,23 @@ extension Log {
                 try contents.truncationPoint(at: target)
             }
             guard let cut else { return try restart(at: target, now: now) }
+            let lowersStart = try cut.end < logStartOffset
             try lowerCheckpoints(flushedUpTo: cut.lastBatchEnd, end: cut.end) {
                 () throws(LogError) in
                 let rest = try withContents { (contents, configuration) throws(LogError) in
                     try contents.truncate(at: cut, now: now, configuration)
                 }
                 try rest.execute(context)
+                if lowersStart {
+                    state.withLock { $0.shortenedEnd = cut.end }
+                    try withdrawInventory()
+                }
                 try writeEpochsIfRoom()
             }
             // Lowering this earlier would bring deleted records back. Not lowering it would empty the
             // log after a crash, because it would end below its start.
             try checkpoints.logStart.lower(topicPartition, to: cut.end, context)
+            state.withLock { $0.shortenedEnd = nil }
         }
     }
 
@@ -56,6 +64,7 @@ extension Log {
     }
 
     private func restart(at offset: Offset, now: Timestamp) throws(LogError) {
+        let lowersStart = try offset < logStartOffset
         try lowerCheckpointsToZero { () throws(LogError) in
             // The next start drops all records below this checkpoint. So it comes after everything else that
             // a full disk can refuse.
@@ -67,9 +76,16 @@ extension Log {
             }
             let fresh = try old.replace(context)
             try withContents { (contents, _) throws(LogError) in contents.segments = [fresh] }
+            state.withLock { $0.shortenedEnd = nil }
+            if lowersStart { try withdrawInventory() }
             try writeEpochsIfRoom()
             try context.synchronizeNames(in: old.directory)
         }
+    }
+
+    /// Removes the inventory, which has the log's old start, until the next checkpoint.
+    func withdrawInventory() throws(LogError) {
+        if LogInventory.covers(topicPartition) { try context.inventory?.withdraw(context) }
     }
 
     /// Like `lowerCheckpoints`, for emptying the log. If that is refused, the log gets its recovery point and its

@@ -62,7 +62,7 @@ package final class Log: Sendable {
         var isMoving = false
         /// The directory's journal has had entries of the log.
         var wasJournaled = false
-        /// The log end offset, if opening found it below the checkpoints. The first append lowers them.
+        /// The log end offset, if opening or a truncation has left it below a checkpoint. The next append lowers those.
         var shortenedEnd: Offset?
         var archiveNote = ArchiveNote.unknown
         /// Housekeeping has closed the log, so it has been compared with the checkpoints before.
@@ -139,18 +139,21 @@ package final class Log: Sendable {
             }
             if let result { return result }
             // A truncation holds this lock until it is on disk.
-            restructuring.withLock { _ in }
-            try lowerCheckpointsToShortenedEnd()
+            try restructure { () throws(LogError) in try lowerCheckpointsToShortenedEnd() }
         }
     }
 
-    /// Without this, records that replace lost ones would count as flushed, committed and cleaned after a
+    /// Without this, records that replace lost ones would count as flushed, committed, cleaned or deleted after a
     /// crash. Not done while the log is opened: a checkpoint's lock comes before the log's.
+    ///
+    /// - Precondition: `restructuring` is held.
     private func lowerCheckpointsToShortenedEnd() throws(LogError) {
         guard let end = state.withLock({ $0.shortenedEnd }) else { return }
         for file in [checkpoints.recoveryPoint, checkpoints.highWatermark, checkpoints.cleaner] {
             try file.lower(topicPartition, to: end, context)
         }
+        // The log may have been emptied since, and then continues at a higher offset.
+        try checkpoints.logStart.lower(topicPartition, to: try logStartOffset, context)
         state.withLock { $0.shortenedEnd = nil }
     }
 

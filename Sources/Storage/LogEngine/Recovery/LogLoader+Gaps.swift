@@ -27,8 +27,7 @@ extension LogLoader {
         if end > base { return false }
         let path = contents.segments[index].path(.log)
         if base <= settledEnd || plan.isRecoveryPointLost {
-            if base > plan.startOffset, !plan.wasCleaned, !configuration.cleanup.contains(.compact)
-            {
+            if !plan.wasCleaned, !configuration.cleanup.contains(.compact) {
                 report(.missing(file: path, from: end, to: base))
             }
             return true

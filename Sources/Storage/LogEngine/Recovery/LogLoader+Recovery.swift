@@ -94,8 +94,6 @@ extension LogLoader {
                     reason: "the log ends at offset \(end), though it had been flushed up to "
                         + "\(plan.recoveryPoint)")
             }
-            // Deleted records are no loss. An interrupted start may have removed some of them.
-            if plan.recoveryPoint <= plan.startOffset { return }
             report(.endsBelowRecoveryPoint(end: end, recoveryPoint: plan.recoveryPoint))
         }
     }

@@ -59,6 +59,10 @@ struct LogLoader {
     }
 
     var files: any FileSystem { context.files }
+    private var hasInventory: Bool { context.inventory != nil && LogInventory.covers(partition) }
+
+    /// Stands in for a transaction index that the open log has yet to rebuild, so that a later start knows of it.
+    private static var placeholder: Bytes { Bytes([0]) }
 
     /// - Parameters:
     ///   - isSynced: all that the last owner wrote has been synced since, and nothing has changed after that.
@@ -208,9 +212,15 @@ struct LogLoader {
                 throw .corrupt(
                     file: contents.segments[index].path(.log), position: scan.end, reason: reason)
             }
-            // With an inventory, the open log does this once it knows its gaps. Otherwise it comes first,
-            // because only the lack of the other indexes shows that it is needed.
-            if doubtful.contains(base), context.inventory == nil, scan.damage == nil {
+            // The transaction index comes first, because only the lack of the others shows that it is needed.
+            if doubtful.contains(base), hasInventory {
+                // The open log rebuilds it once it knows its gaps.
+                try context.writing { () throws(FileError) in
+                    try files.replaceDurably(
+                        contents.segments[index].path(.txnindex), with: Self.placeholder,
+                        directory: directory)
+                }
+            } else if doubtful.contains(base), context.inventory == nil, scan.damage == nil {
                 // Without a high watermark, the replay starts at the segment's own snapshot.
                 let mark = contents.highWatermark.take()
                 defer { contents.highWatermark = mark }
@@ -266,6 +276,25 @@ struct LogLoader {
     }
 
     private func restart(_ contents: inout LogContents) throws(LogError) {
+        // No later start could find the loss again, so the files that call this log complete go first.
+        if !findings.allSatisfy(\.isTornEnd) {
+            context.forgetIncarnations()
+            try context.committing { () throws(FileError) in
+                try files.removeIfPresent([context.path + "/" + DirectoryContext.syncedLogsName])
+                try files.synchronizeDirectory(context.path)
+            }
+        }
+        // A snapshot that outlived the segments would be applied to the new log.
+        try contents.removeSnapshots { _ in true }
+        try context.synchronizeNames(in: directory)
+        // The checkpoint still calls these records flushed. They go oldest first, so that a crash leaves neither a
+        // gap nor an earlier end, which the next start would report as a loss.
+        for segment in contents.segments {
+            try context.committing { () throws(FileError) in
+                try files.removeIfPresent([segment.path(.log)])
+                try files.synchronizeDirectory(directory)
+            }
+        }
         let old = contents.forgetRecords(
             startingAt: contents.startOffset, now: now, configuration)
         contents.segments = [try old.replace(context)]
@@ -282,6 +311,10 @@ struct LogLoader {
         for index in 0..<min(scanned, contents.segments.count)
         where try !contents.segments[index].isTransactionIndexSound(context) {
             let path = contents.segments[index].path(.txnindex)
+            if hasInventory, (try? files.attributes(path))?.size == Self.placeholder.count {
+                contents.segments[index].markAbortedMissing()
+                continue
+            }
             context.world.log(.warn, "\(path) is damaged, and is rebuilt")
             try contents.rebuildTransactionIndexes(index..<index + 1, now: now)
         }

@@ -70,3 +70,13 @@ package struct RecoveryReport: Sendable {
         package internal(set) var partition: TopicPartition?
     }
 }
+
+extension RecoveryReport.Finding.Kind {
+    /// Whether it concerns only records that were not known to be on disk.
+    var isTornEnd: Bool {
+        switch self {
+        case .cut, .removedSegment: true
+        case .endsBelowRecoveryPoint, .missing, .damaged, .unchecked: false
+        }
+    }
+}

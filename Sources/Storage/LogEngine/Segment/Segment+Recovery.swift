@@ -55,7 +55,8 @@ extension Segment {
             $0.relativeOffset < relative && $0.position < position
         }
         try timeIndex.truncate(files) { $0.relativeOffset < relative }
-        try transactionIndex?.truncate(files) { $0.lastOffset < end }
+        // Truncating would make a file that waits to be rebuilt look sound.
+        if !lacksAborted { try transactionIndex?.truncate(files) { $0.lastOffset < end } }
     }
 
     /// Verifies every batch from the last index entry below `trusted` on, and rebuilds the index
