@@ -376,6 +376,8 @@ def check(brokerd: str, apus: str, path: Path, scratch: Path) -> None:
     for name, lines in description["nodes"].items():
         overrides = dict(line.split("=", 1) for line in lines)
         overrides |= {"log.dirs": str(scratch / name), "log.cleaner.enable": "false"}
+        # A sample's open transaction must stay open, however old it gets.
+        overrides["transaction.abort.timed.out.transaction.cleanup.interval.ms"] = "2147483647"
         nodes.append(Broker(brokerd, scratch / f"{name}-log", overrides))
     try:
         # No node of a cluster is ready until a majority runs.

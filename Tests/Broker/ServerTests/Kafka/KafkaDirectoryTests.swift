@@ -38,7 +38,7 @@ struct KafkaDirectoryTests {
         #expect(!fixture.log.all.contains { $0.contains("apus feature downgrade") })
         // The second start reads what the first has added to the metadata log.
         try fixture.restart()
-        #expect(try fixture.connect().values("orders", from: 0).count == 21)
+        #expect(try fixture.connect().allValues("orders").count == 21)
         #expect(try GroupClient(fixture, group: "billing").committed(topic: "orders") == 5)
         #expect(try GroupClient(fixture, group: "audit").committed(topic: "orders") == 10)
         #expect(!fixture.log.all.contains { $0.hasPrefix("error") }, "\(fixture.log.all)")
