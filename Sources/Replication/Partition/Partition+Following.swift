@@ -2,7 +2,7 @@ package import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusSettings
-internal import ApusWireProtocol
+package import ApusWireProtocol
 
 /// Whom a replica follows.
 struct FollowedLeader: Sendable, Equatable {
@@ -112,7 +112,7 @@ extension Partition {
     var mustFlushCopies: Bool { withState { $0.configuration.acknowledgesAfterFlush } }
 
     /// Calls `body` once, from any thread, when all that the log has now is on disk or never will be.
-    func whenFlushed(_ body: @escaping @Sendable (Refusal?) -> Void) {
+    package func whenFlushed(_ body: @escaping @Sendable (Refusal?) -> Void) {
         let log = currentLog
         do throws(LogError) {
             log.commit(upTo: try log.logEndOffset) { body($0.map { Refusal($0) }) }
