@@ -110,6 +110,10 @@ package final class Storage: Sendable {
             let trimmed = directory.housekeeping(now: now) { led($0) != nil }
             // The followers of an idle partition would not ask for its new start.
             for id in trimmed { led(id)?.wakeAll() }
+            // With other brokers `WorkWatch` does this, because it decides when replicas rejoin.
+            if directory.isFull, view.image.brokers.count <= 1, !directory.refusesWrites {
+                directory.checkRoom()
+            }
             do throws(LogError) {
                 try directory.writeCheckpoints()
             } catch {

@@ -53,6 +53,36 @@ struct BrokerUpkeepTests {
         #expect((broker.partition == nil) == isStopped)
     }
 
+    @Test(
+        "housekeeping finds that a full disk has room again, if no other broker is there",
+        arguments: [false, true])
+    func roomAgain(isAlone: Bool) throws {
+        let broker = try BrokerParts(clock: MovableClock(isFrozen: true))
+        if isAlone {
+            var leaving = UnregisterBrokerRecord()
+            leaving.brokerId = 2
+            try broker.publish([.unregisterBroker(leaving)])
+        }
+        try broker.create("t")
+        let (partition, storage) = (try #require(broker.partition), broker.node.storage)
+        let directory = try #require(storage.directories.first { $0.log(partition.id) != nil })
+        func keepHouse(after milliseconds: Int64) {
+            broker.clock.advance(milliseconds: milliseconds)
+            let now = ClusterTime(soleClock: broker.clock.wall())
+            storage.keepHouse(now: now, broker.partitions.view.now)
+        }
+        broker.disk.refuseWrites(.max)
+        #expect(throws: (any Error).self) {
+            try partition.append(batch(["x"]), acks: 1, now: broker.clock.wall())
+        }
+        // As with a quota, the disk reports free space all along.
+        keepHouse(after: 1000)
+        #expect(directory.refusesWrites)
+        broker.disk.refuseWrites(0)
+        keepHouse(after: 60_000)
+        #expect(directory.isFull == !isAlone)
+    }
+
     @Test("with one replica in sync, the lag check stops waiting for another that was to join")
     func lagCheck() throws {
         let broker = try BrokerParts()
