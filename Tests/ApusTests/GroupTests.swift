@@ -79,6 +79,18 @@ internal import Testing
         }
     }
 
+    @Test("an offset past the end of its partition is pointed out")
+    func offsetPastEnd() async throws {
+        try await closing {
+            try await fill("t", partitions: 2, 3)
+            try await commit("g", [partition("t", 0): Offset(3), partition("t", 1): Offset(8)])
+            let described = await apus("group", "describe", "g", at: address)
+            #expect(described.code == .success)
+            #expect(described.errors.contains("offset 8 of t-1 is past the end, which is 3"))
+            #expect(!described.errors.contains("t-0"))
+        }
+    }
+
     @Test("members of either protocol are shown with what they read")
     func members() async throws {
         try await closing {

@@ -95,8 +95,20 @@ struct GroupDescribe: ClusterCommand {
                 writeHeld(progress, stable, session.output)
                 if let trouble { session.output.write(trouble.sentence.printable + "\n") }
             }
+            noteOffsetsPastEnd(progress, session)
         }
         return code
+    }
+
+    /// Such an offset has a lag of zero, so the table alone would look healthy.
+    private func noteOffsetsPastEnd(_ progress: GroupProgress, _ session: ClusterSession) {
+        for entry in progress.entries {
+            guard let offset = entry.committed, let end = entry.end, offset > end else { continue }
+            session.note(
+                "group \"\(progress.group.id)\": offset \(offset) of \(entry.partition) is past the end, "
+                    + "which is \(end), so new records may be skipped; move it with apus group reset-offsets"
+            )
+        }
     }
 
     // MARK: A table
