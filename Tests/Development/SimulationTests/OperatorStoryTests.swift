@@ -21,6 +21,9 @@ struct OperatorStoryTests {
     @Test("after old disks, the operator waits for the halt and not for a passing complaint")
     func passingComplaint() throws { #expect(try ArchiveSeed(seed: 12_500_044).run().batches > 0) }
 
+    @Test("the operator finds the catalog before a mistake, even if its upload arrives twice")
+    func repeatedUpload() throws { #expect(try ArchiveSeed(seed: 13_500_534).run().batches > 0) }
+
     @Test("a story does not count on a copy whose eviction is waiting for a slow bucket")
     func slowEviction() throws { #expect(try ArchiveSeed(seed: 8_500_517).run().batches > 0) }
 

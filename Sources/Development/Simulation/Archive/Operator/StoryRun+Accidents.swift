@@ -127,7 +127,8 @@ extension StoryRun {
         let delay = "remote.storage.delete.delay.ms"
         try person.set(delay, to: "3600000")
         try write(1)
-        try scene.pass(milliseconds: SimulatedBucket.longestLag)
+        // A catalog is listed with the time of its last upload, and a duplicate may still be on its way.
+        try scene.pass(milliseconds: BucketLink.slowness.upperBound + SimulatedBucket.longestLag)
         let time = scene.agenda.clock.wall()
         try deleteTopics()
         try waitForCatalog("lacks the topics") { $0.topics.isEmpty }
