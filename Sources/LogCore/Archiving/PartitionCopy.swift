@@ -65,9 +65,10 @@ struct PartitionCopy {
                     baseOffset: offset, leaderEpoch: epoch,
                     producer: .init(id: producer.id, epoch: producer.epoch, baseSequence: -1),
                     isTransactional: true, isControl: true)
+                // With the present time, a search for any later record's time would stop here.
                 marker.append(
                     .endTransaction(abort == nil ? .commit : .abort, coordinatorEpoch: 0),
-                    timestamp: log.context.world.clock.wall())
+                    timestamp: producer.lastTimestamp)
                 batches.append(try marker.build())
                 offset = offset.advanced(by: 1)
             }

@@ -241,8 +241,13 @@ struct StoreRecoveryTests {
             let first = try RecordBatchHeader(reading: files.readAll(path, limit: 1 << 20))
             if missing.contains(first.baseOffset.rawValue) { try files.remove(path) }
         }
+        scene.clock.advance(1000)
         #expect(try restore("/new") { $0.acceptsLoss = true }.losses.count == missing.count)
-        #expect(try offsets(scene.open("/new", nil)) == visible)
+        let restored = try scene.open("/new", nil)
+        #expect(try offsets(restored) == visible)
+        // A search by time must not stop at a replaced marker.
+        let later = Timestamp(now.rawValue + 1)
+        #expect(try fill(restored, 0).core.log.offset(forTimestamp: later) == nil)
         let hasWarned = scene.messages.withLock {
             $0.contains { $0.contains("2 transactions were open") }
         }
