@@ -33,7 +33,7 @@ package struct GroupTrouble: Sendable {
         let state = isStalled ? "is stalled" : "may stall at a record that fails"
         let step =
             deadLetterTopic.isEmpty
-            ? "check the brokers that lead __share_group_state"
+            ? "check the brokers that lead its topics and __share_group_state"
             : "fix that topic, or unset the group's errors.deadletterqueue.topic.name"
         return "share group \"\(group)\" \(state): \(reason); \(step)"
     }

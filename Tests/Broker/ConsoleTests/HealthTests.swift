@@ -55,6 +55,19 @@ struct HealthTests {
         #expect(try findings(fixture) == ["problem|stalled|Group b", "warning|may stall|Group a"])
     }
 
+    @Test("a group's progress may wait for its own topics' disks, so the advice names them too")
+    func unstoredProgress() throws {
+        let fixture = Fixture()
+        fixture.broker.respond(with: metadata(brokers: [1]))
+        var response = ListGroupsResponse()
+        response.troubles = [.init()]
+        response.troubles[0].isStalled = true
+        fixture.broker.respond(with: response)
+        let reply = try JSONValue(try #require(fixture.send("POST /health")).body)
+        let sentence = try #require(reply["findings"]?.elements?.first?["sentence"]?.text)
+        #expect(sentence.contains("brokers that lead its topics and __share_group_state"))
+    }
+
     @Test("a broker that does not respond is a problem, and one that may not be checked a warning")
     func brokers() throws {
         let fixture = Fixture()

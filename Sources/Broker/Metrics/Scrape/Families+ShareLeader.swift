@@ -30,7 +30,8 @@ extension ScrapeSource {
                 .count(totals.expiredLocks)),
             MetricFamily(
                 "\(prefix)_state_write_failures_total", .counter,
-                "Writes to a share coordinator that failed.", .count(totals.failedStateWrites)),
+                "Failed attempts to store a share partition's state.",
+                .count(totals.failedStateWrites)),
             MetricFamily(
                 "\(prefix)_dead_letters_total", .counter,
                 "Records that were written as dead letters.",
