@@ -1,6 +1,14 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
+// The scripts change the package through five environment variables. A user needs none of them.
+//
+// - APUS_TESTS=A,B keeps only these test targets. SwiftPM builds all of them before it runs one test.
+// - APUS_WITHOUT=A,B leaves out these targets and products, so that a build compiles only what it runs.
+// - APUS_ONLY=A,B keeps only these targets and products. The caller supplies the modules that they import.
+// - APUS_PORTABLE=1 gives a build for Linux the C code that macOS has. The Swift code is the same.
+// - APUS_AS_ON_MACOS=1 gives the package that a Mac gets, for scripts/darwin.
+
 /// One set of rules for every target: Swift 6, every unsafe use marked, no warning left standing. Warnings
 /// stay warnings on macOS, where no check would have seen them first.
 let settings: [SwiftSetting] = [
@@ -28,7 +36,6 @@ func named(_ folders: [String]) -> [Target.Dependency] {
     folders.map { .byName(name: targetName($0)) }
 }
 
-/// APUS_PORTABLE gives a build for Linux the C code that macOS has. The Swift code is the same.
 let cSettings: [CSetting] =
     Context.environment["APUS_PORTABLE"] == "1" ? [.define("APUS_PORTABLE")] : []
 
@@ -319,13 +326,22 @@ let testTargets: [Target] = [
 
 /// Programs outside `Sources`.
 let others: [Target] = [
-    .executableTarget(
-        name: "ApusBenchmarks",
-        dependencies: named(["Arguments", "CEpoll", "CTLS", "EventsClient", "Server"]),
+    .target(
+        name: "ApusBenchmarkSuite",
+        dependencies: named(["Arguments", "CEpoll", "CTLS", "Daemon", "EventsClient"]),
         path: "Benchmarks",
         exclude: [
-            "CEpoll", "README.md", "RESULTS.md", "KAFKA.md", "StreamsJobs.java", "quix_count.py",
+            "Alias", "CEpoll", "Main", "README.md", "RESULTS.md", "KAFKA.md", "StreamsJobs.java",
+            "quix_count.py",
         ], swiftSettings: settings),
+    // No product may contain this target. Then a package that depends on Apus does not see it, and can
+    // have its own `Benchmarks`. A product of that name would silently replace the user's program.
+    .executableTarget(
+        name: "Benchmarks", dependencies: ["ApusBenchmarkSuite"], path: "Benchmarks/Main",
+        swiftSettings: settings),
+    .executableTarget(
+        name: "ApusBenchmarks", dependencies: ["ApusBenchmarkSuite"], path: "Benchmarks/Alias",
+        swiftSettings: settings),
     .systemLibrary(name: targetName("CEpoll"), path: "Benchmarks/CEpoll"),
     // What the interop suite runs as a user's program, so it sees only the public API.
     .executableTarget(
@@ -368,7 +384,6 @@ let package = Package(
 )
 
 #if os(Linux)
-// scripts/darwin sets this, to get the package that a Mac gets.
 let isOnLinux = Context.environment["APUS_AS_ON_MACOS"] == nil
 #else
 let isOnLinux = false
@@ -384,18 +399,15 @@ if !isOnLinux {
     package.products.removeAll { ["wiregen", "simulate"].contains($0.name) }
 }
 
-// APUS_WITHOUT names targets and products to leave out, so that the scripts' builds compile only what they run.
 if let names = Context.environment["APUS_WITHOUT"]?.split(separator: ",").map(String.init) {
     package.targets.removeAll { names.contains($0.name) }
     package.products.removeAll { names.contains($0.name) }
 }
 
-// SwiftPM builds every test target before it runs one test. APUS_TESTS names the only ones to build.
 if let names = Context.environment["APUS_TESTS"]?.split(separator: ",").map(String.init) {
     package.targets.removeAll { $0.isTest && !names.contains($0.name) }
 }
 
-// APUS_ONLY names the only targets and products to build. The caller supplies the modules that they import.
 if let names = Context.environment["APUS_ONLY"]?.split(separator: ",").map(String.init) {
     package.products.removeAll { !names.contains($0.name) }
     package.targets.removeAll { !names.contains($0.name) }

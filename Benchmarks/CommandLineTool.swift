@@ -1,8 +1,18 @@
 internal import ApusArguments
+internal import ApusDaemon
 internal import ApusPrimitives
 internal import Glibc
 
-/// `Benchmarks list` and `Benchmarks NAME…`.
+/// Runs this process's command line, and ends the process.
+package func runBenchmarks() -> Never {
+    let arguments = Array(CommandLine.arguments.dropFirst())
+    if arguments.first == Workbench.brokerCommand {
+        PosixProcess.exit(NodeProcess.run(.brokerd, arguments: arguments))
+    }
+    exit(CommandLineTool.run(arguments))
+}
+
+/// `Benchmarks`, `Benchmarks list` and `Benchmarks NAME…`.
 enum CommandLineTool {
     static let subjects = [
         Subject(
@@ -57,6 +67,8 @@ enum CommandLineTool {
     ]
 
     private static let usage = """
+        usage: Benchmarks [overview [OPTION…]]
+        Prints one table in about a minute: LogCore, one node and three nodes, each beside its limit.
         usage: Benchmarks list | NAME… | OPTION… (every scenario)
         The name `log` stands for all that begin with `logcore-`, so do `events`, `groups`, `growth`, `replication` and `zones`.
           --results         replace \(Results.path) with these figures
@@ -64,7 +76,7 @@ enum CommandLineTool {
           --rounds N        in a run, repeat each measurement N times; the best counts (3)
           --scale X         multiply the amounts of data by X (1)
           --directory PATH  where files are written while measuring (/tmp)
-          --brokerd PATH    the broker to measure (beside this executable)
+          --brokerd PATH    the broker to measure (the one built into this executable)
         usage: Benchmarks --kafka FOLDER [--warm-rounds N] [OPTION…]
         Compares with the Apache Kafka in FOLDER. --rounds are those that count (\(Comparison.usualRounds)), after at most
         --warm-rounds (20) that do not. --results replaces \(Comparison.path).
@@ -85,10 +97,35 @@ enum CommandLineTool {
                 return 0
             } catch { return complain("\(error)", status: 1) }
         }
-        if arguments.isEmpty { return complain(usage, status: 2) }
+        if arguments == ["--help"] || arguments == ["-h"] {
+            print(usage)
+            return 0
+        }
+        #if DEBUG
+        _ = complain(
+            "this build is not optimised; for figures, run 'swift run -c release Benchmarks'",
+            status: 0)
+        #endif
         do throws(UsageError) {
-            return run(try BenchmarkOptions(arguments), arguments)
+            let options = try BenchmarkOptions(arguments)
+            if arguments.isEmpty || options.names.contains(Overview.name) {
+                return try showOverview(options)
+            }
+            return run(options, arguments)
         } catch { return complain("\(error.reason)\n\(usage)", status: 2) }
+    }
+
+    private static func showOverview(_ options: BenchmarkOptions) throws(UsageError) -> CInt {
+        guard options.names.count <= 1, !options.lists, !options.writesResults, options.runs == nil,
+            options.warmRounds == nil, options.bench.kafka == nil
+        else {
+            throw UsageError(
+                reason: "\(Overview.name) takes only --rounds, --scale, --directory and --brokerd")
+        }
+        do throws(BenchmarkFailed) {
+            print(try Overview(bench: options.bench, rounds: options.rounds).run())
+            return 0
+        } catch { return complain("\(error)", status: 1) }
     }
 
     private static func run(_ options: BenchmarkOptions, _ arguments: [String]) -> CInt {

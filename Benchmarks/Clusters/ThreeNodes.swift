@@ -90,6 +90,17 @@ extension Workbench {
             return try body(ThreeNodes(nodes: nodes))
         }
     }
+
+    /// Lends three nodes that have a topic of one partition. Its leader is the first of them.
+    func withReplicatedTopic<Result>(
+        _ topic: String, _ body: ([Served]) throws(BenchmarkFailed) -> Result
+    ) throws(BenchmarkFailed) -> Result {
+        try withThreeNodes { (cluster) throws(BenchmarkFailed) in
+            var nodes = cluster.nodes
+            nodes.swapAt(0, try cluster.createTopic(topic, partitions: 1)[0])
+            return try body(nodes)
+        }
+    }
 }
 
 extension KafkaClient {

@@ -10,10 +10,19 @@ struct ReadScenario: Scenario {
     private static let recordBytes = 100
 
     func run(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure] {
+        try withRecords(bench) { (partition, log) throws(BenchmarkFailed) in
+            let (copied, lent) = try sequential(bench, partition, log)
+            return [copied, lent, try random(bench, partition, log)]
+        }
+    }
+
+    /// Lends a partition that has records, and the path of its segment.
+    func withRecords<Result>(
+        _ bench: Workbench, _ body: (LogPartition, String) throws(BenchmarkFailed) -> Result
+    ) throws(BenchmarkFailed) -> Result {
         try bench.withDirectory { (path) throws(BenchmarkFailed) in
             let partition = try fill(path + "/store", bench.scaled(2_000_000))
-            let log = path + "/store/read-0/00000000000000000000.log"
-            return try sequential(bench, partition, log) + [try random(bench, partition, log)]
+            return try body(partition, path + "/store/read-0/00000000000000000000.log")
         }
     }
 
@@ -29,9 +38,9 @@ struct ReadScenario: Scenario {
         } catch { throw BenchmarkFailed("\(error)") }
     }
 
-    private func sequential(
+    func sequential(
         _ bench: Workbench, _ partition: LogPartition, _ log: String
-    ) throws(BenchmarkFailed) -> [Figure] {
+    ) throws(BenchmarkFailed) -> (copied: Figure, lent: Figure) {
         var lent = 0.0
         var ours = 0.0
         var limit = 0.0
@@ -71,15 +80,15 @@ struct ReadScenario: Scenario {
                     precondition(bytes == count * Self.recordBytes, "a record came out changed")
                 })
         }
-        return [
+        return (
             Figure(what: "one after another", unit: "records/s", ours: ours, limit: limit),
             Figure(
                 what: "lent by forEachRecord", unit: "records/s", ours: lent, limit: limit,
-                budget: .ratioAtLeast(0.3)),
-        ]
+                budget: .ratioAtLeast(0.3))
+        )
     }
 
-    private func random(
+    func random(
         _ bench: Workbench, _ partition: LogPartition, _ log: String
     ) throws(BenchmarkFailed) -> Figure {
         let reads = bench.scaled(200_000)

@@ -73,7 +73,8 @@ struct RecordsScenario: Scenario {
 
     // MARK: The three
 
-    private static func appending(
+    /// Appends `count` batches to a new store. Returns records a second.
+    static func appending(
         _ bench: Workbench, _ batch: Int, _ count: Int, _ durability: Durability
     ) throws(BenchmarkFailed) -> Double {
         try bench.withDirectory { (path) throws(BenchmarkFailed) in
@@ -116,7 +117,7 @@ struct RecordsScenario: Scenario {
     }
 
     /// A length and the record's bytes, as many as a batch has in one `write`.
-    private static func writing(
+    static func writing(
         _ bench: Workbench, _ batch: Int, _ count: Int, isSynced: Bool
     ) throws(BenchmarkFailed) -> Double {
         try bench.withDirectory { (path) throws(BenchmarkFailed) in

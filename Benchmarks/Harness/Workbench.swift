@@ -9,8 +9,9 @@ struct Workbench: Sendable {
     var scale = 1.0
     /// Where files go that are written while measuring.
     var directory = "/tmp"
-    /// The broker's executable; nil: beside this one.
-    var brokerPath: String?
+    /// The broker's executable. If nil, this executable serves as the broker, because `swift run`
+    /// builds no other. scripts/bench sets the variable to the broker that ships.
+    var brokerPath = PosixProcess.variables()["APUS_BENCHMARK_BROKERD"]
     /// The folder of an Apache Kafka to compare with.
     var kafka: String?
 
@@ -22,7 +23,14 @@ struct Workbench: Sendable {
         return String(decoding: bytes, as: UTF8.self)
     }()
 
-    var broker: String { brokerPath ?? Self.sibling("brokerd") }
+    /// The hidden command that makes this executable a broker.
+    static let brokerCommand = "brokerd"
+
+    /// The command line of a broker with these settings.
+    func broker(_ settings: [String]) -> [String] {
+        (brokerPath.map { [$0] } ?? [Self.executable, Self.brokerCommand])
+            + settings.flatMap { ["--override", $0] }
+    }
 
     /// The path of a program beside this one.
     static func sibling(_ name: String) -> String {
@@ -82,7 +90,7 @@ struct Workbench: Sendable {
         }
         let settings =
             ["listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=\(directory)/data"] + overrides
-        let command = tool + [broker] + settings.flatMap { ["--override", $0] }
+        let command = tool + broker(settings)
         return try ChildProcess(
             command[0], Array(command.dropFirst()),
             errors: directory + "/brokerd.log")

@@ -19,9 +19,12 @@ struct FailoverScenario: Scenario {
     private func measure(
         _ fault: String, as event: String, _ options: [String], _ bench: Workbench
     ) throws(BenchmarkFailed) -> [Figure] {
+        guard let broker = bench.brokerPath else {
+            throw BenchmarkFailed("this needs the program brokerd; run 'scripts/bench \(name)'")
+        }
         let tries = bench.scaled(10)
         let arguments = [
-            "--failover", "--brokerd", bench.broker, "--faults", fault, "--tries", "\(tries)",
+            "--failover", "--brokerd", broker, "--faults", fault, "--tries", "\(tries)",
             "--led-quorum", "no", "yes",
         ]
         return try bench.withDirectory { (directory) throws(BenchmarkFailed) in

@@ -32,13 +32,16 @@ struct FetchScenario: Scenario {
 
 /// A topic of one partition that lies in the page cache.
 struct FetchedTopic {
-    private static let name = "fetched"
+    static let name = "fetched"
     private let broker: Served
     private let endOffset: Int64
 
-    init(on broker: Served, bytes: Int) throws(BenchmarkFailed) {
-        let loader = try TopicLoader(broker, topic: Self.name, batchBytes: 64 << 10)
-        try loader.load(batches: bytes / loader.batch.count)
+    /// - Parameter isReplicated: the topic exists with several replicas, and this broker leads it.
+    init(on broker: Served, bytes: Int, isReplicated: Bool = false) throws(BenchmarkFailed) {
+        let loader = try TopicLoader(
+            broker, topic: Self.name, partition: isReplicated ? 0 : nil, batchBytes: 64 << 10,
+            acks: isReplicated ? -1 : 1)
+        try loader.load(batches: max(1, bytes / loader.batch.count))
         self.broker = broker
         endOffset = loader.endOffset
     }

@@ -10,30 +10,31 @@ struct LogAppendScenario: Scenario {
     let summary = "LogCore append of ready batches, beside bare CRC+write"
 
     func run(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure] {
-        var figures: [Figure] = []
-        for size in [16 << 10, 64 << 10, 1 << 20] {
-            let batch = try KafkaClient.batch(bytes: size)
-            let count = bench.scaled(1 << 29) / batch.count
-            var ours = 0.0
-            var limit = 0.0
-            for _ in 0..<bench.rounds {
-                limit = max(
-                    limit,
-                    try bench.withDirectory { (directory) throws(BenchmarkFailed) in
-                        try bare(directory, batch, count: count)
-                    })
-                ours = max(
-                    ours,
-                    try bench.withDirectory { (directory) throws(BenchmarkFailed) in
-                        try appending(directory, batch, count: count)
-                    })
-            }
-            figures.append(
-                Figure(
-                    what: "batches of \(size >> 10) KiB", unit: "GB/CPU s", ours: ours,
-                    limit: limit, budget: .ratioAtLeast(0.8)))
+        try [16 << 10, 64 << 10, 1 << 20].map { (size) throws(BenchmarkFailed) in
+            try figure(bench, batchBytes: size)
         }
-        return figures
+    }
+
+    func figure(_ bench: Workbench, batchBytes size: Int) throws(BenchmarkFailed) -> Figure {
+        let batch = try KafkaClient.batch(bytes: size)
+        let count = max(1, bench.scaled(1 << 29) / batch.count)
+        var ours = 0.0
+        var limit = 0.0
+        for _ in 0..<bench.rounds {
+            limit = max(
+                limit,
+                try bench.withDirectory { (directory) throws(BenchmarkFailed) in
+                    try bare(directory, batch, count: count)
+                })
+            ours = max(
+                ours,
+                try bench.withDirectory { (directory) throws(BenchmarkFailed) in
+                    try appending(directory, batch, count: count)
+                })
+        }
+        return Figure(
+            what: "batches of \(size >> 10) KiB", unit: "GB/CPU s", ours: ours, limit: limit,
+            budget: .ratioAtLeast(0.8))
     }
 
     /// GB a second of this process' processor time.

@@ -76,9 +76,10 @@ struct MetadataScaleScenario: Scenario {
             // These brokers do not beat.
             "broker.session.timeout.ms=2000000000",
         ]
+        let command = bench.broker(settings)
         return try Served(
             ChildProcess(
-                bench.broker, settings.flatMap { ["--override", $0] },
+                command[0], Array(command.dropFirst()),
                 errors: directory + "/controller.log"))
     }
 

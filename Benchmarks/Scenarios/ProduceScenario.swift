@@ -8,23 +8,24 @@ struct ProduceScenario: Scenario {
     let summary = "broker CPU a GB produced, beside bare receive+CRC+write"
 
     func run(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure] {
-        var figures: [Figure] = []
-        for size in [16 << 10, 64 << 10, 1 << 20] {
-            let count = bench.scaled(1 << 30) / size
-            let (ours, limit) = try bench.compare { () throws(BenchmarkFailed) in
-                try bench.producing(ProducedBatches(bytes: size, count: count))
-            } limit: { () throws(BenchmarkFailed) in
-                // The same bytes: a batch is never a whole number of pages, and pages half written
-                // cost the kernel more than whole ones.
-                let message = try KafkaClient.batch(bytes: size, value: 1000).count
-                return try bareReceiving(bench, size: message, count: count)
-            }
-            figures.append(
-                Figure(
-                    what: "batches of \(size >> 10) KiB", unit: "CPU s/GB", ours: ours,
-                    limit: limit, budget: .ratioAtMost(1.25)))
+        try [16 << 10, 64 << 10, 1 << 20].map { (size) throws(BenchmarkFailed) in
+            try figure(bench, batchBytes: size)
         }
-        return figures
+    }
+
+    func figure(_ bench: Workbench, batchBytes size: Int) throws(BenchmarkFailed) -> Figure {
+        let count = max(1, bench.scaled(1 << 30) / size)
+        let (ours, limit) = try bench.compare { () throws(BenchmarkFailed) in
+            try bench.producing(ProducedBatches(bytes: size, count: count))
+        } limit: { () throws(BenchmarkFailed) in
+            // The same bytes: a batch is never a whole number of pages, and pages half written
+            // cost the kernel more than whole ones.
+            let message = try KafkaClient.batch(bytes: size, value: 1000).count
+            return try bareReceiving(bench, size: message, count: count)
+        }
+        return Figure(
+            what: "batches of \(size >> 10) KiB", unit: "CPU s/GB", ours: ours, limit: limit,
+            budget: .ratioAtMost(1.25))
     }
 }
 

@@ -26,19 +26,8 @@ enum ReplicationScenario: String, Scenario {
         }
     }
 
-    /// Lends the nodes, first the leader of the topic's only partition.
-    private func withCluster<Result>(
-        _ bench: Workbench, _ body: ([Served]) throws(BenchmarkFailed) -> Result
-    ) throws(BenchmarkFailed) -> Result {
-        try bench.withThreeNodes { (cluster) throws(BenchmarkFailed) in
-            var nodes = cluster.nodes
-            nodes.swapAt(0, try cluster.createTopic(Self.topic, partitions: 1)[0])
-            return try body(nodes)
-        }
-    }
-
     private func latency(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure] {
-        try withCluster(bench) { (nodes) throws(BenchmarkFailed) in
+        try bench.withReplicatedTopic(Self.topic) { (nodes) throws(BenchmarkFailed) in
             let count = bench.scaled(10_000)
             let (all, one) = (
                 try waits(nodes[0], acks: -1, count), try waits(nodes[0], acks: 1, count)
@@ -76,7 +65,7 @@ enum ReplicationScenario: String, Scenario {
         let count = bench.scaled(512)
         var (follower, clock) = (Double.infinity, Double.infinity)
         let (leader, receiving) = try bench.compare { () throws(BenchmarkFailed) in
-            try withCluster(bench) { (nodes) throws(BenchmarkFailed) in
+            try bench.withReplicatedTopic(Self.topic) { (nodes) throws(BenchmarkFailed) in
                 let loader = try TopicLoader(
                     nodes[0], topic: Self.topic, partition: 0, batchBytes: Self.batchBytes, acks: -1
                 )
@@ -116,7 +105,7 @@ enum ReplicationScenario: String, Scenario {
     }
 
     private func idling(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure] {
-        try withCluster(bench) { (nodes) throws(BenchmarkFailed) in
+        try bench.withReplicatedTopic(Self.topic) { (nodes) throws(BenchmarkFailed) in
             func mean(_ figure: (ChildProcess) -> Double) -> Double {
                 nodes.reduce(0) { $0 + figure($1.process) } / Double(nodes.count)
             }

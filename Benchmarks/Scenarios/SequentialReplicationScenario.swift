@@ -6,19 +6,8 @@ struct SequentialReplicationScenario: Scenario {
     let summary = "three replicas: one record after another, beside three bare loops"
 
     func run(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure] {
-        let frame = KafkaClient.produceFrame(
-            topic: "t", acks: -1, try KafkaClient.batch(bytes: 0, value: 100))
-        let work = ReplicatedWork(bench: bench) { (cluster) throws(BenchmarkFailed) in
-            let leader = try cluster.createTopic("t", partitions: 1)[0]
-            let client = KafkaClient(socket: try cluster.nodes[leader].connect())
-            return { () throws(BenchmarkFailed) in _ = try client.produceFirst(frame) }
-        }
-        let count = bench.scaled(8000)
-        var (ours, limit) = (ReplicatedWork.Cost(), ReplicatedWork.Cost())
-        for _ in 0..<bench.rounds {
-            try bare(bench, frame, count: count, into: &limit)
-            try work.measure(count: count, into: &ours)
-        }
+        let work = try work(bench)
+        let (ours, limit) = try costs(bench)
         let calls = zip(
             [
                 ("system calls", Budget.atMost(22)), ("those that send", Budget.threshold(5.2)),
@@ -42,9 +31,37 @@ struct SequentialReplicationScenario: Scenario {
         ] + calls.map { Figure(what: $0.0, unit: "a record", ours: $1, budget: $0.1) }
     }
 
+    /// What a record costs the nodes, and what it costs the bare loops.
+    func costs(_ bench: Workbench) throws(BenchmarkFailed)
+        -> (ours: ReplicatedWork.Cost, limit: ReplicatedWork.Cost)
+    {
+        let count = bench.scaled(8000)
+        var ours = ReplicatedWork.Cost()
+        var limit = ReplicatedWork.Cost()
+        for _ in 0..<bench.rounds {
+            try bare(bench, count: count, into: &limit)
+            try work(bench).measure(count: count, into: &ours)
+        }
+        return (ours, limit)
+    }
+
+    private func request() throws(BenchmarkFailed) -> Bytes {
+        KafkaClient.produceFrame(topic: "t", acks: -1, try KafkaClient.batch(bytes: 0, value: 100))
+    }
+
+    private func work(_ bench: Workbench) throws(BenchmarkFailed) -> ReplicatedWork {
+        let frame = try request()
+        return ReplicatedWork(bench: bench) { (cluster) throws(BenchmarkFailed) in
+            let leader = try cluster.createTopic("t", partitions: 1)[0]
+            let client = KafkaClient(socket: try cluster.nodes[leader].connect())
+            return { () throws(BenchmarkFailed) in _ = try client.produceFirst(frame) }
+        }
+    }
+
     private func bare(
-        _ bench: Workbench, _ frame: Bytes, count: Int, into cost: inout ReplicatedWork.Cost
+        _ bench: Workbench, count: Int, into cost: inout ReplicatedWork.Cost
     ) throws(BenchmarkFailed) {
+        let frame = try request()
         try bench.withDirectory { (directory) throws(BenchmarkFailed) in
             func start(_ name: String, _ followers: [Served] = []) throws(BenchmarkFailed) -> Served
             {

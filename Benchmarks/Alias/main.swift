@@ -1,0 +1,4 @@
+internal import ApusBenchmarkSuite
+
+// `ApusBenchmarks` is a deprecated name of `Benchmarks`.
+runBenchmarks()
