@@ -99,13 +99,33 @@ CONSOLE: list[tuple[str, str, Any]] = [
     ("POST", "/produce", {"topic": "t", "key": "k", "value": "v"}),
     ("POST", "/logout", {}),
 ]
-STREAM = "CREATE OR REPLACE STREAM s (v STRING) WITH (KAFKA_TOPIC = 't', VALUE_FORMAT = 'KAFKA');"
+# The columns have every part that a description can have.
+DEFINITIONS = """
+    CREATE STREAM s (v STRING) WITH (KAFKA_TOPIC = 't', VALUE_FORMAT = 'KAFKA');
+    CREATE STREAM wide (k STRING KEY, h BYTES HEADER('h'), d DECIMAL(4, 2), a ARRAY<INT>,
+        n STRUCT<i INT>) WITH (KAFKA_TOPIC = 'wide', VALUE_FORMAT = 'JSON', PARTITIONS = 1);
+    CREATE STREAM narrow (k STRING KEY, v STRING)
+        WITH (KAFKA_TOPIC = 'narrow', VALUE_FORMAT = 'JSON', PARTITIONS = 1);
+    CREATE TABLE counts AS SELECT k, COUNT(*) AS n FROM narrow GROUP BY k;
+    INSERT INTO narrow WITH (QUERY_ID = 'Q') SELECT k, CAST(d AS STRING) AS v FROM wide;
+"""
+QUESTIONS = [
+    *(f"SHOW {what}" for what in ("TOPICS", "STREAMS", "TABLES", "QUERIES")),
+    *(f"DESCRIBE {name}" for name in ("wide", "narrow", "counts")),
+    "EXPLAIN Q",
+]
+SELECT = "SELECT ROWTIME FROM s LIMIT 1;"
 SQL: list[tuple[str, str, Any]] = [
+    ("GET", "/", None),
     ("GET", "/info", None),
-    ("POST", "/ksql", {"ksql": STREAM}),
-    ("POST", "/ksql", {"ksql": "SHOW TOPICS; SHOW STREAMS; SHOW TABLES; SHOW QUERIES;"}),
+    ("POST", "/ksql", {"ksql": DEFINITIONS}),
+    ("POST", "/ksql", {"ksql": "".join(f"{question};" for question in QUESTIONS)}),
+    ("POST", "/ksql", {"ksql": "SET 'commit.interval.ms' = '1'; SHOW TABLES;"}),
     ("POST", "/ksql", {"ksql": "DESCRIBE missing;"}),
-    ("POST", "/query", {"ksql": "SELECT ROWTIME FROM s LIMIT 1;"}),
+    ("POST", "/query", {"ksql": SELECT}),
+    ("POST", "/query-stream", {"sql": SELECT}),
+    ("POST", "/close-query", {"queryId": "missing"}),
+    ("GET", "/status/stream/S/create", None),
     ("GET", "/healthcheck", None),
 ]
 PROBES: list[tuple[str, str, Any]] = [("GET", f"/{n}z", None) for n in ("live", "health", "ready")]
@@ -138,7 +158,9 @@ def keys(value: Any, path: str = "") -> Iterator[str]:
     elif isinstance(value, dict):
         for key, member in value.items():
             yield f"{path}.{key}"
-            yield from keys(member, f"{path}.{key}")
+            # The keys of `statusCount` are data: the state that a query has at the moment.
+            if key != "statusCount":
+                yield from keys(member, f"{path}.{key}")
 
 
 def flags(help_text: str) -> set[str]:
@@ -198,8 +220,9 @@ def routes(listener: str, address: str, calls: list[tuple[str, str, Any]]) -> It
         status, text = request(listener, address, method, filled, body)
         name = f"route {listener} {method} {path}"
         yield f"{name} status {status}"
-        if text.startswith(("{", "[")):
-            yield from (f"{name} key {key}" for key in keys(json.loads(text)))
+        for value in text.splitlines() if path == "/query-stream" else [text]:
+            if value.startswith(("{", "[")):
+                yield from (f"{name} key {key}" for key in keys(json.loads(value)))
         for word, key in (("GUID", "guid"), ("CLUSTER", "cluster_id")):
             if found := re.search(rf'"{key}": ?"([^"]+)"', text):
                 known[word] = found[1]
@@ -226,6 +249,13 @@ def listings(apus: Callable[..., str]) -> Iterator[str]:
             yield from (f"output {name} column {title}" for title in re.split(r"  +", line.strip()))
 
 
+def sql_listings(apus: Callable[..., str]) -> Iterator[str]:
+    """A table has the same columns as these keys."""
+    for question in QUESTIONS:
+        for line in apus("sql", question, "--json").splitlines():
+            yield from (f"output sql {question} key {key}" for key in keys(json.loads(line)))
+
+
 def survey(programs: Path, folder: Path, wanted: dict[str, set[str]]) -> dict[str, set[str]]:
     found = {name: set(daemon(programs / name)) for name in ("brokerd", "controllerd", "gatewayd")}
     found["apus"] = set(commands(programs / "apus"))
@@ -237,7 +267,8 @@ def survey(programs: Path, folder: Path, wanted: dict[str, set[str]]) -> dict[st
         "offsets.topic.num.partitions": "1",
         "transaction.state.log.num.partitions": "1",
     }
-    sql = {"sql.listeners": "http://127.0.0.1:0", "sql.state.dir": f"{folder}/state"}
+    # The help lists `sql.listeners`, so this covers the setting's other name.
+    sql = {"sql.listener": "http://127.0.0.1:0", "sql.state.dir": f"{folder}/state"}
     with (
         Broker(str(programs / "brokerd"), folder / "broker", settings) as broker,
         Gateway(str(programs / "gatewayd"), folder / "gateway", broker.address, sql) as gateway,
@@ -262,7 +293,7 @@ def survey(programs: Path, folder: Path, wanted: dict[str, set[str]]) -> dict[st
             found["brokerd"] |= {*routes("metrics", listener("metrics"), PROBES)}
             found["brokerd"] |= {*metrics(listener("metrics"))}
             found["gatewayd"] |= {*metrics(gateway.address), *routes("sql", sql_address, SQL)}
-            found["apus"] |= {*listings(apus)}
+            found["apus"] |= {*listings(apus), *sql_listings(apus)}
             is_complete = wanted and all(lines <= found[name] for name, lines in wanted.items())
             if is_complete or time.monotonic() > deadline:
                 return found
