@@ -1,6 +1,9 @@
 """Starts brokers on a directory that an earlier release stored, and compares what they serve.
 
-    stored.py BROKERD APUS DESCRIPTION.json SCRATCH
+    stored.py BROKERD APUS DESCRIPTION.json SCRATCH [without-state | restored]
+
+The last word is for samples of SQL. `without-state` removes the instance's copies of the state, and
+`restored` starts an empty node and restores the sample's backup.
 
 `Tests/Fixtures/README.md` explains the JSON file. A cluster's ports are fixed, so run this in a
 network namespace, as `cases/stored.py` does.
@@ -310,7 +313,9 @@ def check_records(address: str, description: Json) -> None:
 
 
 def billing_offsets(address: str) -> Json:
-    offsets = groups([address]).get("billing", {}).get("offsets", {})
+    # Only its coordinator lists a group.
+    brokers = [f"{one['host']}:{one['port']}" for one in metadata(address)["brokers"]]
+    offsets = groups(brokers).get("billing", {}).get("offsets", {})
     return {partition: offset for partition, (offset, _) in offsets.items()}
 
 
@@ -339,6 +344,36 @@ def check_archive_restore(node: Broker, apus: str, description: Json, scratch: P
     restore("offsets", "--keep-offsets")
 
 
+def check_exact_restore(node: Broker, apus: str, description: Json, scratch: Path) -> None:
+    """From 0.4.0 on, the bucket's catalog also brings back group offsets and retention."""
+    own = {"log.dirs": str(scratch / "plain"), "remote.storage.url": "file://plain-bucket"}
+    overrides = node.overrides | own
+    # The default retention would delete the sample's records.
+    del overrides["log.retention.ms"]
+    with Broker(node.brokerd, scratch / "plain-log", overrides) as empty:
+        subprocess.run([apus, "archive", "restore", "--execute", "-b", empty.address], check=True)
+        check_orders(empty.address, description)
+        same("retention.ms", "-1", settings(empty.address, TOPIC, "orders").get("retention.ms"))
+
+
+def check_queries(apus: str, place: list[str], description: Json) -> None:
+    """The persistent queries go on, first with their unread input and then with new input."""
+
+    def sql(*words: str) -> str:
+        command = [apus, "sql", *place, *words]
+        return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+
+    def run_and_compare(answers: Json) -> None:
+        assert answers, "the sample has no questions"
+        sql("--run", "--until-end", *description["instance"])
+        for question, rows in answers.items():
+            same(question, rows, [json.loads(row) for row in sql("--json", question).splitlines()])
+
+    run_and_compare(description["before"])
+    sql(description["more"])
+    run_and_compare(description["after"])
+
+
 def includes(found: Any, expected: Any) -> bool:
     """Whether the two are equal, except that objects may have gained keys."""
     if isinstance(expected, dict) and isinstance(found, dict):
@@ -363,7 +398,7 @@ def check_schemas(node: Broker, description: Json, scratch: Path) -> None:
         assert status == 200 and found["id"] > description["highest id"], f"a new schema: {found}"
 
 
-def check(brokerd: str, apus: str, path: Path, scratch: Path) -> None:
+def check(brokerd: str, apus: str, path: Path, scratch: Path, variant: str | None = None) -> None:
     description = json.loads(path.read_text())
     with tarfile.open(path.with_suffix(".tar.xz")) as archive:
         archive.extractall(scratch, filter="data")
@@ -372,6 +407,11 @@ def check(brokerd: str, apus: str, path: Path, scratch: Path) -> None:
     if description.get("kind") == "tiered":
         for name in ("plain", "offsets"):
             shutil.copytree("bucket", f"{name}-bucket")
+    if description.get("kind") == "store":
+        check_queries(apus, ["--store", "store"], description)
+        return
+    if variant:
+        shutil.rmtree({"without-state": "state", "restored": "node"}[variant])
     nodes = []
     for name, lines in description["nodes"].items():
         overrides = dict(line.split("=", 1) for line in lines)
@@ -398,7 +438,13 @@ def check(brokerd: str, apus: str, path: Path, scratch: Path) -> None:
                 same("cluster", description["cluster"], metadata(addresses[0])["clusterId"])
                 check_orders(addresses[0], description)
                 if kind == "tiered":
-                    check_archive_restore(nodes[0], apus, description, scratch)
+                    is_old = path.name.startswith("f39e622f")
+                    check_restore = check_archive_restore if is_old else check_exact_restore
+                    check_restore(nodes[0], apus, description, scratch)
+            case "sql":
+                if variant == "restored":
+                    subprocess.run([apus, "restore", "backup", "-b", addresses[0]], check=True)
+                check_queries(apus, ["-b", addresses[0]], description)
             case "schemas":
                 check_schemas(nodes[0], description, scratch)
             case _:
@@ -409,5 +455,5 @@ def check(brokerd: str, apus: str, path: Path, scratch: Path) -> None:
 
 
 if __name__ == "__main__":
-    brokerd, apus, path, scratch = (Path(argument).absolute() for argument in sys.argv[1:])
-    check(str(brokerd), str(apus), path, scratch)
+    brokerd, apus, path, scratch = (Path(argument).absolute() for argument in sys.argv[1:5])
+    check(str(brokerd), str(apus), path, scratch, *sys.argv[5:])

@@ -1,4 +1,7 @@
-"""Brokers open what earlier releases stored in `Tests/Fixtures`. The Swift tests open the stores."""
+"""Brokers and `apus sql` open what earlier releases stored in `Tests/Fixtures`.
+
+The Swift tests open the other stores.
+"""
 
 import subprocess
 import sys
@@ -19,22 +22,43 @@ SAMPLES = [
     "stored-f39e622f/f39e622f-schemas-clean",
     "stored-f39e622f/f39e622f-tiered-clean",
     "stored-f39e622f/f39e622f-zookeeper-clean",
+    "stored-69a4fccd/69a4fccd-cluster-kill",
+    "stored-69a4fccd/69a4fccd-tiered-clean",
+]
+# A word after the name is the last argument of `stored.py`.
+SQL_SAMPLES = [
+    "stored-69a4fccd/69a4fccd-sql-clean restored",
+    "stored-69a4fccd/69a4fccd-sql-clean without-state",
+    "stored-69a4fccd/69a4fccd-sql-clean",
+    "stored-69a4fccd/69a4fccd-sql-kill without-state",
+    "stored-69a4fccd/69a4fccd-sql-kill",
+    "stored-69a4fccd/69a4fccd-store-clean",
 ]
 
 
-@case("stored: brokers serve everything that earlier releases stored", own_process=True)
-def stored_data_opens(context: Context) -> None:
+def check_samples(context: Context, samples: list[str], at_once: int) -> None:
     if not guides.can_isolate():
         raise Skip("unshare cannot create a network namespace here")
     isolated = [*guides.ISOLATED, sys.executable, guides.__file__]
     checker = [sys.executable, Path(guides.__file__).with_name("stored.py")]
 
-    def check(name: str) -> None:
+    def check(sample: str) -> None:
+        name, *variant = sample.split()
         path = guides.ROOT / "Tests/Fixtures" / f"{name}.json"
-        scratch = context.folder / f"stored-{path.stem}"
-        command = [*isolated, *checker, context.brokerd, context.apus, path, scratch]
+        scratch = context.folder / "-".join(["stored", path.stem, *variant])
+        command = [*isolated, *checker, context.brokerd, context.apus, path, scratch, *variant]
         result = subprocess.run(command, capture_output=True, text=True, check=False)
-        assert result.returncode == 0, f"{path.stem}: {result.stderr[-2000:]}"
+        assert result.returncode == 0, f"{sample}: {result.stderr[-2000:]}"
 
-    with ThreadPoolExecutor(5) as pool:
-        list(pool.map(check, SAMPLES))
+    with ThreadPoolExecutor(at_once) as pool:
+        list(pool.map(check, samples))
+
+
+@case("stored: brokers serve everything that earlier releases stored", own_process=True)
+def stored_data_opens(context: Context) -> None:
+    check_samples(context, SAMPLES, at_once=5)
+
+
+@case("stored: persistent queries of earlier releases go on", seconds=300, own_process=True)
+def stored_queries_go_on(context: Context) -> None:
+    check_samples(context, SQL_SAMPLES, at_once=3)
