@@ -5,7 +5,7 @@
 The last word is for samples of SQL. `without-state` removes the instance's copies of the state, and
 `restored` starts an empty node and restores the sample's backup.
 
-`Tests/Fixtures/README.md` explains the JSON file. A cluster's ports are fixed, so run this in a
+`Tests/Fixtures/stored.md` explains the JSON file. A cluster's ports are fixed, so run this in a
 network namespace, as `cases/stored.py` does.
 """
 

@@ -3,7 +3,7 @@ import ApusTestSupport
 import Foundation
 import Testing
 
-/// `Tests/Fixtures/README.md` describes the sample.
+/// `Tests/Fixtures/stored.md` describes the sample.
 @Suite("A stream job that an earlier release stored") struct StoredJobTests {
     /// Each topic's records as sorted lines "KEY VALUE TIME".
     private typealias Topics = [String: [String]]

@@ -3,7 +3,7 @@ import ApusTestSupport
 import Foundation
 import Testing
 
-/// `Tests/Fixtures/README.md` lists the sample's input. Only records move this job's time, so the
+/// `Tests/Fixtures/stored.md` lists the sample's input. Only records move this job's time, so the
 /// results do not depend on the clock.
 @Suite("Timers and expiring state that an earlier release stored") struct StoredTimerTests {
     private static let sample = "stored-69a4fccd/69a4fccd-timers-clean.tar.xz"
