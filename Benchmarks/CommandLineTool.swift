@@ -102,9 +102,9 @@ enum CommandLineTool {
             return 0
         }
         #if DEBUG
-        _ = complain(
-            "this build is not optimised; for figures, run 'swift run -c release Benchmarks'",
-            status: 0)
+        PosixProcess.write(
+            "This build is not optimised. For figures, run 'swift run -c release Benchmarks'.\n",
+            to: .error)
         #endif
         do throws(UsageError) {
             let options = try BenchmarkOptions(arguments)
