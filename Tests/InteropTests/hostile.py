@@ -3,7 +3,8 @@
 
 Some connections of each kind in `attacks.py`, at the lowest priority, beside ten honest clients that each
 produce 100 bytes every 10 ms. The broker may take 256 MB (`memory.max`). It must live, stay within that,
-and answer 99 of 100 honest requests in time.
+and answer 99 of 100 honest requests in time. The time allowed is a multiple of what the same clients see
+on the same broker before the hostile ones connect, unless --p99 gives one.
 """
 
 import argparse
@@ -26,6 +27,10 @@ SETTINGS = {"memory.max": str(MEMORY), "log.retention.ms": "-1"}
 CLIENTS, INTERVAL = 10, 10
 #: Seconds until a hostile client that is not served leaves, and until one that was sent away is back.
 PATIENCE, PAUSE = 5, 0.1
+#: The longest run without hostile clients, in seconds.
+QUIET_SECONDS = 20
+#: Milliseconds that pass on any machine. A hostile request may take a turn of the scheduler.
+ALWAYS_ALLOWED = 20
 #: Linux then tells when a message came, however long its reader has waited for a processor.
 SO_TIMESTAMPNS = 35
 
@@ -116,12 +121,10 @@ def answered_after(peer, message) -> float:
     return (came - began) / 1e6
 
 
-def try_out(broker, options) -> list:
-    """Prints what was measured, and returns what is wrong with it."""
-    prepare(broker.address)
-    used = broker.processor_seconds()
-    hostile = [(broker.address, number, options.seconds) for number in options.only] * options.each
-    honest = [(broker.address, options.seconds)] * CLIENTS
+def run_clients(broker, kinds_sent, seconds) -> tuple:
+    """The sorted waits of the honest clients beside these hostile ones, and what ended any of them early."""
+    hostile = [(broker.address, number, seconds) for number in kinds_sent]
+    honest = [(broker.address, seconds)] * CLIENTS
     # Each client has a process of its own, so that none waits for another.
     with multiprocessing.get_context("forkserver").Pool(len(hostile) + CLIENTS) as pool:
         attacks = pool.starmap_async(attack, hostile, chunksize=1)
@@ -129,20 +132,37 @@ def try_out(broker, options) -> list:
         broker.require_alive()
         attacks.get()
     broker.require_alive()
-
     waits = sorted(wait for waits, _ in results for wait in waits) or [math.inf]
+    return waits, [f"an honest client ended early: {error}" for _, error in results if error]
+
+
+def report(label, waits) -> float:
+    """Prints the latencies, and returns their 99th percentile."""
     late = waits[len(waits) * 99 // 100]
+    print(f"{label}: median {waits[len(waits) // 2]:.2f} ms, ", end="")
+    print(f"99th percentile {late:.2f} ms, longest {waits[-1]:.0f} ms")
+    return late
+
+
+def try_out(broker, options) -> list:
+    """Prints what was measured, and returns what is wrong with it."""
+    prepare(broker.address)
+    allowed, faults = options.p99, []
+    if allowed is None:
+        waits, faults = run_clients(broker, [], min(options.seconds, QUIET_SECONDS))
+        allowed = max(options.times * report("without hostile clients", waits), ALWAYS_ALLOWED)
+    used = broker.processor_seconds()
+    waits, ended = run_clients(broker, options.only * options.each, options.seconds)
+    faults += ended
+    late = report("honest requests", waits)
     peak, last = broker.peak_bytes(), broker.resident_bytes()
-    print(f"honest requests: median {waits[len(waits) // 2]:.1f} ms, ", end="")
-    print(f"99th percentile {late:.1f} ms, longest {waits[-1]:.0f} ms")
     print(f"the broker: {peak >> 20} MB at its peak, {last >> 20} MB at the end, ", end="")
     print(f"{broker.processor_seconds() - used:.1f} s of processor time")
 
-    faults = [f"an honest client ended early: {error}" for _, error in results if error]
     if peak > MEMORY:
         faults.append(f"it took more than {MEMORY >> 20} MB")
-    if late > options.p99:
-        faults.append(f"the 99th percentile is over {options.p99:g} ms")
+    if late > allowed:
+        faults.append(f"the 99th percentile is over {allowed:.1f} ms")
     return faults
 
 
@@ -161,7 +181,13 @@ def main() -> int:
     parser.add_argument("--each", type=int, default=5, help="connections of each kind; 5")
     parser.add_argument("--only", type=kinds, default=list(KINDS), help="such as 1,4; or none")
     parser.add_argument("--address-space", metavar="KIB", type=int, help="what ulimit -v shall be")
-    parser.add_argument("--p99", type=float, default=20, help="the most milliseconds; 20")
+    parser.add_argument("--p99", type=float, help="the most milliseconds, in place of --times")
+    parser.add_argument(
+        "--times",
+        type=float,
+        default=30,
+        help="the allowed multiple of the 99th percentile without hostile clients; 30",
+    )
     parser.add_argument("--list", action="store_true", help="say what each kind sends, and stop")
     options = parser.parse_args()
     if options.list:
