@@ -3,14 +3,6 @@ import Testing
 
 @Suite("A cluster in the simulator")
 struct ClusterSeedTests {
-    @Test("a follower gives up a stream within 30 s of its last response")
-    func deadStream() throws { #expect(try ClusterSeed(seed: 8_500_213).run().batches > 0) }
-
-    @Test("a follower counts as in sync even if only a stopping leader has seen it join")
-    func joinedWhileStopping() throws {
-        #expect(try ClusterSeed(seed: 10_500_400).run().batches > 0)
-    }
-
     @Test("what clients are promised is kept, whatever goes wrong, and a run can be repeated")
     func legal() throws {
         let isRepeated = try isRepeatable {

@@ -135,8 +135,7 @@ final class ClusterProducer: @unchecked Sendable {
     ///
     /// The leader may not have heard yet that others have left the in-sync set. Then it acknowledges what all of them
     /// have.
-    private func requireMinimum(_ before: PartitionImage?, at offset: Int64, _ found: BatchHolders)
-    {
+    func requireMinimum(_ before: PartitionImage?, at offset: Int64, _ found: BatchHolders) {
         guard let before, before.isr.count < link.topic.minimumInSync else { return }
         let able = before.isr + before.eligibleLeaderReplicas
         let holders = found.find(at: offset, of: history.name)

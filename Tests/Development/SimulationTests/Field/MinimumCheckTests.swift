@@ -1,0 +1,62 @@
+import ApusMetadata
+import ApusPrimitives
+import Testing
+
+@testable import ApusSimulation
+
+@Suite("The check of acknowledgements below min.insync.replicas")
+struct MinimumCheckTests {
+    private let field: ClusterField
+    private let producer: ClusterProducer
+    /// The partition's present epoch, with only the leader in sync.
+    private let lonely: PartitionImage
+
+    init() throws {
+        field = try ClusterField()
+        let topic = ReplicatedTopic(ClusterField.topicName, partitions: 1, judge: field.scene.judge)
+        producer = ClusterProducer(
+            0, of: topic, partition: 0, isIdempotent: true, in: field.scene, seed: 1)
+        var partition = try field.partition()
+        partition.isr = [partition.leader]
+        lonely = partition
+    }
+
+    /// Reports the acknowledgement of a batch that no node has.
+    private func acknowledge() throws {
+        let isReported = Flag()
+        field.scene.onLoop { [producer, lonely] in
+            producer.requireMinimum(lonely, at: 0, BatchHolders(among: [], leader: -1))
+            isReported.set()
+        }
+        try field.scene.within(100, "the check begins") { isReported.isSet }
+    }
+
+    private func isNewer(_ image: MetadataImage?) -> Bool {
+        image?.partition(ClusterField.partition).map { $0.partitionEpoch > lonely.partitionEpoch }
+            == true
+    }
+
+    @Test("fails if the partition has not changed")
+    func unchanged() throws {
+        try acknowledge()
+        let violation = try #require(throws: Violation.self) {
+            try field.scene.pass(milliseconds: 2000)
+        }
+        #expect("\(violation)".contains("while in sync are only"))
+    }
+
+    @Test("accepts a change that only a stopping node has seen")
+    func seenWhileStopping() throws {
+        let nodes = field.scene.nodes
+        for node in nodes { node.stop() }
+        try field.scene.within(ClusterField.patience, "a stopping node sees the partition change") {
+            nodes.contains { isNewer($0.stoppingImage) }
+        }
+        try acknowledge()
+        for node in nodes { node.kill() }
+        try #require(!nodes.contains { isNewer($0.servedImage) })
+
+        try field.scene.pass(milliseconds: 2000)
+        #expect(field.scene.judge.excuses[.belowMinimumWhileChanging] == 1)
+    }
+}
