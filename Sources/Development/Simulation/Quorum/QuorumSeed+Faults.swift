@@ -113,12 +113,11 @@ extension QuorumSeed {
     /// Ends all faults but for one voter, where the others are a majority: they have to get on without it.
     func sparing() {
         let id = scene.ids[random.below(scene.ids.count)]
-        guard random.chance(2), scene.canSpare(id), scene.canSpareAfterRemovals(id) else { return }
+        guard random.chance(2), scene.canSpareAfterRemovals(id) else { return }
         scene.endFaults()
         if random.chance(2) {
             scene.trace?("all is well but for \(id), which is down")
-            scene.crash(id, losingPower: true)
-            scene.keptDown = id
+            scene.keepDown(id)
         } else {
             scene.trace?("all is well but for \(id), which is cut off")
             scene.network.cuts = Set(linksOf(id))
@@ -131,12 +130,13 @@ extension QuorumCluster {
     /// Whether most of the voters keep their disks without this node's.
     func canSpareDisk(of id: BrokerID) -> Bool {
         // Where ids alone vote, a lost disk is a broken promise.
-        configured.count == 0 && canSpare(id) && canSpareAfterRemovals(id)
+        configured.count == 0 && canSpareAfterRemovals(id)
     }
 
-    /// A removal that a leader has accepted may be in no log yet. The smaller set needs a majority too.
-    fileprivate func canSpareAfterRemovals(_ id: BrokerID) -> Bool {
-        removals.allSatisfy { ticket, removed in
+    /// As `canSpare`, now and after each pending removal, which a leader has accepted but which may be in no log yet.
+    func canSpareAfterRemovals(_ id: BrokerID) -> Bool {
+        guard canSpare(id) else { return false }
+        return removals.allSatisfy { ticket, removed in
             outcomes[ticket] != nil
                 || hasMajority(
                     of: Set(nodes.values.filter { $0.id != id }.map(\.replica)), without: removed)
@@ -169,6 +169,12 @@ extension QuorumCluster {
             }
             return voters.count == 0 || count >= voters.majority
         }
+    }
+
+    /// The node loses power, and stays down until `endFaults`.
+    func keepDown(_ id: BrokerID) {
+        crash(id, losingPower: true)
+        keptDown = id
     }
 
     func endFaults() {

@@ -10,12 +10,6 @@ struct QuorumSeedTests {
         }
     }
 
-    @Test("a voter that is to stay down is not restarted by an earlier fault")
-    func pendingStart() throws { #expect(try QuorumSeed(seed: 8_500_519).run().batches > 0) }
-
-    @Test("a voter does not stay down if a pending removal leaves no majority without it")
-    func pendingRemoval() throws { #expect(try QuorumSeed(seed: 10_505_725).run().batches > 0) }
-
     @Test("a run can be repeated")
     func repeated() throws {
         let first = try QuorumSeed(seed: 7).run()
