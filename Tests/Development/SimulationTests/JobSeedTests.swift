@@ -3,12 +3,6 @@ import Testing
 
 @Suite("Stream jobs in the simulator")
 struct JobSeedTests {
-    @Test("the model does not expect an order of windows that close together, after an earlier tie")
-    func twoTies() throws { #expect(try JobSeed(seed: 8_500_837).run().batches > 0) }
-
-    @Test("a run to the end is not expected to read past an open transaction")
-    func openTransaction() throws { #expect(try JobSeed(seed: 12_500_867).run().batches > 0) }
-
     @Test(
         "a generated job equals its model on a store and on a broker, and a seed runs the same way twice"
     )

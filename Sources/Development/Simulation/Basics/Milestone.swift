@@ -23,6 +23,7 @@ package enum Milestone: String, CaseIterable, Sendable {
     case deployments
     case rolledInstances
     case waitsForAnotherShape
+    case waitsForOpenTransactions
 
     /// Its name in words.
     package var label: String {

@@ -49,7 +49,9 @@ struct JobScript {
     let plan: JobPlan
     let steps: [Step]
     let results: [JobResult]
+}
 
+extension JobScript {
     init(_ random: inout SeededRandom) {
         nodes = random.chance(2) ? 0 : random.chance(10) ? 3 : 1
         instances = random.chance(2) ? 1 : 3

@@ -23,11 +23,20 @@ package final class JobSeed {
     private static let healing: Int64 = 60_000
 
     /// - Parameter trace: gets a line for each thing that happens, with its time.
-    package init(
+    package convenience init(
         seed: UInt64, sabotage: Sabotage = .none, trace: (@Sendable (String) -> Void)? = nil
     ) throws(Violation) {
         var random = SeededRandom(seed: seed)
         let script = JobScript(&random)
+        try self.init(script, random: random, sabotage: sabotage, trace: trace)
+    }
+
+    /// - Parameter random: decides what the script leaves open, such as the timing.
+    init(
+        _ script: JobScript, random: SeededRandom, sabotage: Sabotage = .none,
+        trace: (@Sendable (String) -> Void)? = nil
+    ) throws(Violation) {
+        var random = random
         // The node of a store's scene stays down.
         let nodes = max(script.nodes, 1)
         let scene = try ClusterScene(
@@ -135,6 +144,7 @@ package final class JobSeed {
         let checksLastRun = script.settings.stopsAtEnd && instances.count == 1
         if checksLastRun, let cluster = site as? ClusterSite, !cluster.busyIDs.isEmpty {
             // A partition's end is its last stable offset, which an open transaction holds back.
+            milestones[.waitsForOpenTransactions] = 1
             try scene.within(Self.healing, "the input's transactions end") {
                 cluster.busyIDs.isEmpty
             }
