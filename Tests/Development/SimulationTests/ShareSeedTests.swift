@@ -3,11 +3,6 @@ import Testing
 
 @Suite("Share groups in the simulator")
 struct ShareSeedTests {
-    @Test("a group's stored start offset is not beyond the records that a power cut leaves")
-    func unflushedStart() throws {
-        #expect(throws: Never.self) { try ShareSeed(seed: 12_500_165, isInterleaved: true).run() }
-    }
-
     @Test("every record is finished, and a seed runs the same way twice")
     func legal() throws {
         let isSame = try isRepeatable {

@@ -96,6 +96,11 @@ final class Caller: LinkOwner, @unchecked Sendable {
         }
     }
 
+    /// Sends a request that gets no response, such as a Produce with acks=0. It is dropped if there is no connection.
+    func tell<Request: RequestMessage>(_ request: Request, version: Int16) {
+        scene.onLoop { [link] in _ = link.tell(request, version: version) }
+    }
+
     /// Ends the connection: the next call goes over another.
     func hangUp() throws(Violation) {
         scene.onLoop { [link] in link.drop("the caller hangs up") }

@@ -136,9 +136,10 @@ final class RaceScript {
     // MARK: The topic
 
     /// - Parameter replicas: of each partition, with its leader first.
-    func createTopic(replicas: [[Int]]) throws {
+    func createTopic(replicas: [[Int]], settings: [(String, String)] = []) throws {
         var request = CreateTopicsRequest(
-            Self.topic, partitions: -1, replicas: -1, configuration: [("min.insync.replicas", "1")])
+            Self.topic, partitions: -1, replicas: -1,
+            configuration: [("min.insync.replicas", "1")] + settings)
         request.topics[0].assignments = replicas.enumerated().map { index, nodes in
             var assignment = CreateTopicsRequest.CreatableReplicaAssignment()
             (assignment.partitionIndex, assignment.brokerIds) = (
