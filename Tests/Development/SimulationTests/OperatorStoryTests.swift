@@ -15,18 +15,6 @@ struct OperatorStoryTests {
     @Test("the advice after old disks brings back all that the bucket has", arguments: [5, 1])
     func oldDisks(seed: UInt64) throws { try ArchiveSeed(seed: seed).play(.oldDisks) }
 
-    @Test("an operator who is repairing when the archive halts is told to resume")
-    func haltDuringRepair() throws { #expect(try ArchiveSeed(seed: 7_500_118).run().batches > 0) }
-
-    @Test("after old disks, the operator waits for the halt and not for a passing complaint")
-    func passingComplaint() throws { #expect(try ArchiveSeed(seed: 12_500_044).run().batches > 0) }
-
-    @Test("the operator finds the catalog before a mistake, even if its upload arrives twice")
-    func repeatedUpload() throws { #expect(try ArchiveSeed(seed: 13_500_534).run().batches > 0) }
-
-    @Test("a story does not count on a copy whose eviction is waiting for a slow bucket")
-    func slowEviction() throws { #expect(try ArchiveSeed(seed: 8_500_517).run().batches > 0) }
-
     @Test("the last copy outlives a deleted bucket, and uploads go on", arguments: [5, 1])
     func deletedBucket(seed: UInt64) throws { try ArchiveSeed(seed: seed).play(.deletedBucket) }
 

@@ -49,7 +49,8 @@ extension ArchiveSeed {
 
     // MARK: A second cluster
 
-    private func meetRival(_ ledger: ArchiveLedger) throws(Violation) {
+    /// Writes a catalog as another cluster would, and waits until this one has halted.
+    func haltByRival() throws(Violation) {
         let folder = try waitForCatalog()
         guard let last = check.catalogs[folder]?.last else { return }
         let name = CatalogName(
@@ -62,6 +63,10 @@ extension ArchiveSeed {
             scene.nodes.allSatisfy { $0.isUp && $0.image?.archiveFolder?.state == .halted }
                 ? nil : "all nodes halt"
         }
+    }
+
+    private func meetRival(_ ledger: ArchiveLedger) throws(Violation) {
+        try haltByRival()
         let before = ledger.partitions.map { $0.head?.version ?? 0 }
         try scene.pass(milliseconds: 2500)
         for (index, partition) in ledger.partitions.enumerated()

@@ -114,9 +114,10 @@ final class BucketLink: ObjectStore, @unchecked Sendable {
         let (there, back) = (
             mishap == .slow ? agenda.choose(Self.slowness) : 0, agenda.chance(percent: 50)
         )
+        let extra = weather.extraDelay(name)
         agenda.after(milliseconds: delay + (back ? 0 : there)) {
             apply(mishap) {
-                finish(delay + (back ? there : 0), mishap == .lostResponse ? lost : $0)
+                finish(delay + (back ? there : 0) + extra, mishap == .lostResponse ? lost : $0)
             }
         }
     }

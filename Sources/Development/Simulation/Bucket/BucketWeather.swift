@@ -27,6 +27,8 @@ final class BucketWeather {
     var percent = 0
     /// By host.
     var outages: [String: Outage] = [:]
+    /// Gets a call that is carried out, such as `GET key 0..<10`, and returns the milliseconds to add to its response.
+    var extraDelay: (_ call: String) -> Int64 = { _ in 0 }
     /// Gets the key of each object that a process begins to write.
     var whenWriting: (String) -> Void = { _ in }
     /// Gets the number of calls that a process has open, whenever that grows.

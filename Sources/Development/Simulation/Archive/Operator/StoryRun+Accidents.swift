@@ -55,7 +55,7 @@ extension StoryRun {
     // MARK: Disks
 
     /// The cluster goes on after the backups, in half of the runs until it has swept what they refer to.
-    private func putBackDisks(of nodes: [SimulatedNode]) throws(Violation) {
+    func putBackDisks(of nodes: [SimulatedNode]) throws(Violation) {
         let backups = nodes.map { $0.backUp() }
         try write(4)
         if seed.random.chance(2) { try passDelays() }
@@ -140,7 +140,7 @@ extension StoryRun {
     // MARK: The bucket
 
     /// An eviction that is under way cannot know of an accident. It may be waiting for a slow call to the bucket.
-    private func finishEviction() throws(Violation) {
+    func finishEviction() throws(Violation) {
         let mishaps = exchange(&seed.weather.percent, with: 0)
         try scene.pass(milliseconds: BucketLink.slowness.upperBound + 1500)
         seed.weather.percent = mishaps
@@ -196,7 +196,7 @@ extension StoryRun {
     }
 
     /// Harms one such object of each topic.
-    private func inflict(_ harm: OperatorStory.Harm, on object: OperatorStory.Object)
+    func inflict(_ harm: OperatorStory.Harm, on object: OperatorStory.Object)
         throws(Violation)
     {
         let newest = check.soundCatalogs(in: folder).suffix(1).map(\.key)

@@ -40,9 +40,7 @@ final class StoryRun {
     /// - Parameter history: the logs that the cluster has already.
     func play(_ story: OperatorStory, after history: [CopyLedger.Log]) throws(Violation) {
         scene.trace?(.info, "story: \(story)")
-        ledger.logs =
-            [try create("evicting", localBytes: 1), try create("keeping", localBytes: -2)] + history
-        try write(4)
+        try begin(after: history)
         try undergo(story)
         seed.weather.percent = 0
         try write(1)
@@ -55,6 +53,13 @@ final class StoryRun {
             left = try person.complaints()
             return left.isEmpty
         }
+    }
+
+    /// Creates the two topics, and gives them a history.
+    func begin(after history: [CopyLedger.Log]) throws(Violation) {
+        ledger.logs =
+            [try create("evicting", localBytes: 1), try create("keeping", localBytes: -2)] + history
+        try write(4)
     }
 
     private func create(_ name: String, localBytes: Int) throws(Violation) -> CopyLedger.Log {
