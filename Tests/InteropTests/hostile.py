@@ -3,7 +3,7 @@
 
 Some connections of each kind in `attacks.py`, at the lowest priority, beside ten honest clients that each
 produce 100 bytes every 10 ms. The broker may take 256 MB (`memory.max`). It must live, stay within that,
-and answer 99 of 100 honest requests in time. The time allowed is a multiple of what the same clients see
+and answer 99 of 100 honest requests in time. The time allowed is a multiple of the same clients' median
 on the same broker before the hostile ones connect, unless --p99 gives one.
 """
 
@@ -150,7 +150,9 @@ def try_out(broker, options) -> list:
     allowed, faults = options.p99, []
     if allowed is None:
         waits, faults = run_clients(broker, [], min(options.seconds, QUIET_SECONDS))
-        allowed = max(options.times * report("without hostile clients", waits), ALWAYS_ALLOWED)
+        report("without hostile clients", waits)
+        # The median, because a quiet broker's 99th percentile varies severalfold from run to run.
+        allowed = max(options.times * waits[len(waits) // 2], ALWAYS_ALLOWED)
     used = broker.processor_seconds()
     waits, ended = run_clients(broker, options.only * options.each, options.seconds)
     faults += ended
@@ -185,8 +187,8 @@ def main() -> int:
     parser.add_argument(
         "--times",
         type=float,
-        default=30,
-        help="the allowed multiple of the 99th percentile without hostile clients; 30",
+        default=200,
+        help="the allowed multiple of the median without hostile clients; 200",
     )
     parser.add_argument("--list", action="store_true", help="say what each kind sends, and stop")
     options = parser.parse_args()
