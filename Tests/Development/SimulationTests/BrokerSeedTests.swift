@@ -43,10 +43,11 @@ struct BrokerSeedTests {
             .reusedNames, .hastySweep, .evictedEpochs, .nearAborts, .shortRestore, .idleSweep,
             .quietPartition, .lateProposalResponse, .deletionAcrossLeaders, .fetchAtFormerLeader,
             .ignoredSuccessor, .epochOutsideLock, .electedDuringTruncation, .verificationLostInMove,
-            .releaseAfterReopening,
+            .releaseAfterReopening, .unfencedAfterLoss, .hangingTransactionsStay,
+            .unsyncedCoordinators, .offsetsUsedAgain, .shownBeforeSync, .handoverWithoutHold,
             .droppedProposal, .lateTopicForShard, .decisionAfterLeadership, .unreadCoordinator:
             nil
-        case .skippedSync: (changed, 12)
+        case .skippedSync: (["is out of range", "was read before"] + changed, 12)
         case .unprovenRecovery: (["CRC", "magic"] + changed, 16)
         case .damagedLog: (["CRC", "has a gap", "is out of range"] + changed, 3)
         case .forgottenProducers: (["is there twice"], 3)

@@ -41,7 +41,7 @@ struct CheckTests {
             bytes += try batch(at: base, count: 2).array
         }
         let reading = RecordReading(name: "reader", history: kept, judge: judge, highWatermark: 10)
-        return reading.marks(in: .bytes(Bytes(bytes)), from: position).count
+        return reading.read(.bytes(Bytes(bytes)), from: position).records.count
     }
 
     @Test("only the first batch of an answer may begin before what was asked for")
@@ -101,22 +101,46 @@ struct CheckTests {
 
     // MARK: Losses
 
-    @Test("what survives a loss of power is in range after it")
+    @Test("a loss of power gives no offset to another record")
+    func offsetUsedAgain() {
+        losable.see(RecordMark(producer: 1, number: 0), at: 0)
+        losable.powerLost()
+        losable.see(RecordMark(producer: 1, number: 1), at: 0)
+        #expect(isAccused(of: "it was 1#0, now it is 1#1"))
+    }
+
+    @Test("a loss of power puts no reader out of range")
     func range() {
-        for history in [kept, losable] {
-            history.acknowledge(
-                RecordMark(producer: 1, number: 0), count: 5, at: 0, era: 0,
-                now: clock.monotonic())
-            #expect(!history.mayBeOutOfRange(9, reachedIn: 0, asked: history.moment), "no loss")
+        losable.powerLost()
+        _ = losable.strays("reader", from: 5)
+        #expect(isAccused(of: "offset 5 of losable is out of range"))
+    }
+
+    @Test("a record that was read may be lost, unless its topic is synced")
+    func readRecord() {
+        for history in [losable, kept] {
+            #expect(judge.violation == nil)
+            history.see(RecordMark(producer: 1, number: 0), at: 0)
             history.powerLost()
-            #expect(
-                history.mayBeOutOfRange(6, reachedIn: 0, asked: history.moment),
-                "it was never acknowledged")
-            #expect(!history.mayBeOutOfRange(6, reachedIn: 1, asked: history.moment))
-            #expect(!history.mayBeOutOfRange(0, reachedIn: 0, asked: history.moment))
+            history.audit(PartitionHistory.Log(gaps: [0..<1000]))
         }
-        #expect(!kept.mayBeOutOfRange(5, reachedIn: 0, asked: kept.moment))
-        #expect(losable.mayBeOutOfRange(5, reachedIn: 0, asked: losable.moment))
+        #expect(isAccused(of: "kept ends at 1000 and lacks offset 0"))
+    }
+
+    @Test("offsets are skipped only after a loss of power")
+    func gapWithoutLoss() {
+        losable.see(gap: 0..<1000)
+        #expect(isAccused(of: "no power was lost"))
+    }
+
+    @Test("the records after a gap keep their offsets")
+    func recordsAroundGaps() {
+        let marks = (0..<3).map { RecordMark(producer: 1, number: $0) }
+        let log = PartitionHistory.Log(start: 4, records: marks, gaps: [5..<10, 10..<20, 22..<30])
+        #expect(log.entries.map(\.offset) == [4, 20, 21])
+        #expect(
+            [4, 5, 19, 20, 21, 22, 30].map { log[$0]?.number } == [0, nil, nil, 1, 2, nil, nil])
+        #expect(log.end == 30)
     }
 
     // MARK: Where a log begins

@@ -72,7 +72,8 @@ struct ClusterIncidentTests {
         if !wereLostBefore { check.noteRestore(of: victim.id, from: backup, among: nodes) }
         for node in nodes { node.losePower(.nothing) }
         try field.start(field.replicas)
-        #expect(try field.insist(field.records(3..<4)) == 0)
+        try field.insist(field.records(3..<4))
+        try field.requireRecords(3..<4)
         try field.requireEqualReplicas()
         if wereLostBefore { check.noteRestore(of: victim.id, from: backup, among: nodes) }
         victim.kill()

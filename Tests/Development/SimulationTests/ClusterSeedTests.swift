@@ -18,10 +18,11 @@ struct ClusterSeedTests {
         (.endAsWatermark, 1), (.lonelyAcknowledgement, 18), (.unawaitedMember, 106),
         (.formerProgress, 103), (.anonymousCopies, 5), (.uncomparedLogs, 12),
         (.presumedProgress, 1), (.sentAsConfirmed, 5),
-        (.ignoredMinimum, 1),
+        (.ignoredMinimum, 1), (.unsyncedCoordinators, 1), (.offsetsUsedAgain, 1),
+        (.shownBeforeSync, 1), (.handoverWithoutHold, 1),
     ]
 
-    @Test("broken replication is found out", arguments: findings)
+    @Test("broken replication is found out", arguments: findings.filter(\.0.isCompiledIn))
     func sabotage(_ sabotage: Sabotage, first: UInt64) {
         searchSeeds(for: sabotage, from: first, limit: 400) {
             try ClusterSeed(seed: $0, sabotage: $1).run()

@@ -20,13 +20,16 @@ struct ShareSeedTests {
         case .shortLocks: (["holds it", "that it holds"], 2)
         case .releaseAsAcceptance: (["nobody has accepted it", "is lost"], 1)
         case .droppedLetters: (["has no dead letter"], 3)
+        case .offsetsUsedAgain: (["has changed", "another value", "is lost", "the lag of"], 3)
         default: (["falls from"], 1)
         }
     }
 
     @Test(
         "a broken share group is found out",
-        arguments: Sabotage.allCases.filter(\.isOfShares))
+        arguments: Sabotage.allCases.filter {
+            $0.isOfShares || $0 == .offsetsUsedAgain && $0.isCompiledIn
+        })
     func sabotage(_ sabotage: Sabotage) {
         let (words, first) = Self.symptoms(of: sabotage)
         searchSeeds(for: sabotage, from: first, limit: 200, symptoms: words) {

@@ -5,7 +5,7 @@ import Testing
 struct TransactionSeedTests {
     @Test(
         "transactions are whole, once, and end, whatever goes wrong",
-        arguments: [1, 5, 10] as [UInt64])
+        arguments: [1, 2, 4, 5, 10] as [UInt64])
     func legal(seed: UInt64) throws {
         #expect(try TransactionSeed(seed: seed).run().batches > 0)
     }
@@ -14,6 +14,11 @@ struct TransactionSeedTests {
     private static let symptoms = [
         "nobody has asked to commit it", "is there in part", "is there twice", "is lost",
         "was left out", "one too many", "are held up", "every worker commits transactions",
+        ", now it is", "at offset",
+    ]
+
+    private static let switches: [Sabotage] = [
+        .unfencedAfterLoss, .hangingTransactionsStay, .unsyncedCoordinators, .offsetsUsedAgain,
     ]
 
     /// A seed that is quick to find it.
@@ -28,7 +33,7 @@ struct TransactionSeedTests {
 
     @Test(
         "broken transactions are found out",
-        arguments: Sabotage.allCases.filter(\.isOfTransactions))
+        arguments: Sabotage.allCases.filter(\.isOfTransactions) + switches.filter(\.isCompiledIn))
     func sabotage(_ sabotage: Sabotage) {
         searchSeeds(
             for: sabotage, from: Self.firstSeed(of: sabotage), limit: 200, symptoms: Self.symptoms

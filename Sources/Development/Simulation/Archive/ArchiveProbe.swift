@@ -88,10 +88,19 @@ final class ArchiveProbe: @unchecked Sendable {
             findEnd(of: epochs[random.below(epochs.count)], leader.epoch, check)
         case 8 where deletes && random.chance(4): deleteRecords()
         default:
-            if random.chance(2) { position = range.lowerBound + Int64(random.below(range.count)) }
+            if random.chance(2) { position = randomOffset() }
             if random.chance(6) { commit(position) }
             fetch(isCommitted: random.chance(2), leader.epoch, check)
         }
+    }
+
+    /// A log with a gap has its records near the two ends.
+    private func randomOffset() -> Int64 {
+        if range.count < 100_000 || random.chance(5) {
+            return range.lowerBound + Int64(random.below(range.count))
+        }
+        let distance = Int64(random.below(200))
+        return random.chance(2) ? range.lowerBound + distance : range.upperBound - distance
     }
 
     private func fetch(isCommitted: Bool, _ epoch: Int32, _ check: LeaderCheck) {

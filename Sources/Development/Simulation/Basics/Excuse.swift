@@ -6,11 +6,14 @@ package enum Excuse: String, CaseIterable, Sendable {
     // Power cuts
     case lostRecord
     case gapInRecords
-    case rereadRecords
-    case outOfRangeAfterLoss
+    case gapInSyncedTopic
     case forgottenProducer
     case lostOffset
     case damagedLog
+    case tornTransaction
+    case lostResults
+    case lostShareState
+    case lostDeadLetter
 
     // Producers
     case retriableError
@@ -52,11 +55,15 @@ package enum Excuse: String, CaseIterable, Sendable {
         switch self {
         case .lostRecord: "an acknowledged record is gone after a power cut"
         case .gapInRecords: "a producer's records have a gap after a power cut"
-        case .rereadRecords: "a consumer had read records that a power cut may have taken"
-        case .outOfRangeAfterLoss: "a consumer's position is out of range after a power cut"
+        case .gapInSyncedTopic: "a synced topic skips offsets after a power cut"
         case .forgottenProducer: "a sequence is refused after a power cut"
-        case .lostOffset: "a committed offset is gone after a power cut"
+        case .lostOffset: "a committed offset is gone after a power cut, and no topic is synced"
         case .damagedLog: "committed batches are discarded from a log that a power cut damaged"
+        case .tornTransaction:
+            "a power cut or an unclean election takes some or all of a transaction"
+        case .lostResults: "a record from before such a loss has no result, or several"
+        case .lostShareState: "a share group forgets what it had finished, and no topic is synced"
+        case .lostDeadLetter: "a dead letter is gone after a power cut, or has outlived its reason"
         case .retriableError: "a single broker returns a retriable error during or after a fault"
         case .unservedPartition: "a retriable error for a partition that has not been served yet"
         case .forgottenBatches: "a retry is refused after a restart or after it was overtaken"

@@ -128,6 +128,20 @@ package enum Sabotage: String, CaseIterable, Sendable {
     /// Sweeps leave manifests behind.
     case idleSweep
 
+    // Power cuts and planned changes, see `isSwitch`. The server asks for them with `isSabotaged`.
+    /// A coordinator that may have lost records lets its producers go on.
+    case unfencedAfterLoss
+    /// Leaders do not abort the transactions that no coordinator knows.
+    case hangingTransactionsStay
+    /// The coordinators' topics stay unsynced beside a synced topic.
+    case unsyncedCoordinators
+    /// A leader that may lack committed records leaves no gap.
+    case offsetsUsedAgain
+    /// The high watermark of a synced topic passes what is on the leader's disk.
+    case shownBeforeSync
+    /// A leader takes writes until the moment of a planned change.
+    case handoverWithoutHold
+
     // Races that the server once had, see `isRace`. It asks for them with `isSabotaged`.
     /// A follower's session reads twice, and goes quiet on a partition that became led in between.
     case quietPartition
@@ -202,6 +216,15 @@ package enum Sabotage: String, CaseIterable, Sendable {
         }
     }
 
+    /// A wrong path within the server that is not a race.
+    package var isSwitch: Bool {
+        [
+            .unfencedAfterLoss, .hangingTransactionsStay, .unsyncedCoordinators, .offsetsUsedAgain,
+            .shownBeforeSync, .handoverWithoutHold,
+        ]
+        .contains(self)
+    }
+
     /// A race that is too rare for seeds. `RaceScenarioTests` has a script for each.
     package var isScripted: Bool {
         [
@@ -216,7 +239,7 @@ package enum Sabotage: String, CaseIterable, Sendable {
         #if APUS_SABOTAGE
         true
         #else
-        !isRace && self != .copiedGroups
+        !isRace && !isSwitch && self != .copiedGroups
         #endif
     }
 

@@ -150,12 +150,16 @@ final class WatchedTopic {
                 found[record.offset.rawValue] = RecordMark(record.value)?.number
             }
         }
-        for offset in position..<max(next, position) where acknowledged[offset] != nil {
+        for offset in acknowledgedOffsets(from: position, upTo: next) {
             try require(
                 found[offset] == acknowledged[offset],
                 "node \(replica.id) has lost the acknowledged record at offset \(offset)")
         }
         return next > position ? next : nil
+    }
+
+    private func acknowledgedOffsets(from start: Int64, upTo end: Int64) -> [Int64] {
+        acknowledged.keys.filter { $0 >= start && $0 < end }.sorted()
     }
 
     /// As `requireRecords`, with `read_committed`.
@@ -186,7 +190,7 @@ final class WatchedTopic {
             return nil
         }
         let seen = Set(read.offsets)
-        for offset in position..<read.next where acknowledged[offset] != nil {
+        for offset in acknowledgedOffsets(from: position, upTo: read.next) {
             judge.require(
                 seen.contains(offset) != aborted.contains(offset),
                 "node \(replica.id) \(seen.contains(offset) ? "shows the aborted" : "hides the committed") "
@@ -225,8 +229,13 @@ final class WatchedTopic {
         for path in disk.segments(in: Self.directory) {
             var batches = RecordBatches(Bytes(disk.content(path) ?? []))
             while let batch = try? batches.next(), (try? batch.validate(from: .log)) != nil {
-                missing.subtract(
-                    batch.header.baseOffset.rawValue..<batch.header.nextOffset.rawValue)
+                let offsets = batch.header.baseOffset.rawValue..<batch.header.nextOffset.rawValue
+                // An empty batch may span millions of offsets.
+                if offsets.count < missing.count {
+                    missing.subtract(offsets)
+                } else {
+                    missing = missing.filter { !offsets.contains($0) }
+                }
             }
         }
         return missing

@@ -1,3 +1,4 @@
+internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
@@ -60,6 +61,7 @@ package final class BusySeed {
         caller.start()
         defer { stopClients() }
         try makeTopics()
+        try leaveOffsetsUnsynced()
         // The first commits are answered when the groups are loaded.
         try commitOffsets(ofGroups: 1)
         scene.onLoop { [bystanders] in for bystander in bystanders { bystander.start() } }
@@ -105,6 +107,19 @@ package final class BusySeed {
             try scene.pass(milliseconds: 50)
         }
         throw Violation("no broker coordinates the groups")
+    }
+
+    /// Beside a synced topic a heartbeat would wait for the sync of the commits before it, which hides a busy loop.
+    private func leaveOffsetsUnsynced() throws(Violation) {
+        var request = IncrementalAlterConfigsRequest()
+        request.resources = [
+            .with { ($0.resourceType, $0.resourceName) = (2, "__consumer_offsets") }
+        ]
+        request.resources[0].configs = [
+            .with { ($0.name, $0.value) = ("acknowledge.after.flush", "false") }
+        ]
+        try expect(
+            caller.call(request, version: 1)?.responses.first?.errorCode, "changing a setting")
     }
 
     /// Writes more to the compacted topic than its cleaners may read in this run.

@@ -43,16 +43,14 @@ enum DeliveryPromise: Sendable {
 
 /// What clients were promised of one partition, and what they saw of it.
 ///
-/// A reading at one offset is the same for all who read it, and what was acknowledged is read
-/// where the answer said, until the power fails: then a partition loses what was acknowledged before
-/// it was on disk, from some offset on to its end, unless its topic acknowledges after the flush.
+/// An offset that was read or acknowledged never has another record, and is never out of range unless it was
+/// deleted. Its record stays until the power fails. Then a partition may lose its records from some offset on,
+/// unless its topic acknowledges after the flush, and an empty batch takes their offsets.
 /// An *era* is the time between two such losses. Of replicas it may be known what all of them kept.
 final class PartitionHistory {
     /// What was known when a question was sent: by that its answer is judged.
     struct Moment {
         let era: Int
-        /// After all that had ever been acknowledged.
-        fileprivate let acknowledgedEnd: Int64
         let start: LogStart.Moment
     }
 
@@ -66,7 +64,10 @@ final class PartitionHistory {
     /// `acknowledge.after.flush`: what is acknowledged survives a loss of power.
     let survivesPowerLoss: Bool
     let judge: Judge
-    private var seen: [Int: RecordMark] = [:]
+    /// By offset, with the last era in which the record was there.
+    private var seen: [Int: (mark: RecordMark, era: Int)] = [:]
+    /// A machine has lost power. A leader then cannot know that nothing is lost, and may leave a gap.
+    var mayHaveGap = false
     private var acknowledged: [Acknowledged] = []
     /// Since when there are known to be records up to an offset; both grow.
     private var growth: [(end: Int, time: MonotonicTime)] = []
@@ -112,17 +113,7 @@ final class PartitionHistory {
         }
     }
 
-    var moment: Moment {
-        Moment(
-            era: era, acknowledgedEnd: acknowledgedEnd, start: start.moment(in: judge.life))
-    }
-
-    /// Who got to an offset in an era, and asked at some moment for what follows, may be told that it
-    /// is out of range: a loss of power took what it had read.
-    func mayBeOutOfRange(_ offset: Int64, reachedIn era: Int, asked: Moment) -> Bool {
-        let isKept = survivesPowerLoss ? offset <= asked.acknowledgedEnd : offset == 0
-        return era < asked.era && !isKept
-    }
+    var moment: Moment { Moment(era: era, start: start.moment(in: judge.life)) }
 
     /// Records of a producer, `count` from `first` on, were acknowledged at `offset`.
     ///
@@ -136,10 +127,8 @@ final class PartitionHistory {
         for index in 0..<count {
             let mark = RecordMark(producer: first.producer, number: first.number + Int32(index))
             let place = Int(offset) + index
-            if !mayBeLost(place, era: sent) {
-                see(mark, at: place)
-                requiredEnd = max(requiredEnd, Int64(place) + 1)
-            }
+            see(mark, at: place, era: sent)
+            if !mayBeLost(place, era: sent) { requiredEnd = max(requiredEnd, Int64(place) + 1) }
             acknowledged.append(Acknowledged(era: sent, offset: place, mark: mark))
         }
     }
@@ -164,10 +153,20 @@ final class PartitionHistory {
     }
 
     /// Somebody has read a record, or was told where it is.
-    func see(_ mark: RecordMark, at offset: Int) {
-        if let before = seen.updateValue(mark, forKey: offset), before != mark {
+    ///
+    /// - Parameter era: the one in which the request was sent; nil for the present one.
+    func see(_ mark: RecordMark, at offset: Int, era: Int? = nil) {
+        let before = seen[offset]
+        seen[offset] = (mark, max(era ?? self.era, before?.era ?? 0))
+        if let before = before?.mark, before != mark {
             judge.accuse("\(name) offset \(offset): it was \(before), now it is \(mark)")
         }
+    }
+
+    /// Somebody has read an empty batch.
+    func see(gap: Range<Int>) {
+        judge.require(mayHaveGap, "\(name) skips the offsets \(gap), and no power was lost")
+        judge.excuse(.gapInSyncedTopic, if: survivesPowerLoss)
     }
 
     /// What nobody had flushed may be gone.
@@ -176,49 +175,32 @@ final class PartitionHistory {
     func powerLost(keeping end: Int = 0) {
         era += 1
         keptEnds.append(end)
-        seen = seen.filter { $0.key < end }
+        mayHaveGap = true
         growth = []
         startOfEra = nil
         requiredEnd = survivesPowerLoss ? acknowledgedEnd : min(requiredEnd, Int64(end))
-        guard survivesPowerLoss else { return }
-        for entry in acknowledged { seen[entry.offset] = entry.mark }
     }
 
     /// Whatever was known in an era is still so below that offset.
-    func keptEnd(since era: Int) -> Int { keptEnds[era...].min() ?? .max }
-
-    /// Whether a record may be gone that was acknowledged in an era.
-    private func mayBeLost(_ offset: Int, era: Int) -> Bool {
-        !survivesPowerLoss && offset >= keptEnd(since: era)
+    func keptEnd(since era: Int) -> Int {
+        survivesPowerLoss ? .max : keptEnds[era...].min() ?? .max
     }
+
+    /// Whether a record may be gone that was read or acknowledged in an era.
+    private func mayBeLost(_ offset: Int, era: Int) -> Bool { offset >= keptEnd(since: era) }
 
     // MARK: The audit
-
-    /// What a reading of the whole log gave.
-    struct Log {
-        var start = 0
-        var records: [RecordMark] = []
-        /// Of its batches.
-        var byteCount = 0
-
-        var end: Int { start + records.count }
-
-        /// Forgets what it had from an offset on.
-        mutating func cut(at end: Int) {
-            if end < self.end { records.removeLast(min(self.end - end, records.count)) }
-        }
-
-        subscript(offset: Int) -> RecordMark? {
-            records.indices.contains(offset - start) ? records[offset - start] : nil
-        }
-    }
 
     /// Compares a reading of the whole log with all that was promised.
     func audit(_ log: Log) {
         auditStart(log)
         auditAcknowledged(log)
-        if let lost = seen.keys.filter({ $0 >= log.end }).min() {
-            judge.accuse("\(name) ends at \(log.end), offset \(lost) was read before")
+        let lost = seen.filter { offset, found in
+            offset >= log.start && log[offset] == nil && !mayBeLost(offset, era: found.era)
+        }
+        if let first = lost.keys.min() {
+            judge.accuse(
+                "\(name) ends at \(log.end) and lacks offset \(first), which was read before")
         }
         auditOrder(log)
     }
@@ -266,8 +248,8 @@ final class PartitionHistory {
         // Where the start is not the first record's, nobody knows what was before.
         var (first, highest): ([Int32: Int32], [Int32: Int32]) = ([:], [:])
         var once: Set<RecordMark> = []
-        for (index, mark) in log.records.enumerated() {
-            let place = "\(name) offset \(log.start + index)"
+        for (offset, mark) in log.entries {
+            let place = "\(name) offset \(offset)"
             let before = log.start == 0 ? -1 : mark.number - 1
             let last = highest[mark.producer] ?? before
             if first[mark.producer] == nil { first[mark.producer] = mark.number }

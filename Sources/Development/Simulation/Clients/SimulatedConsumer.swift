@@ -5,9 +5,9 @@ internal import ApusWireProtocol
 /// A consumer of all partitions of a topic, without a group.
 ///
 /// States: *without a connection*; *fetching*, one request under way. Inputs: answers, the loss of
-/// the connection. It reads each partition without a gap from the offset it has reached. Where that
-/// is out of range, as a loss of power took records that it had read, or the log begins after it, it
-/// asks where the log begins and goes on there. Fetches wait at the broker, within a session where the
+/// the connection. It reads each partition from the offset it has reached. If that is out of range,
+/// because the log begins after it, it asks where the log begins and goes on there.
+/// Fetches wait at the broker, within a session where the
 /// settings say so.
 ///
 /// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
@@ -200,8 +200,7 @@ final class SimulatedConsumer: LinkOwner, @unchecked Sendable {
         switch ErrorCode(rawValue: data.errorCode) {
         case .noError: break
         case .offsetOutOfRange:
-            readings[index].astray = history.strays(
-                name, from: asked, reachedIn: readings[index].era, asked: moment)
+            readings[index].astray = history.strays(name, from: asked)
             return false
         case let code?:
             history.requireRetriable(code, "\(name): \(history.name) is refused with \(code)")
@@ -218,12 +217,9 @@ final class SimulatedConsumer: LinkOwner, @unchecked Sendable {
         readings[index].highWatermark = data.highWatermark
         let reading = RecordReading(
             name: name, history: history, judge: judge, highWatermark: data.highWatermark)
-        let marks = reading.marks(in: data.records, from: readings[index].position)
-        readings[index].position += Int64(marks.count)
-        if keepsRecords {
-            readings[index].log.records += marks
-            readings[index].log.byteCount += reading.byteCount(of: data.records)
-        }
+        let found = reading.read(data.records, from: readings[index].position)
+        readings[index].position = Int64(found.end)
+        if keepsRecords { readings[index].log.append(found) }
         return true
     }
 

@@ -4,6 +4,9 @@ internal import ApusWireProtocol
 /// Commits larger and larger offsets for a group without members, and asks now and then what was
 /// committed last. No coordinator may know less than was acknowledged, nor more than was sent.
 ///
+/// With a consumer, it commits that one's position, without a leader epoch. Now and then the consumer starts over at
+/// the offset that the coordinator returns.
+///
 /// A node that coordinated the group, and has not heard yet that another one does, may know less, as with
 /// Kafka: it takes no commit any more, but tells what it knows.
 ///
@@ -12,6 +15,7 @@ internal import ApusWireProtocol
 /// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
 final class ClusterCommitter: @unchecked Sendable {
     private let group: String
+    private let consumer: ClusterConsumer?
     private let link: ClusterLink
     private let judge: Judge
     private let nodes: [SimulatedNode]
@@ -27,8 +31,13 @@ final class ClusterCommitter: @unchecked Sendable {
 
     private static let pace: ClosedRange<Int64> = 20...500
 
-    init(_ group: String, of topic: ReplicatedTopic, in scene: ClusterScene, seed: UInt64) {
+    /// - Parameter consumer: of the topic's first partition.
+    init(
+        _ group: String, of topic: ReplicatedTopic, for consumer: ClusterConsumer? = nil,
+        in scene: ClusterScene, seed: UInt64
+    ) {
         self.group = group
+        self.consumer = consumer
         (judge, nodes) = (scene.judge, scene.nodes)
         random = SeededRandom(seed: seed)
         link = ClusterLink(group, of: topic, in: scene, seed: random.next())
@@ -68,7 +77,7 @@ final class ClusterCommitter: @unchecked Sendable {
     }
 
     private func commit(_ coordinator: Int32) {
-        sent += 1
+        sent = consumer.map { max(sent, Int64($0.log.end)) } ?? sent + 1
         let offset = sent
         let request = OffsetCommitRequest(offset, of: link.topic.name, for: group)
         let era = era
@@ -100,6 +109,7 @@ final class ClusterCommitter: @unchecked Sendable {
                         + "\(committer.sent)")
                 // What a coordinator returns is committed, even if the commit's own response was lost.
                 if committer.era == era { committer.acknowledged = max(least, offset) }
+                if committer.random.chance(4) { committer.consumer?.seek(to: max(offset, 0)) }
             }
         }
     }

@@ -2,11 +2,13 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
-/// A consumer of one partition that follows its leader, from offset 0 on, without a gap.
+/// A consumer of one partition that follows its leader, from offset 0 on. It knows no leader epoch of its position, so
+/// it cannot notice that records were lost, and goes back only if it is told to (`seek`).
 ///
-/// Whoever leads has all that it has read, so no offset is ever out of range: but for a loss of power of all
-/// replicas, after which it goes back to what they kept. Now and then it asks where the
-/// partition ends: no leader may say less than was committed when a leader before it, or itself, told that.
+/// It requires:
+/// - Its position is never out of range.
+/// - No leader says that the partition ends before what was committed under it or an earlier one, unless the power failed.
+/// - What it reads of a synced topic is on the leader's disk.
 ///
 /// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
 final class ClusterConsumer: @unchecked Sendable {
@@ -18,10 +20,17 @@ final class ClusterConsumer: @unchecked Sendable {
     private var highWatermark: Int64 = -1
     /// The highest high watermark that a leader told which knew its epoch to be this or an earlier one.
     private var committed: (epoch: Int32, end: Int64) = (-1, 0)
-    /// All that it has read.
+    private let nodes: [SimulatedNode]
+    /// A replica that moves between log directories has another name on disk for a while.
+    private let checksDisks: Bool
+    /// Where it goes on with its next request.
+    private var target: Int?
+    /// Every record that it has ever read.
+    private var delivered: Set<RecordMark> = []
+    /// What it has read since the last `seek`.
     private(set) var log = PartitionHistory.Log()
     private(set) var answerCount = 0
-    /// The one of which its log is.
+    /// The one of which `committed` is.
     private var era = 0
 
     private static let pause: ClosedRange<Int64> = 10...150
@@ -33,6 +42,8 @@ final class ClusterConsumer: @unchecked Sendable {
         self.name = name
         self.partition = partition
         judge = scene.judge
+        nodes = scene.nodes
+        checksDisks = topic.isFlushed && scene.directories.count == 1
         random = SeededRandom(seed: seed)
         link = ClusterLink(name, of: topic, in: scene, seed: random.next())
     }
@@ -54,23 +65,32 @@ final class ClusterConsumer: @unchecked Sendable {
 
     func stop() { link.stop() }
 
+    /// Starts over at an offset, as the next member of a group does.
+    func seek(to offset: Int64) { target = Int(offset) }
+
+    /// Requires that it has read every record of the log below its position.
+    func requireRecords(of whole: PartitionHistory.Log) {
+        for (offset, mark) in whole.entries where offset < log.end && !delivered.contains(mark) {
+            return judge.accuse(
+                "\(name) has skipped \(mark) at offset \(offset) of \(history.name)")
+        }
+    }
+
     private func tryAgain() {
         link.refresh(after: Self.pause) { [weak self] in self?.goOn() }
     }
 
-    /// Forgets what a loss of power may have taken. Returns whether there was one.
-    private func goBack() -> Bool {
+    /// Forgets how much was committed, as far as a loss of power may have taken it. Returns whether there was one.
+    @discardableResult private func noteLoss() -> Bool {
         if era == history.era { return false }
-        let end = history.keptEnd(since: era)
-        judge.excuse(.rereadRecords, if: end < log.end)
-        log.cut(at: end)
-        committed.end = min(committed.end, Int64(end))
+        committed.end = min(committed.end, Int64(history.keptEnd(since: era)))
         era = history.era
         return true
     }
 
     private func goOn() {
-        _ = goBack()
+        noteLoss()
+        if let start = target.take() { log = PartitionHistory.Log(start: start) }
         if random.chance(4), let epoch = link.known[partition]?.epoch { return askForEnd(epoch) }
         fetch()
     }
@@ -84,7 +104,7 @@ final class ClusterConsumer: @unchecked Sendable {
             version: OffsetQuestion.version
         ) { [weak self] result in
             guard let self else { return }
-            guard !goBack(), case .success(let response) = result,
+            guard !noteLoss(), case .success(let response) = result,
                 let answer = response.answers.first
             else { return tryAgain() }
             if answer.code == .noError, epoch >= least.epoch {
@@ -116,11 +136,28 @@ final class ClusterConsumer: @unchecked Sendable {
         var topic = FetchRequest.FetchTopic()
         (topic.topic, topic.partitions) = (link.topic.name, [part])
         request.topics = [topic]
-        link.askLeader(of: partition, request, version: 12) { [weak self] result in
+        let leader = nodes.first { Int32($0.id) == link.known[partition]?.leader }
+        link.askLeader(of: partition, request, version: 12) {
+            [weak self, run = leader?.runs] result in
             guard let self else { return }
-            guard !goBack(), case .success(let response) = result else { return tryAgain() }
+            guard case .success(let response) = result else { return tryAgain() }
+            if let leader, leader.isUp, leader.runs == run { checkDisk(of: leader, response) }
             answered(response, epoch: epoch)
         }
+    }
+
+    /// Looks at few of the responses, because each look reads the whole log.
+    private func checkDisk(of leader: SimulatedNode, _ response: FetchResponse) {
+        guard checksDisks,
+            case .bytes(let bytes)? = response.responses.first?.partitions.first?.records,
+            let last = StoredLog.Batch.all(in: bytes).last, random.chance(4 + answerCount / 8)
+        else { return }
+        let has = { [history] in StoredLog(of: history.name, on: $0).batches.contains(last) }
+        // A reassignment may have deleted the replica since.
+        judge.require(
+            has(leader.content.after(.nothing)) || !has(leader.content),
+            "\(name) reads \(last.text) of \(history.name) before node \(leader.id) has synced them"
+        )
     }
 
     /// - Parameter epoch: the leader's; -1 where it was not asked for.
@@ -146,9 +183,11 @@ final class ClusterConsumer: @unchecked Sendable {
             committed = (max(committed.epoch, epoch), max(committed.end, highWatermark))
         }
         let reading = RecordReading(
-            name: name, history: history, judge: judge, highWatermark: highWatermark)
-        log.records += reading.marks(in: data.records, from: Int64(log.end))
-        if case .bytes(let bytes)? = data.records {
+            name: name, history: history, judge: judge, highWatermark: highWatermark, era: era)
+        let found = reading.read(data.records, from: Int64(log.end))
+        log.append(found)
+        delivered.formUnion(found.records)
+        if era == history.era, case .bytes(let bytes)? = data.records {
             link.noteRead(StoredLog.Batch.all(in: bytes), of: partition)
         }
         link.later(0...20) { [weak self] in self?.goOn() }

@@ -9,7 +9,7 @@ internal import ApusWireProtocol
 /// With acks=all it is idempotent, has one batch under way, and sends it until it is acknowledged: each
 /// record is there once, in order. No answer says so while fewer replicas are in sync than have to
 /// be. With acks=1 it sends each batch once, and expects nothing: what a deposed leader has of these is what others
-/// have to cut off.
+/// have to cut off. Only beside a planned change of leader does it expect every acknowledged record to stay.
 ///
 /// States: *without an id*; *idle*; *sending* a batch; *resting* after an error.
 ///
@@ -20,6 +20,8 @@ final class ClusterProducer: @unchecked Sendable {
     let number: Int32
     private let partition: Int
     private let isIdempotent: Bool
+    /// It writes with acks=1 and without a pause, and nothing of that may be lost.
+    private let checksHandover: Bool
     private let link: ClusterLink
     private let scene: (judge: Judge, clock: any Clock, trace: (any LogSink)?)
     private let nodes: [SimulatedNode]
@@ -40,15 +42,16 @@ final class ClusterProducer: @unchecked Sendable {
 
     init(
         _ number: Int32, of topic: ReplicatedTopic, partition: Int, isIdempotent: Bool,
-        in scene: ClusterScene, seed: UInt64
+        checksHandover: Bool = false, in scene: ClusterScene, seed: UInt64
     ) {
         self.number = number
         self.partition = partition
         self.isIdempotent = isIdempotent
+        self.checksHandover = checksHandover
         self.scene = (scene.judge, scene.agenda.clock, scene.trace)
         nodes = scene.nodes
         random = SeededRandom(seed: seed)
-        pace = [5...50, 20...300, 100...1000][random.below(3)]
+        pace = checksHandover ? 0...0 : [5...50, 20...300, 100...1000][random.below(3)]
         link = ClusterLink("producer-\(number)", of: topic, in: scene, seed: random.next())
         history.expect(isIdempotent ? .exactlyOnce : .atMostOnce, of: number)
     }
@@ -173,8 +176,13 @@ final class ClusterProducer: @unchecked Sendable {
         guard isIdempotent else {
             // It is not sent twice.
             batch = nil
-            if answer?.errorCode == 0 { return settle() }
-            return tryAgain()
+            guard let answer, answer.errorCode == 0 else { return tryAgain() }
+            if checksHandover {
+                history.acknowledge(
+                    sent.first, count: sent.count, at: answer.baseOffset, era: era,
+                    now: link.loop.now)
+            }
+            return settle()
         }
         guard let answer else { return repeatLater() }
         switch ErrorCode(rawValue: answer.errorCode) {

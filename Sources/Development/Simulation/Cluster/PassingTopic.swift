@@ -176,8 +176,10 @@ final class PassingTopic: @unchecked Sendable {
         }
     }
 
-    private func read(_ id: UUID128) {
+    /// - Parameter earlier: what the fetches before this one have brought.
+    private func read(_ id: UUID128, after earlier: PartitionHistory.Log = .init()) {
         var part = FetchRequest.FetchPartition()
+        part.fetchOffset = Int64(earlier.end)
         part.partitionMaxBytes = 1 << 20
         var topic = FetchRequest.FetchTopic()
         (topic.topicId, topic.partitions) = (id, [part])
@@ -194,27 +196,37 @@ final class PassingTopic: @unchecked Sendable {
             }
             // A new leader does not know yet what the last one committed.
             if data.highWatermark < acknowledgedEnd { return later { $0.look() } }
-            if check(data, expected) { later { $0.delete(id) } } else { later { $0.look() } }
+            var log = earlier
+            log.append(records(in: data, from: earlier.end))
+            // A response ends with a segment, and may end earlier while the broker verifies what it read from disk.
+            if log.end < acknowledgedEnd {
+                return log.end > earlier.end ? read(id, after: log) : later { $0.look() }
+            }
+            check(Set(log.records), expected)
+            later { $0.delete(id) }
         }
     }
 
-    /// Returns false if the response ends early, as it may while the broker verifies what it read from disk.
-    private func check(_ data: FetchResponse.PartitionData, _ expected: Set<RecordMark>) -> Bool {
-        let history = PartitionHistory(
-            "\(Self.name) number \(number)", survivesPowerLoss: false, judge: scene.judge)
+    private var label: String { "\(Self.name) number \(number)" }
+
+    private func records(in data: FetchResponse.PartitionData, from position: Int)
+        -> PartitionHistory.Log
+    {
+        let history = PartitionHistory(label, survivesPowerLoss: false, judge: scene.judge)
+        history.mayHaveGap = scene.nodes.contains { $0.powerLossCount > 0 }
         let reading = RecordReading(
             name: Self.name, history: history, judge: scene.judge,
             highWatermark: data.highWatermark)
-        let marks = reading.marks(in: data.records, from: 0)
-        let found = Set(marks)
+        return reading.read(data.records, from: Int64(position))
+    }
+
+    private func check(_ found: Set<RecordMark>, _ expected: Set<RecordMark>) {
         if let foreign = found.first(where: { $0.producer != number }) {
-            scene.judge.accuse("\(history.name) has \(foreign) of an earlier topic")
+            scene.judge.accuse("\(label) has \(foreign) of an earlier topic")
         }
-        if marks.count < acknowledgedEnd { return false }
         // Meanwhile a loss of power may have taken some.
         if let lost = expected.intersection(acknowledged).subtracting(found).first {
-            scene.judge.accuse("\(history.name) lost \(lost)")
+            scene.judge.accuse("\(label) lost \(lost)")
         }
-        return true
     }
 }

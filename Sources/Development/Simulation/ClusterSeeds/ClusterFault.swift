@@ -29,8 +29,8 @@ enum ClusterFault: PlannedFault {
     var usualWeight: Int {
         switch self {
         case .kill, .pause, .cut, .isolate: 3
-        case .stop, .disconnect, .losePower: 2
-        case .killSeveral, .blackout, .fullDisk, .slowDisk, .clockJump, .reassign: 1
+        case .stop, .disconnect, .losePower, .blackout: 2
+        case .killSeveral, .fullDisk, .slowDisk, .clockJump, .reassign: 1
         }
     }
 }

@@ -16,6 +16,9 @@ package enum ClusterIncident: CaseIterable, Sendable {
     /// All nodes go down, and return at new addresses.
     case relocation
 
+    /// All nodes lose power, and one stays down. The topic is synced, so writes and groups must go on.
+    case lastingBlackout
+
     /// Whether the node is started again while it is still broken.
     var restartsNode: Bool { [.fullDisk, .failedDisk, .hangingDisk, .wrongClock].contains(self) }
 

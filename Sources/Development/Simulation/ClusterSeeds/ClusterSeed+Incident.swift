@@ -28,6 +28,7 @@ extension ClusterSeed {
         switch incident {
         case .restore, .restoreAfterBlackout: try restoreVictim()
         case .relocation: try relocate()
+        case .lastingBlackout: try leaveVictimDown(availability)
         default: try breakVictim(availability)
         }
         try repairMachines()
@@ -54,7 +55,7 @@ extension ClusterSeed {
         switch incident {
         case .kill, .restore: node.kill()
         case .powerLoss: losePower([node])
-        case .restoreAfterBlackout: losePower(scene.nodes)
+        case .restoreAfterBlackout, .lastingBlackout: losePower(scene.nodes)
         case .stop: node.stop()
         case .pause: node.prolongPause()
         case .isolation:
@@ -92,6 +93,17 @@ extension ClusterSeed {
             return isFenced ? nil : "the others go on without node \(id)"
         }
         try scene.pass(milliseconds: Int64(incidentRandom.below(3000)))
+    }
+
+    private func leaveVictimDown(_ availability: AvailabilityCheck) throws(Violation) {
+        inflict(incident, on: victim)
+        for node in scene.nodes where node !== victim { node.start() }
+        let circumstance = "without node \(victim.id) after a power cut"
+        try availability.require(pausesBelow: Self.healing, for: 100, circumstance)
+        let before = answerCounts
+        try scene.within(2 * Self.healing, "groups read \(circumstance)") {
+            zip(answerCounts, before).allSatisfy(>)
+        }
     }
 
     private func relocate() throws(Violation) {

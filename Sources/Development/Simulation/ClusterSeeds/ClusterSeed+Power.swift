@@ -21,6 +21,7 @@ extension ClusterSeed {
         for node in nodes {
             node.losePower([.nothing, .everything, .random(seed: random.next())][random.below(3)])
         }
+        for history in topic.histories { history.mayHaveGap = true }
         for (log, before) in zip(logs, before) {
             let after = ends(of: log, on: nodes)
             if let image {
@@ -43,10 +44,10 @@ extension ClusterSeed {
 
     private var keptLogs: [KeptLog] {
         var logs = [KeptLog(PassingTopic.name, 0) { [passing] _ in passing.powerLost() }]
-        for index in 0..<Self.offsetsPartitions {
+        // Any synced topic makes the coordinators' topics synced, and the side load has one.
+        for index in 0..<Self.offsetsPartitions where !topic.isFlushed && sideLoad == nil {
             logs.append(
-                KeptLog("__consumer_offsets", index) { [committers, sideLoad] _ in
-                    for client in sideLoad?.clients ?? [] { client.offsetsLost() }
+                KeptLog("__consumer_offsets", index) { [committers] _ in
                     for committer in committers { committer.powerLost() }
                 })
         }

@@ -6,7 +6,8 @@ internal import Synchronization
 /// A run of a cluster of three nodes and its clients, faults and all, from one number.
 ///
 /// Phases: the nodes start, and a topic is made; clients work while things go wrong; things go well
-/// again, and everyone has to get on; one `ClusterIncident` happens; the clients end,
+/// again, and everyone has to get on; in half of the runs a leader changes by plan (`HandoverCheck`);
+/// one `ClusterIncident` happens; the clients end,
 /// and an audit compares what there is with what was
 /// promised, and the replicas with each other. The first thing that is illegal ends the run.
 ///
@@ -91,7 +92,7 @@ package final class ClusterSeed: NodesSeed {
             isInterleaved: isInterleaved, trace: trace)
         let topic = ReplicatedTopic(
             "topic", partitions: (isBalanced ? 2 : 1) + random.below(4),
-            isFlushed: random.chance(3),
+            isFlushed: random.chance(3) || self.incident == .lastingBlackout,
             judge: scene.judge)
         var producers: [ClusterProducer] = []
         var consumers: [ClusterConsumer] = []
@@ -110,7 +111,9 @@ package final class ClusterSeed: NodesSeed {
         }
         (self.producers, self.consumers) = (producers, consumers)
         committers = [1, 2].map { [scene] number in
-            ClusterCommitter("group-\(number)", of: topic, in: scene, seed: random.next())
+            ClusterCommitter(
+                "group-\(number)", of: topic, for: number == 1 ? consumers[0] : nil, in: scene,
+                seed: random.next())
         }
         self.topic = topic
         passing = PassingTopic(in: scene, seed: random.next())
@@ -280,17 +283,19 @@ package final class ClusterSeed: NodesSeed {
         }
     }
 
+    /// Of the consumers and the committers.
+    var answerCounts: [Int] { consumers.map(\.answerCount) + committers.map(\.answerCount) }
+
     private func heal() throws(Violation) {
         isHealed = true
         try repairMachines()
         let (before, topics) = (producers.map(\.settledCount), passing.number)
-        let answers = consumers.map(\.answerCount) + committers.map(\.answerCount)
+        let answers = answerCounts
         // A client may have a dead connection to each node, and finds that out by waiting.
         let patience = Int64(scene.nodes.count + 1) * ClusterLink.patience
         try scene.within(patience, "every client gets on") {
             passing.number > topics && zip(producers, before).allSatisfy { $0.settledCount > $1 }
-                && zip(consumers.map(\.answerCount) + committers.map(\.answerCount), answers)
-                    .allSatisfy(>)
+                && zip(answerCounts, answers).allSatisfy(>)
         }
         passing.stop()
         try sideLoad?.finish(within: patience)
@@ -298,6 +303,9 @@ package final class ClusterSeed: NodesSeed {
             try restoreReplicas(of: partition)
         }
         try waitForReplicas()
+        if !isBalanced, random.chance(2) {
+            try HandoverCheck(isFlushed: topic.isFlushed, in: scene, seed: random.next()).run()
+        }
         for producer in producers { producer.finish() }
         try scene.within(Self.healing, "producers settle what they made") {
             producers.allSatisfy(\.isSettled)
@@ -311,9 +319,11 @@ package final class ClusterSeed: NodesSeed {
         }
         scene.onLoop { for auditor in auditors { auditor.start() } }
         defer { for auditor in auditors { auditor.stop() } }
+        // Otherwise a consumer may start over at any time.
+        for committer in committers { committer.stop() }
         let readers = consumers + auditors
         // Some read everything, a few records at a time.
-        let longest = topic.histories.map { Int64($0.requiredEnd) }.max() ?? 0
+        let longest = topic.histories.map { 2 * Int64($0.acknowledgedCount) }.max() ?? 0
         let limit = scene.agenda.now.adding(milliseconds: 10 * (Self.healing + longest))
         try scene.drive(until: limit) {
             // A last batch of acks=1 may be committed between two readers' fetches.
@@ -321,7 +331,10 @@ package final class ClusterSeed: NodesSeed {
                 && zip(auditors, consumers).allSatisfy { $0.log.end >= $1.log.end }
         }
         for reader in readers { scene.judge.require(reader.isAtEnd, reader.standing) }
-        for auditor in auditors { auditor.history.audit(auditor.log) }
+        for (auditor, consumer) in zip(auditors, consumers) {
+            auditor.history.audit(auditor.log)
+            consumer.requireRecords(of: auditor.log)
+        }
         try scene.requireLegal()
         try scene.eventually(within: Self.healing) {
             let logs = topic.histories.indices.map { ("\(topic.name)-\($0)", replicas(of: $0)) }

@@ -153,15 +153,12 @@ extension GroupMember {
             let records = RecordReading(
                 name: name, history: history, judge: judge, highWatermark: data.highWatermark)
             history.told(name, start: data.logStartOffset, asked: moment)
-            let marks = records.marks(in: data.records, from: reading.shares[index].position)
-            reading.shares[index].position += Int64(marks.count)
+            let found = records.read(data.records, from: reading.shares[index].position)
+            reading.shares[index].position = Int64(found.end)
             reading.shares[index].highWatermark = data.highWatermark
-            reading.shares[index].era = history.era
             group.processed(partition, upTo: reading.shares[index].position)
         case .offsetOutOfRange:
-            let share = reading.shares[index]
-            reading.shares[index].astray = history.strays(
-                name, from: share.position, reachedIn: share.era, asked: moment)
+            reading.shares[index].astray = history.strays(name, from: asked[place].position)
         case let code:
             history.requireRetriable(
                 code, "\(name): \(history.name) is refused with error \(data.errorCode)")
@@ -201,7 +198,7 @@ extension GroupMember {
             reading.shares[index].committed = -1
             group.restarted(partition)
         }
-        (reading.shares[index].position, reading.shares[index].era) = (start, history.era)
+        reading.shares[index].position = start
         reading.shares[index].highWatermark = nil
         reading.shares[index].astray = nil
         // What it passes over is not there to be read.

@@ -20,8 +20,6 @@ struct GroupReading {
     struct Share {
         let partition: TopicPartition
         var position: Int64
-        /// In which the position was reached; the first where that was an offset of the group's.
-        var era = 0
         var highWatermark: Int64?
         /// The last commit that was acknowledged here.
         var committed: Int64

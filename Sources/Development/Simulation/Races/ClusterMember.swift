@@ -36,12 +36,6 @@ final class ClusterMember: SideClient, @unchecked Sendable {
         super.init(name, pace: 50...500, in: scene, seed: seed)
     }
 
-    override func offsetsLost() {
-        super.offsetsLost()
-        group.holds = PartitionHolds()
-        forgetMembership()
-    }
-
     private func forgetMembership() {
         (epoch, owned, assignment, hasLostHeartbeat) = (0, [], OwnedPartitions(), false)
     }
@@ -65,11 +59,11 @@ final class ClusterMember: SideClient, @unchecked Sendable {
             request.topicPartitions = assignment.told
         }
         group.holds.release(allBut: owned, by: memberID)
-        let (sent, era, isLeaving) = (scene.agenda.now, era, request.memberEpoch < 0)
+        let (sent, isLeaving) = (scene.agenda.now, request.memberEpoch < 0)
         unansweredSince = unansweredSince ?? sent
         link.ask(term.leader, request, version: 1) { [self] result in
             defer { stepLater() }
-            if isLeaving || era != self.era { return }
+            if isLeaving { return }
             guard let response = try? result.get() else {
                 hasLostHeartbeat = epoch > 0
                 return

@@ -34,18 +34,18 @@ final class NewTopics: SideClient, @unchecked Sendable {
     }
 
     private func commit() {
-        let (term, era) = (scene.nodes.coordinator(of: name), era)
+        let term = scene.nodes.coordinator(of: name)
         let request = OffsetCommitRequest(Self.offset, of: topic, for: name)
         link.ask(term?.leader ?? -1, request, version: 8) { [self] result in
             let code = try? result.get().topics.first?.partitions.first?.errorCode
-            if succeeded(code, "a commit") { return fetch(in: term, era) }
+            if succeeded(code, "a commit") { return fetch(in: term) }
             attempts += 1
             if creation == .unknown, attempts > 10 { return stepLater() }
             link.later(attempts < 20 ? 0...2 : 20...200) { [self] in commit() }
         }
     }
 
-    private func fetch(in term: CoordinatorTerm?, _ era: Int) {
+    private func fetch(in term: CoordinatorTerm?) {
         let request = OffsetFetchRequest(of: topic, for: name)
         link.ask(term?.leader ?? -1, request, version: 7) { [self] result in
             if let response = try? result.get(), response.errorCode == 0,
@@ -54,7 +54,6 @@ final class NewTopics: SideClient, @unchecked Sendable {
                 let isReplaced = term != scene.nodes.coordinator(of: name)
                 scene.judge.require(
                     found.committedOffset == Self.offset
-                        || scene.judge.excuse(.lostOffset, if: era != self.era)
                         || scene.judge.excuse(.deposedCoordinatorOffset, if: isReplaced),
                     "\(name): the coordinator has forgotten the offset of \(topic) at once")
             }

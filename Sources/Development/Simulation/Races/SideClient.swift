@@ -15,8 +15,6 @@ class SideClient: @unchecked Sendable {
     var random: SeededRandom
     /// Counts what it has completed and checked.
     var progress = 0
-    /// Counts the losses of power that may have taken records of `__consumer_offsets`.
-    private(set) var era = 0
     /// Milliseconds between two steps.
     private let pace: ClosedRange<Int64>
 
@@ -33,8 +31,6 @@ class SideClient: @unchecked Sendable {
     }
 
     func stop() { link.stop() }
-
-    func offsetsLost() { era += 1 }
 
     /// Does one thing, and calls `stepLater` when that is done.
     func step() {}

@@ -11,7 +11,7 @@ final class ClusterScene: ClientScene {
     let nodes: [SimulatedNode]
     let clients: SimulatedNetwork
     let trace: (any LogSink)?
-    /// nil if turns and jobs run whole.
+    /// nil if turns and jobs run whole, unless the sabotage is a switch.
     let pauses: PausePlan?
     /// The log directories of each node.
     let directories: [String]
@@ -43,14 +43,18 @@ final class ClusterScene: ClientScene {
         trace: (@Sendable (String) -> Void)? = nil
     ) throws(Violation) {
         var random = SeededRandom(seed: seed)
-        let agenda = Agenda(seed: random.next(), isInterleaved: isInterleaved || sleepsInSyncs)
+        // The server asks the scheduler of its thread for a sabotage.
+        let hasScheduler = isInterleaved || sleepsInSyncs || sabotage.isSwitch
+        let agenda = Agenda(seed: random.next(), isInterleaved: hasScheduler)
         let sink = trace.map { TraceLog(agenda.clock, $0) }
         let fabric = Fabric(agenda: agenda)
         let judge = Judge(clock: agenda.clock, trace: sink)
+        let pauseSeed = isInterleaved || sleepsInSyncs ? random.next() : 0
         let pauses =
-            isInterleaved || sleepsInSyncs
-            ? PausePlan(seed: random.next(), sabotage: sabotage, judge: judge, trace: sink) : nil
-        if sleepsInSyncs, let pauses { (pauses.isScripted, pauses.longestLead) = (true, 100) }
+            hasScheduler
+            ? PausePlan(seed: pauseSeed, sabotage: sabotage, judge: judge, trace: sink) : nil
+        pauses?.isScripted = sleepsInSyncs || !isInterleaved
+        if sleepsInSyncs { pauses?.longestLead = 100 }
         let directories = Array(Self.allDirectories.prefix(isInterleaved ? 1 + random.below(2) : 1))
         let overrides = ["log.dirs=" + directories.joined(separator: ",")] + overrides
         (self.pauses, self.directories, self.overrides) = (pauses, directories, overrides)

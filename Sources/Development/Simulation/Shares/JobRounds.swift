@@ -26,6 +26,7 @@ final class JobRounds: SideClient, @unchecked Sendable {
     var firstDue: Int64?
     private(set) var isFinished = false
     private(set) var startOffset: Int64 = -1
+    private let topicSettings: [(String, String)]
     private var round = 0
     private var memberEpoch: Int32 = 0
     private var isFinishing = false
@@ -36,7 +37,8 @@ final class JobRounds: SideClient, @unchecked Sendable {
 
     var memberID: String { "worker-\(round)" }
 
-    init(in scene: ClusterScene, seed: UInt64) {
+    init(topicSettings: [(String, String)], in scene: ClusterScene, seed: UInt64) {
+        self.topicSettings = topicSettings
         super.init("rounds", pace: 20...150, in: scene, seed: seed)
     }
 
@@ -75,7 +77,7 @@ final class JobRounds: SideClient, @unchecked Sendable {
     ) {
         let request = CreateTopicsRequest(
             name, partitions: 1, replicas: scene.nodes.count,
-            configuration: settings + [("min.insync.replicas", "2")])
+            configuration: settings + topicSettings)
         link.askAnyone(request, version: 5) { [self] result in
             let code = try? result.get().topics.first?.errorCode
             if code == ErrorCode.topicAlreadyExists.rawValue

@@ -23,7 +23,7 @@ final class ShareAdmin: SideClient, @unchecked Sendable {
     override func step() {
         let request = CreateTopicsRequest(
             ShareRules.topic, partitions: rules.partitions, replicas: scene.nodes.count,
-            configuration: [("min.insync.replicas", "2")])
+            configuration: rules.topicSettings)
         create(request) { [self] in configure() }
     }
 
@@ -50,9 +50,8 @@ final class ShareAdmin: SideClient, @unchecked Sendable {
             let request = CreateTopicsRequest(
                 ShareRules.deadLetterTopic, partitions: 1,
                 replicas: random.chance(2) ? 1 : scene.nodes.count,
-                configuration: [
-                    ("errors.deadletterqueue.group.enable", "true"), ("min.insync.replicas", "2"),
-                ])
+                configuration: [("errors.deadletterqueue.group.enable", "true")]
+                    + rules.topicSettings)
             link.later(random.chance(2) ? 0...0 : 2000...8000) { [self] in create(request) {} }
         }
     }

@@ -8,11 +8,14 @@ enum ShareFault: PlannedFault {
     case isolate
     /// A connection ends.
     case disconnect
+    /// All machines go dark at once.
+    case blackout
 
     var usualWeight: Int {
         switch self {
         case .kill, .disconnect: 3
         case .stop, .pause, .isolate: 2
+        case .blackout: 4
         }
     }
 }

@@ -8,6 +8,10 @@ internal import ApusWireProtocol
 /// - No delivery count exceeds the limit, or falls to one whose release was confirmed.
 /// - A record whose acceptance or rejection was confirmed is not delivered again.
 /// - The acknowledgements of a member that holds the records are not refused.
+/// - An offset never gets another record.
+///
+/// After a power cut without a synced topic, only the limit and the last rule hold. The group may have forgotten what it
+/// confirmed. It may also start over at any later time, when its coordinator initializes the partition again.
 final class ShareHistory {
     struct Record {
         var deliveries: [Delivery] = []
@@ -38,8 +42,8 @@ final class ShareHistory {
     /// The highest offset of a DeleteRecords. Nothing is promised of the records before it.
     var deletedBelow: Int64 = 0
     private(set) var confirmedCount = 0
-    /// The last loss of power, and the end of what it left of the log.
-    private var truncation: (end: Int64, at: MonotonicTime)?
+    /// A power cut may have taken records, dead letters and the group's state.
+    var mayHaveLost = false
 
     /// Milliseconds by which a broker's idea of the present may lag within one turn of its loop.
     private static let slack: Int64 = 50
@@ -54,12 +58,6 @@ final class ShareHistory {
         exchange.sent.adding(milliseconds: rules.lockDuration - Self.slack)
     }
 
-    /// Records are delivered before they are flushed, so a loss of power may give their offsets to others.
-    func truncate(to end: Int64) {
-        records = records.filter { $0.key < end }
-        truncation = (end, clock.monotonic())
-    }
-
     // MARK: Deliveries
 
     func lose(_ fetch: ShareExchange) { lostFetches.append((fetch.sent, clock.monotonic())) }
@@ -71,14 +69,19 @@ final class ShareHistory {
             partition: partition, offset: offset, count: count, isControl: value == nil,
             fetch: fetch,
             received: clock.monotonic(), lockedUntil: lockEnd(fetch))
-        if let truncation, offset >= truncation.end, fetch.sent <= truncation.at { return delivery }
         var record = records.removeValue(forKey: offset) ?? Record()
-        if let problem = problem(of: delivery, after: record) {
+        judge.require(
+            record.deliveries.isEmpty || record.value == value, "\(name(offset)) has changed")
+        judge.require(
+            (1...rules.deliveryLimit).contains(count),
+            "\(name(offset)) is delivered with count \(count), and the limit is \(rules.deliveryLimit)"
+        )
+        if let problem = problem(of: delivery, after: record),
+            !judge.excuse(.lostShareState, if: mayHaveLost)
+        {
             judge.accuse(
                 "\(name(offset)) is delivered to \(fetch.member) with count \(count), \(problem)")
         }
-        judge.require(
-            record.deliveries.isEmpty || record.value == value, "\(name(offset)) has changed")
         record.value = value
         record.deliveries.append(delivery)
         records[offset] = record
@@ -87,9 +90,6 @@ final class ShareHistory {
 
     private func problem(of new: Delivery, after record: Record) -> String? {
         let fetch = new.fetch
-        guard (1...rules.deliveryLimit).contains(new.count) else {
-            return "and the limit is \(rules.deliveryLimit)"
-        }
         if new.offset >= deletedBelow, let problem = confirmation(against: new, in: record),
             !judge.excuse(.deposedLeaderRedelivers, if: fetch.leader == nil)
         {
@@ -154,7 +154,8 @@ final class ShareHistory {
                 return $0.lockedUntil > now && fetch.term == request.term && fetch.isSessionIntact()
             }
             judge.require(
-                judge.excuse(.lockInDoubt, if: request.term == nil || !areHeld),
+                judge.excuse(.lockInDoubt, if: request.term == nil || !areHeld)
+                    || judge.excuse(.lostShareState, if: mayHaveLost),
                 "\(request.member) gets error \(code) for records of partition \(partition) that it "
                     + "holds: \(acknowledgements.map(\.delivery.offset))")
         case let error:

@@ -7,10 +7,13 @@ internal import ApusPrimitives
 /// - It was accepted or rejected, or has used up its deliveries.
 /// - With dead letters, it has one unless it was accepted. No other record has one.
 /// - With `read_committed`, it was not delivered if its transaction was aborted.
+///
+/// A power cut without a synced topic may take dead letters and commit markers. It lets the group skip no record.
 final class ShareLedger {
     let rules: ShareRules
     let histories: [ShareHistory]
     var stored: [StoredShareState]
+    let transactions: TransactionLedger
     private let nodes: [SimulatedNode]
     private let judge: Judge
     private let clock: any Clock
@@ -28,7 +31,15 @@ final class ShareLedger {
             ShareHistory(partition: $0, rules: rules, judge: scene.judge, clock: scene.agenda.clock)
         }
         stored = histories.map { StoredShareState(of: $0) }
+        transactions = TransactionLedger(judge: scene.judge)
         terms = histories.map { _ in (nil, scene.agenda.now, .none) }
+    }
+
+    /// The power has failed, and no topic is synced. The state has to be read again.
+    func noteLoss() {
+        for history in histories { history.mayHaveLost = true }
+        stored = histories.map { StoredShareState(of: $0) }
+        transactions.noteLoss()
     }
 
     /// The term of a node, if it leads the partition by the newest metadata and knows it.
@@ -89,18 +100,29 @@ final class ShareLedger {
             return "was delivered with another value than the log has"
         }
         if record.isAborted, rules.readsCommitted {
-            return known.deliveries.isEmpty && letter == nil ? nil : "was aborted, and is passed on"
+            if known.deliveries.isEmpty, letter == nil { return nil }
+            let wasCommitted =
+                TransactionMark(record.value).map(transactions.mayHaveLostCommit) == true
+            return judge.excuse(.tornTransaction, if: wasCommitted)
+                ? nil : "was aborted, and is passed on"
         }
         lazy var mayBeArchived = known.rejections > 0 || mayBeExhausted(record, known, in: history)
         if let letter {
-            if !mayBeArchived || stored[history.partition].accepted.contains(record.offset) {
+            let isAccepted = stored[history.partition].accepted.contains(record.offset)
+            if !mayBeArchived
+                || isAccepted && !judge.excuse(.lostDeadLetter, if: history.mayHaveLost)
+            {
                 return "has a dead letter without a reason"
             }
             let expected = rules.copiesDeadLetters ? record.value : nil
             return letter.value == expected ? nil : "has a dead letter with the wrong value"
         }
         if !isDue || known.acceptances > 0 { return nil }
-        if rules.hasDeadLetters { return "is lost: it was not accepted, and has no dead letter" }
+        if rules.hasDeadLetters,
+            !judge.excuse(.lostDeadLetter, if: history.mayHaveLost && mayBeArchived)
+        {
+            return "is lost: it was not accepted, and has no dead letter"
+        }
         return mayBeArchived
             ? nil : "is lost after the deliveries \(known.deliveries.map(\.count))"
     }

@@ -7,6 +7,8 @@ struct ShareRules: Sendable {
     static let stateTopic = "__share_group_state"
     static let deadLetterTopic = "dlq.topic"
 
+    /// The topics have `acknowledge.after.flush`, and the brokers do not.
+    let isSynced: Bool
     let partitions: Int
     /// In milliseconds.
     let lockDuration: Int64
@@ -20,7 +22,8 @@ struct ShareRules: Sendable {
     /// Members also drop connections on which they await a response.
     let dropsRequests: Bool
 
-    init(_ random: inout SeededRandom, sabotage: Sabotage) {
+    init(_ random: inout SeededRandom, isSynced: Bool, sabotage: Sabotage) {
+        self.isSynced = isSynced
         partitions = 1 + random.below(3)
         lockDuration = sabotage == .shortLocks ? 3000 : [1000, 2000][random.below(2)]
         deliveryLimit = [2, 3, 5][random.below(3)]
@@ -31,6 +34,11 @@ struct ShareRules: Sendable {
         copiesDeadLetters = random.chance(2)
         deletesRecords = random.chance(3)
         dropsRequests = random.chance(2)
+    }
+
+    /// Of every topic of the run.
+    var topicSettings: [(String, String)] {
+        [("min.insync.replicas", "2"), ("acknowledge.after.flush", "\(isSynced)")]
     }
 
     /// Sets the group's configuration.

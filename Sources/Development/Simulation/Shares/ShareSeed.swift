@@ -5,11 +5,12 @@ internal import ApusWireProtocol
 
 /// A run of a cluster of three nodes and of a share group, faults and all, from one number.
 ///
-/// Every fifth seed has one node instead, which acknowledges after a flush and loses power.
+/// Every fifth seed has one node instead. The topics of seeds 0 and 1 of every four are synced, and then a power cut
+/// excuses nothing.
 ///
-/// Phases: as those of `ClusterSeed`. `ShareHistory` and `StoredShareState` check what happens meanwhile. In the end the
-/// lag is 0, and `ShareLedger` accounts for every record. Every second seed has `JobRounds` beside it, and every
-/// third a `FollowerMover`.
+/// Phases: as those of `TransactionSeed`. `ShareHistory` and `StoredShareState` check what happens meanwhile. In the end the
+/// lag is 0, and `ShareLedger` accounts for every record. Every second seed has `JobRounds` beside it, and loses power
+/// only if it is synced. Every third has a `FollowerMover`.
 package final class ShareSeed: NodesSeed {
     let scene: ClusterScene
     let plan: FaultPlan<ShareFault>
@@ -46,10 +47,9 @@ package final class ShareSeed: NodesSeed {
         let hasRounds = seed % 2 == 0 && sabotage == .none
         let scene = try ClusterScene(
             of: isAlone ? 1 : 3, seed: random.next(),
-            overrides: Self.settings(&random) + ["log.acknowledge.after.flush=\(isAlone)"]
-                + (hasRounds ? JobRounds.settings : []),
+            overrides: Self.settings(&random) + (hasRounds ? JobRounds.settings : []),
             sabotage: sabotage, isInterleaved: isInterleaved, trace: trace)
-        let rules = ShareRules(&random, sabotage: sabotage)
+        let rules = ShareRules(&random, isSynced: seed % 4 < 2, sabotage: sabotage)
         scene.trace?(.info, "\(rules)")
         let ledger = ShareLedger(rules, in: scene)
         admin = ShareAdmin(rules, in: scene, seed: random.next())
@@ -69,7 +69,7 @@ package final class ShareSeed: NodesSeed {
                 role, number: 0,
                 of: ReplicatedTopic(
                     ShareRules.topic, partitions: rules.partitions, judge: scene.judge),
-                TransactionLedger(judge: scene.judge), in: scene, seed: random.next()) : nil
+                ledger.transactions, in: scene, seed: random.next()) : nil
         let topics = [
             ShareRules.topic, ShareRules.stateTopic, ShareRules.topic, "__consumer_offsets",
         ]
@@ -82,7 +82,9 @@ package final class ShareSeed: NodesSeed {
         mover =
             seed % 3 == 0 && !isAlone && sabotage == .none
             ? FollowerMover(partitions: rules.partitions, in: scene, seed: random.next()) : nil
-        rounds = hasRounds ? JobRounds(in: scene, seed: random.next()) : nil
+        rounds =
+            hasRounds
+            ? JobRounds(topicSettings: rules.topicSettings, in: scene, seed: random.next()) : nil
         (self.scene, self.ledger, self.random) = (scene, ledger, random)
     }
 
@@ -116,10 +118,14 @@ package final class ShareSeed: NodesSeed {
         try begin()
         try suffer()
         try heal()
+        if scene.nodes.count > 1 { try operate() }
+        try finish()
         try audit()
         return BrokerSeed.Outcome(
-            of: scene, since: start, batches: ledger.histories.reduce(0) { $0 + $1.confirmedCount })
+            of: scene, since: start, batches: confirmedCount)
     }
+
+    private var confirmedCount: Int { ledger.histories.reduce(0) { $0 + $1.confirmedCount } }
 
     private var clients: [SideClient] {
         let optional: [SideClient?] = [churn, mover, rounds]
@@ -154,6 +160,28 @@ package final class ShareSeed: NodesSeed {
         try scene.heal(within: Self.healing)
         let before = producer.progress
         try scene.within(Self.healing, "records are produced") { producer.progress > before }
+    }
+
+    private func operate() throws(Violation) {
+        let rules = ledger.rules
+        switch random.below(3) {
+        case 0: try HandoverCheck(isFlushed: rules.isSynced, in: scene, seed: random.next()).run()
+        // The mover's partitions and the dead-letter topic may have fewer than three replicas.
+        case 1 where rules.isSynced && mover == nil && !rules.hasDeadLetters:
+            try scene.withoutOneAfterBlackout(seed: random.next(), within: Self.healing) {
+                () throws(Violation) in
+                // Responses from before the cut arrive meanwhile.
+                try scene.pass(milliseconds: 100)
+                let before = (producer.progress, confirmedCount)
+                try scene.within(Self.healing, "the group works with two nodes after a power cut") {
+                    producer.progress > before.0 && confirmedCount > before.1
+                }
+            }
+        default: break
+        }
+    }
+
+    private func finish() throws(Violation) {
         producer.finish()
         transactions?.finish()
         try scene.within(Self.healing, "the producers come to an end") {
@@ -218,9 +246,7 @@ package final class ShareSeed: NodesSeed {
         switch fault {
         case .kill: node.kill()
         case .stop: node.stop()
-        case .isolate where scene.nodes.count == 1:
-            node.losePower([.nothing, .random(seed: random.next())][random.below(2)])
-            forgetUnflushed()
+        case .isolate where scene.nodes.count == 1, .blackout: return blackOut()
         case .isolate: return scene.isolate(node, milliseconds: duration)
         case .pause: return node.pause(milliseconds: duration)
         case .disconnect: return scene.fabric.cutOne(notices: .both)
@@ -228,12 +254,12 @@ package final class ShareSeed: NodesSeed {
         startLater(node)
     }
 
-    private func forgetUnflushed() {
-        for history in ledger.histories {
-            let end = log(of: ShareRules.topic, history.partition)?.batches.last?.end
-            history.truncate(to: end ?? history.deletedBelow)
-        }
-        ledger.stored = ledger.histories.map { StoredShareState(of: $0) }
-        for reader in readers { reader.offsetsLost() }
+    private func blackOut() {
+        guard ledger.rules.isSynced || rounds == nil else { return }
+        scene.blackOut(seed: random.next())
+        for node in scene.nodes { startLater(node) }
+        if ledger.rules.isSynced { return }
+        ledger.noteLoss()
+        for reader in readers { reader.startOver() }
     }
 }

@@ -162,7 +162,7 @@ extension ShareSession {
                     + "count \(range.deliveryCount), from node \(node.id)")
             for offset in stride(from: range.firstOffset, through: range.lastOffset, by: 1) {
                 rest = rest.drop { $0.offset < offset }
-                // The log has no gaps, so a client would take a missing record for a compacted one.
+                // Nothing is compacted, and a client would have to acknowledge each offset of an empty batch.
                 guard let record = rest.popFirst(), record.offset == offset else {
                     scene.judge.accuse(
                         "\(history.name(offset)) is acquired twice or without its record")

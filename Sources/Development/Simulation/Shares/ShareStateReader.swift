@@ -10,15 +10,17 @@ final class ShareStateReader: SideClient, @unchecked Sendable {
     private let index: Int
     private let ledger: ShareLedger
     private var position: Int64 = 0
+    /// Counts how often it has started over.
+    private var era = 0
 
     init(partition index: Int, _ ledger: ShareLedger, in scene: ClusterScene, seed: UInt64) {
         (self.index, self.ledger) = (index, ledger)
         super.init("state-\(index)", pace: 100...400, in: scene, seed: seed)
     }
 
-    /// It may have read records that were not flushed.
-    override func offsetsLost() {
-        super.offsetsLost()
+    /// A power cut may have taken records that it has read.
+    func startOver() {
+        era += 1
         position = 0
     }
 
@@ -70,5 +72,7 @@ final class ShareStateReader: SideClient, @unchecked Sendable {
             default: scene.judge.accuse("\(name): offset \(record.offset) is not a state")
             }
         }
+        // The last batch may be empty.
+        position = max(position, StoredLog.Batch.all(in: bytes).last?.end ?? 0)
     }
 }

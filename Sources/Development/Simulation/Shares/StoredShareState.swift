@@ -7,6 +7,8 @@ internal import ApusWireProtocol
 /// - The start offset and the delivery counts never fall, and a finished record stays finished.
 /// - No offset is in two ranges of a snapshot.
 /// - A record is stored as accepted only if a member has accepted it.
+///
+/// A group that a power cut has taken may be created again, and then initializes the state again.
 struct StoredShareState {
     /// Where two of them meet, the greater one counts.
     struct Entry: Comparable {
@@ -28,11 +30,19 @@ struct StoredShareState {
     private(set) var starts: [(offset: Int64, at: MonotonicTime)] = []
     private(set) var accepted: Set<Int64> = []
 
+    /// A range with more offsets spans a gap of the log.
+    private static let widestRange: Int64 = 100_000
+
     init(of history: ShareHistory) { self.history = history }
 
     var start: Int64 { starts.last?.offset ?? -1 }
 
     mutating func replay(_ snapshot: ShareSnapshotValue) {
+        if snapshot.startOffset == -1, start >= 0,
+            history.judge.excuse(.lostShareState, if: history.mayHaveLost)
+        {
+            self = Self(of: history)
+        }
         move(to: snapshot.startOffset)
         var next: [Int64: Entry] = [:]
         for batch in snapshot.stateBatches {
@@ -58,8 +68,14 @@ struct StoredShareState {
         }
     }
 
-    private func offsets(_ first: Int64, _ last: Int64) -> StrideThrough<Int64> {
-        stride(from: max(first, start), through: last, by: 1)
+    /// Of a range that spans a gap, only those of which something is known.
+    private func offsets(_ first: Int64, _ last: Int64) -> [Int64] {
+        let first = max(first, start)
+        if last - first < Self.widestRange {
+            return Array(stride(from: first, through: last, by: 1))
+        }
+        return Set(entries.keys).union(history.records.keys).filter((first...last).contains)
+            .sorted()
     }
 
     private mutating func move(to offset: Int64) {

@@ -2,7 +2,7 @@ internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
 
-/// A consumer of the committed records of one partition, from offset 0 on.
+/// A consumer of the committed records of one partition, from offset 0 on. It never goes back.
 ///
 /// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
 final class CommittedReader: @unchecked Sendable {
@@ -41,6 +41,16 @@ final class CommittedReader: @unchecked Sendable {
     }
 
     func stop() { link.stop() }
+
+    /// Requires that it has read all of these that lie below its position.
+    func requireRecords(_ all: [TransactionLedger.Found]) {
+        let own = Set(records.map(\.mark))
+        guard let skipped = all.first(where: { $0.offset < next && !own.contains($0.mark) }) else {
+            return
+        }
+        judge.accuse(
+            "partition \(partition) offset \(skipped.offset): a reader has skipped \(skipped.mark)")
+    }
 
     private func fetch() {
         let request = CommittedRecords.request(topic.name, partition, from: next)

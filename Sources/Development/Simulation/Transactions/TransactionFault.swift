@@ -10,10 +10,15 @@ enum TransactionFault: PlannedFault {
     case isolate
     /// A connection ends.
     case disconnect
+    /// All machines go dark at once.
+    case blackout
+    /// A follower dies, and returns when its leader has died too. Only in runs that allow such elections.
+    case uncleanElection
 
     var usualWeight: Int {
         switch self {
-        case .replace: 4
+        case .replace, .uncleanElection: 4
+        case .blackout: 3
         case .kill, .pause, .disconnect: 2
         case .stop, .isolate: 1
         }

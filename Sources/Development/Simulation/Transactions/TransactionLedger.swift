@@ -1,6 +1,9 @@
 /// What clients wanted of their transactions, and were promised of them.
 ///
 /// Readers of committed records are compared with it while they read, the whole in the end (`audit`).
+///
+/// A loss (`noteLoss`) may take any part of the transactions that were begun before it. It excuses nothing else:
+/// no record is read that nobody asked to commit, and no offset is used twice.
 final class TransactionLedger {
     private enum Fate {
         /// Nobody has asked to commit it: none of its records may be read, ever.
@@ -13,6 +16,7 @@ final class TransactionLedger {
         var fate = Fate.open
         /// Its records, with their partitions.
         var records: [TransactionMark: Int] = [:]
+        var mayBeTorn = false
     }
     private struct Place: Hashable {
         let partition: Int
@@ -29,6 +33,7 @@ final class TransactionLedger {
     private var entries: [TransactionMark.Name: Entry] = [:]
     private var seen: [Place: TransactionMark] = [:]
     private(set) var committedCount = 0
+    private(set) var mayHaveLost = false
 
     init(judge: Judge) { self.judge = judge }
 
@@ -44,6 +49,17 @@ final class TransactionLedger {
     func committed(_ name: TransactionMark.Name) {
         entries[name]?.fate = .committed
         committedCount += 1
+    }
+
+    /// A power cut or an unclean election may have taken committed records.
+    func noteLoss() {
+        mayHaveLost = true
+        for name in Array(entries.keys) { entries[name]?.mayBeTorn = true }
+    }
+
+    /// Whether readers may have seen the record as committed before a loss took its marker.
+    func mayHaveLostCommit(of mark: TransactionMark) -> Bool {
+        entries[mark.transaction].map { $0.mayBeTorn && $0.fate != .open } ?? false
     }
 
     // MARK: What readers find
@@ -76,9 +92,10 @@ final class TransactionLedger {
         }
         for (name, entry) in entries.sorted(by: { $0.key < $1.key }) {
             let there = found[name] ?? [:]
-            if there == entry.records { continue }
+            if there == entry.records || there.isEmpty && entry.fate != .committed { continue }
+            if judge.excuse(.tornTransaction, if: entry.mayBeTorn) { continue }
             if there.isEmpty {
-                if case .committed = entry.fate { judge.accuse("transaction \(name) is lost") }
+                judge.accuse("transaction \(name) is lost")
             } else {
                 judge.accuse(
                     "transaction \(name) is there in part: \(there.count) of "
@@ -89,10 +106,19 @@ final class TransactionLedger {
 
     /// Whoever works off a partition has a result for each record before `offset`, and no other.
     func audit(_ partitions: [[Found]], workedOff source: Int, upTo offset: Int64) {
-        let expected = partitions[source].map(\.offset).filter { $0 < offset }
-        let results = partitions.joined().compactMap(\.mark.source)
+        var expected = partitions[source].map(\.offset).filter { $0 < offset }
+        var results = partitions.joined().compactMap(\.mark.source)
             .filter { $0.partition == source }.map(\.offset).sorted()
         if results == expected { return }
+        if judge.excuse(.lostResults, if: mayHaveLost) {
+            let later = partitions[source].filter {
+                entries[$0.mark.transaction]?.mayBeTorn == false
+            }
+            let offsets = Set(later.map(\.offset))
+            expected = expected.filter(offsets.contains)
+            results = results.filter(offsets.contains)
+            if results == expected { return }
+        }
         let (lost, more) = (Set(expected).subtracting(results), results.count - expected.count)
         judge.accuse(
             "partition \(source) is worked off up to \(offset): "

@@ -5,12 +5,12 @@ internal import ApusWireProtocol
 /// A run of a cluster of three nodes and of clients that write transactions, faults and all, from one
 /// number.
 ///
-/// Every fifth seed has one node instead, which loses power, too. Half of those acknowledge after a flush. The
-/// disks of the others keep everything, which the node cannot know.
+/// Every fifth seed has one node instead. The seed's number also chooses the `TransactionDurability`.
 ///
-/// Phases: as those of `ClusterSeed`. In the end every transaction that was acknowledged is there, whole and
+/// Phases: as those of `ClusterSeed`. In place of an incident, a cluster may change a leader by plan, or go on with
+/// two nodes after a power cut. In the end every transaction that was acknowledged is there, whole and
 /// once; others are there whole or not at all; whatever was worked off has exactly one result; and no
-/// transaction is open.
+/// transaction is open. `TransactionLedger` says what a loss of records excuses.
 package final class TransactionSeed: NodesSeed {
     let scene: ClusterScene
     private let topic: ReplicatedTopic
@@ -23,7 +23,7 @@ package final class TransactionSeed: NodesSeed {
     private var replaced: [TransactionWorker] = []
     let plan: FaultPlan<TransactionFault>
     var random: SeededRandom
-    private let flushes: Bool
+    private let durability: TransactionDurability
     /// nil unless threads are interleaved.
     private let churn: Churn?
     private(set) var isHealed = false
@@ -43,19 +43,19 @@ package final class TransactionSeed: NodesSeed {
     ) throws(Violation) {
         let isInterleaved = isInterleaved || sabotage.isRace
         var random = SeededRandom(seed: seed)
-        let session = [1000, 3000, 9000][random.below(3)]
         let isAlone = seed % 5 == 0 && sabotage == .none
-        flushes = isAlone && seed % 2 == 1
+        durability = TransactionDurability(seed: seed, isAlone: isAlone)
+        let session = [1000, 3000, 9000][random.below(durability.isUnclean ? 1 : 3)]
         scene = try ClusterScene(
             of: isAlone ? 1 : 3, seed: random.next(), streaming: StreamingMix(seed: seed),
             overrides: [
                 "broker.session.timeout.ms=\(session)",
                 "broker.heartbeat.interval.ms=\(session / 4)", "replica.lag.time.max.ms=5000",
-                "log.acknowledge.after.flush=\(flushes)",
                 "offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2",
                 "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000",
                 "transaction.partition.verification.enable=\(sabotage != .unverifiedTransactions)",
-            ], sabotage: sabotage, isInterleaved: isInterleaved, trace: trace)
+            ] + durability.brokerSettings, sabotage: sabotage, isInterleaved: isInterleaved,
+            trace: trace)
         let count = Self.sources + 1 + random.below(3)
         let topic = ReplicatedTopic("topic", partitions: count, judge: scene.judge)
         let ledger = TransactionLedger(judge: scene.judge)
@@ -92,6 +92,8 @@ package final class TransactionSeed: NodesSeed {
         try begin()
         try suffer()
         try heal()
+        if scene.nodes.count > 1 { try operate() }
+        try finish()
         try audit()
         return BrokerSeed.Outcome(
             of: scene, since: start, batches: ledger.committedCount)
@@ -111,10 +113,15 @@ package final class TransactionSeed: NodesSeed {
         for node in scene.nodes { node.start() }
         try scene.within(Self.healing, "the nodes start") { scene.nodes.allSatisfy(\.isUp) }
         let isMade = Flag()
-        scene.onLoop { [asker, replicas = scene.nodes.count] in
+        let request = CreateTopicsRequest(
+            topic.name, partitions: topic.histories.count,
+            replicas: durability.isUnclean ? 2 : scene.nodes.count,
+            configuration: durability.topicSettings)
+        scene.onLoop { [asker] in
             asker.start()
-            Self.makeTopic(by: asker, replicas: replicas, isMade)
+            Self.makeTopic(request, by: asker, isMade)
         }
+        if durability.isUnclean { ledger.noteLoss() }
         try scene.within(Self.healing, "the topic is made") { isMade.isSet }
         scene.pauses?.isGentle = false
         scene.onLoop { [workers, readers, churn] in
@@ -124,14 +131,13 @@ package final class TransactionSeed: NodesSeed {
         }
     }
 
-    private static func makeTopic(by asker: ClusterLink, replicas: Int, _ isMade: Flag) {
-        let request = CreateTopicsRequest(
-            asker.topic.name, partitions: asker.topic.histories.count, replicas: replicas,
-            configuration: [("min.insync.replicas", "2")])
+    private static func makeTopic(
+        _ request: CreateTopicsRequest, by asker: ClusterLink, _ isMade: Flag
+    ) {
         asker.askAnyone(request, version: 5) { result in
             let code = try? result.get().topics.first?.errorCode
             if code == 0 || code == ErrorCode.topicAlreadyExists.rawValue { return isMade.set() }
-            asker.later(100...100) { makeTopic(by: asker, replicas: replicas, isMade) }
+            asker.later(100...100) { makeTopic(request, by: asker, isMade) }
         }
     }
 
@@ -139,10 +145,38 @@ package final class TransactionSeed: NodesSeed {
         isHealed = true
         churn?.stop()
         try scene.heal(within: Self.healing)
+        if durability.isUnclean {
+            // Any fault may have led to such an election.
+            try scene.waitUntilInSync(within: Self.healing)
+            ledger.noteLoss()
+        }
+        try requireCommits("")
+    }
+
+    /// - Parameter circumstance: ends the sentence that reports a worker that is stuck.
+    private func requireCommits(_ circumstance: String) throws(Violation) {
         let before = workers.map(\.committedCount)
-        try scene.within(Self.healing, "every worker commits transactions") {
+        try scene.within(Self.healing, "every worker commits transactions\(circumstance)") {
             zip(workers, before).allSatisfy { $0.committedCount > $1 }
         }
+    }
+
+    private func operate() throws(Violation) {
+        switch random.below(3) {
+        case 0:
+            try HandoverCheck(isFlushed: durability.isSynced, in: scene, seed: random.next()).run()
+        case 1 where durability.isSynced:
+            try scene.withoutOneAfterBlackout(seed: random.next(), within: Self.healing) {
+                () throws(Violation) in
+                // Responses from before the cut arrive meanwhile.
+                try scene.pass(milliseconds: 100)
+                try requireCommits(" with two nodes after a power cut")
+            }
+        default: break
+        }
+    }
+
+    private func finish() throws(Violation) {
         for worker in replaced { worker.stop() }
         for worker in workers { worker.finish() }
         try scene.within(Self.healing, "every worker comes to an end") {
@@ -152,16 +186,20 @@ package final class TransactionSeed: NodesSeed {
 
     private func audit() throws(Violation) {
         // A leader that has not heard of its successor tells an earlier end.
-        try scene.eventually(within: Self.healing) {
-            let partitions = scene.nodes.image?.topic(named: topic.name)?.partitions ?? []
-            let isWhole = partitions.allSatisfy { $0.isr.count == scene.nodes.count }
-            return isWhole && scene.nodes.agree ? nil : "all replicas are in sync, and know it"
+        try scene.waitUntilInSync(within: Self.healing)
+        // The readers also have what was lost after they had read it.
+        let auditors = (ledger.mayHaveLost ? readers.indices : 0..<0).map {
+            CommittedReader(
+                "auditor", of: topic, partition: $0, ledger, in: scene, seed: random.next())
         }
-        for reader in readers { reader.lookForEnd() }
+        scene.onLoop { for auditor in auditors { auditor.start() } }
+        defer { for auditor in auditors { auditor.stop() } }
+        for reader in readers + auditors { reader.lookForEnd() }
         try scene.eventually(within: Self.healing) {
-            readers.first { !$0.isAtEnd }?.standing
+            (readers + auditors).first { !$0.isAtEnd }?.standing
         }
-        let records = readers.map(\.records)
+        for (reader, auditor) in zip(readers, auditors) { reader.requireRecords(auditor.records) }
+        let records = (ledger.mayHaveLost ? auditors : readers).map(\.records)
         ledger.audit(records)
         for worker in workers {
             guard let source = worker.role.source else { continue }
@@ -187,14 +225,34 @@ extension TransactionSeed {
             startLater(node)
         case .pause:
             node.pause(milliseconds: Int64(random.below([300, 3000, 15_000][random.below(3)])))
-        case .isolate where scene.nodes.count == 1:
-            node.losePower(
-                flushes ? [.nothing, .random(seed: random.next())][random.below(2)] : .everything)
-            startLater(node)
+        case .isolate where scene.nodes.count == 1, .blackout:
+            scene.blackOut(seed: random.next())
+            if !durability.isSynced { ledger.noteLoss() }
+            for node in scene.nodes { startLater(node) }
+        case .uncleanElection: if durability.isUnclean { electUncleanly(node) }
         case .isolate:
             scene.isolate(
                 node, milliseconds: Int64(random.below([300, 3000, 15_000][random.below(3)])))
         case .disconnect: scene.fabric.cutOne(notices: .both)
+        }
+    }
+
+    /// Kills a node, and starts it again as the leader of one of its partitions dies.
+    private func electUncleanly(_ node: SimulatedNode) {
+        node.kill()
+        later(Int64(1200 + random.below(1500))) { seed in
+            if seed.isHealed { return }
+            let partitions = seed.scene.nodes.image?.topicsByName.flatMap(\.partitions) ?? []
+            let shared = partitions.filter {
+                $0.replicas.count == 2 && $0.replicas.contains(BrokerID(Int32(node.id)))
+            }
+            let id = shared.randomElement(using: &seed.random)?.leader.rawValue
+            for leader in seed.scene.nodes where Int32(leader.id) == id {
+                leader.kill()
+                seed.later(2500) { $0.startLater(leader) }
+            }
+            node.start()
+            seed.startLater(node)
         }
     }
 

@@ -108,6 +108,10 @@ final class TransactionWorker: @unchecked Sendable {
         if code == 0 { return true }
         trace?(.debug, "\(name): \(what) ends with error \(code ?? -1)")
         switch code.flatMap({ ErrorCode(rawValue: $0) }) {
+        case .outOfOrderSequenceNumber where ledger.mayHaveLost,
+            .unknownProducerId where ledger.mayHaveLost:
+            scene.judge.excuse(.forgottenProducer)
+            fallthrough
         case .producerFenced, .invalidProducerEpoch, .invalidTxnState, .transactionAbortable,
             .invalidProducerIdMapping:
             // Somebody else has the id now, or the transaction took too long.

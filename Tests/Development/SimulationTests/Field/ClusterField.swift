@@ -43,9 +43,11 @@ final class ClusterField {
     deinit { for caller in callers { caller.stop() } }
 
     private func make(_ name: String, _ settings: [(String, String)]) throws {
+        let defaults = [("min.insync.replicas", "2")].filter { name, _ in
+            !settings.contains { $0.0 == name }
+        }
         var request = CreateTopicsRequest(
-            name, partitions: -1, replicas: -1,
-            configuration: [("min.insync.replicas", "2")] + settings)
+            name, partitions: -1, replicas: -1, configuration: defaults + settings)
         var assignment = CreateTopicsRequest.CreatableReplicaAssignment()
         assignment.brokerIds = replicas
         request.topics[0].assignments = [assignment]
@@ -127,9 +129,10 @@ final class ClusterField {
 
     /// A batch of records that say which they are.
     func records(
-        _ numbers: Range<Int32>, producer: RecordBatchBuilder.Producer = .none
+        _ numbers: Range<Int32>, producer: RecordBatchBuilder.Producer = .none,
+        isTransactional: Bool = false
     ) throws -> Bytes {
-        var builder = RecordBatchBuilder(producer: producer)
+        var builder = RecordBatchBuilder(producer: producer, isTransactional: isTransactional)
         for number in numbers {
             builder.append(
                 timestamp: scene.agenda.clock.wall(), key: nil,
@@ -199,16 +202,31 @@ final class ClusterField {
         return (.init(rawValue: data.errorCode), numbers)
     }
 
-    /// Waits until the leader gives exactly these records.
-    func requireRecords(_ numbers: Range<Int32>) throws {
+    /// Waits until the leader gives exactly these records from an offset on.
+    func requireRecords(
+        _ numbers: some Sequence<Int32>, from offset: Int64 = 0, isCommitted: Bool = false
+    ) throws {
         var found: [Int32] = []
         try until("the records are \(numbers), not \(found)") {
             let leader = try partition().leader.rawValue
-            guard leader >= 0, node(leader).isUp, let answer = try read(at: leader) else {
-                return false
-            }
-            found = answer.numbers
+            guard leader >= 0, node(leader).isUp else { return false }
+            found = try readAll(from: offset, at: leader, isCommitted: isCommitted)
             return found == Array(numbers)
         }
+    }
+
+    /// Fetches until a response brings nothing, and returns the numbers of the records.
+    private func readAll(from offset: Int64, at id: Int32, isCommitted: Bool) throws -> [Int32] {
+        var request = FetchRequest(Self.topicName, partitions: [0], from: offset)
+        request.isolationLevel = isCommitted ? 1 : 0
+        guard let data = try call(id, request, version: 12)?.partition,
+            case .bytes(let bytes)? = data.records
+        else { return [] }
+        let found = try CommittedRecords(data, from: offset)
+        guard found.next > offset else { return [] }
+        let shown = Set(found.offsets)
+        let numbers = try LoggedRecord.all(in: bytes).filter { shown.contains($0.offset) }
+            .map { RecordMark($0.value)?.number ?? -1 }
+        return try numbers + readAll(from: found.next, at: id, isCommitted: isCommitted)
     }
 }

@@ -285,14 +285,17 @@ struct RefillTests {
     func onlyDivergedFollower(count: Int) throws {
         let cluster = try WatchedCluster(.dedicated)
         let topic = try diverge(by: count, policy: "delete", in: cluster)
+        // The first segment also has the offsets that the unclean election has skipped.
+        let second = cluster.brokers[1].content.segments(in: WatchedTopic.directory)[1]
+        let kept = try #require(Int64(second.dropLast(".log".count).suffix(20)))
         for node in cluster.brokers[1...] { remove([0], on: node) }
         try waitFor("incomplete", in: cluster)
         try start([cluster.brokers[0], cluster.brokers[2]], of: cluster)
         try cluster.until { topic.partition?.isr.count == 3 ? nil : "not all are in sync" }
         for node in cluster.brokers {
-            try topic.requireRecords(on: node, from: 4)
+            try topic.requireRecords(on: node, from: kept)
             let data = try #require(try topic.fetch(from: 0, on: node))
-            #expect(try CommittedRecords(data, from: 0).offsets.filter { $0 < 4 } == [0])
+            #expect(try CommittedRecords(data, from: 0).offsets.filter { $0 < kept } == [0])
         }
     }
 }

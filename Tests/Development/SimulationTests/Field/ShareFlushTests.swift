@@ -5,7 +5,7 @@ import Testing
 
 @testable import ApusSimulation
 
-@Suite("A share group that reads records before they are on disk")
+@Suite("A share group that reads records which no producer waits for")
 struct ShareFlushTests {
     /// The case without the setting shows that nothing else flushes the record meanwhile.
     @Test(
@@ -21,7 +21,6 @@ struct ShareFlushTests {
         var fetch = ShareFetchRequest(opening: topic)
         _ = try script.call(fetch, version: 1, over: caller)
 
-        // With acks=0, the producer causes no flush.
         let now = script.scene.agenda.clock.wall()
         var produce = ProduceRequest(
             RecordBatchBuilder.batch([(nil, .empty)], at: now), to: RaceScript.topic)
@@ -30,7 +29,7 @@ struct ShareFlushTests {
         fetch.shareSessionEpoch = 1
         let fetched = try script.call(fetch, version: 1, over: caller).responses
         try #require(fetched.flatMap(\.partitions).flatMap(\.acquiredRecords).count == 1)
-        try #require(end(on: node.content.after(.nothing)) == 0, "the record is not on disk yet")
+        #expect(end(on: node.content.after(.nothing)) == (flushes ? 1 : 0))
 
         let acceptance = ShareAcknowledgeRequest(epoch: 2, accepting: 0, of: topic)
         let results = try script.call(acceptance, version: 1, over: caller).responses
