@@ -43,11 +43,8 @@ final class KeepAlive {
         guard let leader = quorum.activeController, leader.id != settings.replica.id,
             quorum.peers.isIdle(towards: leader)
         else { return }
-        let request = QuorumRequest.Fetch(
-            replica: settings.replica, epoch: .zero, offset: .zero, lastEpoch: .zero,
-            maxWaitMilliseconds: 0, highWatermark: nil)
         quorum.peers.send(
-            .fetch(request), to: .peer(leader), among: [],
+            .fetch(.probe(by: settings.replica)), to: .peer(leader), among: [],
             within: Self.timeoutsPerRequest * settings.requestTimeout
         ) { _ in }
     }

@@ -58,9 +58,9 @@ package enum MetadataLogError: Error, Sendable, CustomStringConvertible {
         case .compression(let error): "metadata log: \(error)"
         case .snapshotNeedsCodec(let error): "metadata snapshot \(error)"
         case .quorumState(let path, let reason):
-            "\(path) cannot be read (\(reason)), and this node's votes are in it: restore the file. With "
-                + "kraft.version 1 you can remove it, too: then the node starts without a vote, until "
-                + "'apus quorum remove' and 'apus quorum add' give it a new one"
+            "\(path) cannot be read (\(reason)), and this node's votes are in it: restore the file, "
+                + "or remove it. Then the node starts without a vote. In a static quorum it gets one by "
+                + "catching up, and otherwise from 'apus quorum remove' and 'apus quorum add'"
         case .epochsExhausted(let path):
             "\(path): no leader epoch is left after \(Int32.max)"
         case .changeTooLarge(let bytes):
@@ -342,7 +342,9 @@ extension MetadataLog {
         let reason: String
         do {
             guard try world.files.attributes(electionPath) != nil else {
-                if latest == nil || isOnlyVoter || !voters.contains(replica) { return nil }
+                // A static voter has no directory id to give up, so it catches up instead.
+                let hasSeat = voters.voter(for: replica).map { $0.directoryID != .zero } ?? false
+                if latest == nil || isOnlyVoter || !hasSeat { return nil }
                 throw MetadataLogError.quorumState(path: electionPath, reason: "it is missing")
             }
             let content = try world.files.readAll(electionPath, limit: Self.electionLimit)
@@ -409,6 +411,13 @@ extension MetadataLog {
     ) -> UUID128? {
         let replica = electionText(in: directory, files).flatMap { ElectionState.replica(in: $0) }
         return replica?.id == node ? replica?.directoryID : nil
+    }
+
+    /// What the election's file in a log directory says; nil if it is missing or damaged.
+    package static func election(
+        besideLogIn directory: String, _ files: any FileSystem
+    ) -> ElectionState? {
+        electionText(in: directory, files).flatMap { try? ElectionState(text: $0) }
     }
 
     private static func electionText(in directory: String, _ files: any FileSystem) -> String? {

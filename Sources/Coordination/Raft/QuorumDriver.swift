@@ -510,9 +510,14 @@ extension QuorumDriver {
         let list = named.map { voter in
             voter.endpoints.first.map { "\(voter.id)@\($0.host):\($0.port)" } ?? "\(voter.id)"
         }
+        let caveat =
+            machine.catchUp.stage == .needed
+            ? ". This node came back without its metadata, and does not count until it has caught up"
+            : ""
         log.world.log(
             .warn,
             "waiting for the metadata quorum: it has no leader, and \(voters.majority) of its "
-                + "\(voters.count) voters have to run; \(what) \(list.joined(separator: ", "))")
+                + "\(voters.count) voters have to run; \(what) \(list.joined(separator: ", "))"
+                + caveat)
     }
 }

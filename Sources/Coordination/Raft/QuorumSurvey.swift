@@ -12,6 +12,8 @@ package struct QuorumSurvey: Sendable {
     package let logEnd: Offset
     package let lastEpoch: LeaderEpoch
     package let voterCount: Int
+    /// See `QuorumMachine.awaitsVote`.
+    package let awaitsVote: Bool
     /// Only the leader knows.
     package let observerCount: Int?
     /// nil where there were none lately.
@@ -35,6 +37,7 @@ package struct QuorumSurvey: Sendable {
         highWatermark = machine.highWatermark ?? .none
         logEnd = machine.log.end
         lastEpoch = machine.log.lastEpoch
+        awaitsVote = machine.awaitsVote
         voterCount = machine.voters.count
         observerCount = isLeader ? machine.observers(at: now).count : nil
         elections = meter.elections.summary(at: now)

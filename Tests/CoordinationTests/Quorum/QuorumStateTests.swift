@@ -28,6 +28,15 @@ struct ElectionStateTests {
         #expect(try ElectionState(text: state.text) == state)
     }
 
+    @Test(
+        "says whether the voter has to catch up",
+        arguments: [.undecided, .waived, .needed] as [CatchUp.Stage])
+    func catchUp(stage: CatchUp.Stage) throws {
+        let state = ElectionState(epoch: LeaderEpoch(4), catchUp: stage)
+        #expect(try ElectionState(text: state.text) == state)
+        #expect(!ElectionState.canHold("catchUp"))
+    }
+
     @Test("is read from a node with kraft.version 0, too")
     func versionZero() throws {
         let text = """

@@ -8,6 +8,8 @@ struct ClusterTraces {
     enum Finding {
         /// The node belongs to a cluster, or did: it goes on, or cannot be started.
         case member
+        /// It was formatted, and has taken part in nothing since. It may have done so with an earlier disk.
+        case formatted
         /// It belongs to a cluster, and has its log without `quorum-state`: a voter has forgotten its votes.
         case voteless
         /// Nothing is there but ids, perhaps, and a founding that was cut short.
@@ -43,8 +45,13 @@ struct ClusterTraces {
         let isFormatted = try files.attributes("\(home)/bootstrap.checkpoint") != nil
         if !hasVotes, hasRecords || hasSnapshot {
             finding = .voteless
-        } else if hasRecords || hasVotes || hasSnapshot || isFormatted {
+        } else if hasRecords || hasSnapshot {
             finding = .member
+        } else if hasVotes {
+            let election = MetadataLog.election(besideLogIn: home, files)
+            finding = election?.epoch == .zero ? .formatted : .member
+        } else if isFormatted {
+            finding = .formatted
         } else if let clusterID {
             finding = names.contains(founding) ? .member : .forgotten(clusterID: clusterID)
         } else {

@@ -25,6 +25,8 @@ struct ClusterSearch {
 
     private var home: String { configuration.metadataLogDirectory }
     private var isController: Bool { configuration.roles.contains(.controller) }
+    /// Whether the quorum may be static, with other voters to catch up with.
+    private var hasNamedVoters: Bool { configuration.quorum.namedVoters.count > 1 }
 
     /// The id of the cluster that was found; nil where the directories say it, or say that something is
     /// missing. Blocks for as long as it takes.
@@ -37,10 +39,19 @@ struct ClusterSearch {
             directory.logs.contains { $0.topicPartition != MetadataLog.partition }
         }
         switch traces.finding {
-        case .member where !isController, .forgotten where !isController:
+        case .member where !isController, .formatted where !isController,
+            .forgotten where !isController:
             try replaceMissingCopy(directories)
             return nil
         case .member: return nil
+        case .formatted:
+            if hasPartitions, hasNamedVoters {
+                try requireCatchUp(.needed, directories)
+            } else if !hasPartitions, MetadataLog.election(besideLogIn: home, world.files) == nil {
+                // Kafka's format step leaves no `quorum-state`.
+                try requireCatchUp(.undecided, directories)
+            }
+            return nil
         case .voteless:
             try renounceVotes(directories)
             return nil
@@ -54,11 +65,15 @@ struct ClusterSearch {
             world.log(
                 .warn,
                 "\(home) has lost the metadata of cluster \(clusterID): this controller has no vote there "
-                    + "until it is added again")
+                    + "until it is added again, or in a static quorum until it has caught up")
             var meta = MetaProperties(
                 clusterID: clusterID, nodeID: configuration.nodeID,
                 directoryID: .random(world.random))
             try meta.write(to: home, world.files)
+            if hasPartitions, hasNamedVoters {
+                try requireCatchUp(.needed, directories)
+                return nil
+            }
             if hasPartitions {
                 try write(VoterSet([]), of: clusterID)
                 try makeLog(directories)
@@ -74,7 +89,7 @@ struct ClusterSearch {
                 try meta.write(to: directory, world.files)
             }
         }
-        return isController ? try foundOrJoin() : try askControllers()
+        return isController ? try foundOrJoin(directories) : try askControllers()
     }
 
     /// Gives the directory a new id if it is that of a voter among others, who could vote twice under the old
@@ -95,6 +110,21 @@ struct ClusterSearch {
                 + "\(meta.clusterID) until it is added again")
         meta.directoryID = .random(world.random)
         try meta.write(to: home, world.files)
+    }
+
+    /// Begins an empty metadata log whose votes count only as `CatchUp` allows.
+    private func requireCatchUp(_ stage: CatchUp.Stage, _ directories: [LogDirectory]) throws {
+        guard case .valid(let meta) = try MetaProperties.read(in: home, files: world.files),
+            // A log in another directory is refused later, and the error says where it is.
+            directories.allSatisfy({ $0.path == home || $0.log(MetadataLog.partition) == nil })
+        else { return }
+        let log = "\(home)/\(MetadataLog.partition)"
+        try world.files.createDirectoryDurably(log)
+        try MetadataLog.persist(
+            ElectionState(epoch: .zero, catchUp: stage),
+            of: QuorumReplica(id: meta.nodeID, directoryID: meta.directoryID),
+            clusterID: meta.clusterID, in: log, world.files)
+        try makeLog(directories)
     }
 
     /// Gives a broker that has lost its copy of the metadata log an empty one, to be fetched again.
@@ -140,7 +170,7 @@ struct ClusterSearch {
 // MARK: Controllers
 
 extension ClusterSearch {
-    private func foundOrJoin() throws -> String {
+    private func foundOrJoin(_ directories: [LogDirectory]) throws -> String {
         let founding = "\(home)/\(MetadataLog.partition)/\(SnapshotID.founding.fileName)"
         if try world.files.attributes(founding) != nil { try world.files.remove(founding) }
         var meta = MetaProperties(
@@ -165,6 +195,17 @@ extension ClusterSearch {
                 "this controller joins cluster \(clusterID), where it has no vote until it is added"
             )
             try write(VoterSet([]), of: clusterID)
+            return clusterID
+        case .catchUp(let clusterID):
+            try checkExpected(clusterID)
+            world.log(
+                .info,
+                "this controller joins cluster \(clusterID), where it has no vote until it has caught up"
+            )
+            // After a crash between these two, the next start finds the log lost, and starts over.
+            meta.clusterID = clusterID
+            try meta.write(to: home, world.files)
+            try requireCatchUp(.needed, directories)
             return clusterID
         case .giveUp(let reason): throw StartError.meta(reason)
         }

@@ -29,7 +29,8 @@ extension Storage {
                     "one metadata log \(name) is expected, and there are two, in \(path) and in"
                         + " \(holder.path): move the one away that this cluster does not use")
             }
-            try check(log, at: "\(path)/\(name)", isCopy: isCopy)
+            let catchesUp = MetadataLog.election(besideLogIn: path, world.files)?.catchUp == .needed
+            try check(log, at: "\(path)/\(name)", isCopy: isCopy || catchesUp)
             return chosen
         }
         if let holder {

@@ -10,8 +10,14 @@ package struct ElectionState: Sendable, Equatable {
     package var leader: BrokerID?
     /// For whom this node voted in the epoch.
     package var vote: QuorumReplica?
+    /// Not in Kafka, which ignores it. The file leaves out `done`.
+    package var catchUp: CatchUp.Stage
 
-    package init(epoch: LeaderEpoch, leader: BrokerID? = nil, vote: QuorumReplica? = nil) {
+    package init(
+        epoch: LeaderEpoch, leader: BrokerID? = nil, vote: QuorumReplica? = nil,
+        catchUp: CatchUp.Stage = .done
+    ) {
+        self.catchUp = catchUp
         self.epoch = epoch
         self.leader = leader
         self.vote = vote
@@ -30,10 +36,12 @@ package struct ElectionStateError: Error, Sendable, CustomStringConvertible {
 extension ElectionState {
     /// Kafka's JSON, version 1.
     package var text: String {
-        """
-        {"leaderId":\(leader ?? BrokerID.none),"leaderEpoch":\(epoch),"votedId":\(vote?.id ?? BrokerID.none),\
-        "votedDirectoryId":"\(vote?.directoryID ?? .zero)","data_version":1}
-        """
+        // It comes first, so that a file that is cut short cannot lose it and still be read.
+        let stage = catchUp == .done ? "" : #""catchUp":"\#(catchUp.rawValue)","#
+        return """
+            {\(stage)"leaderId":\(leader ?? BrokerID.none),"leaderEpoch":\(epoch),"votedId":\(vote?.id ?? BrokerID.none),\
+            "votedDirectoryId":"\(vote?.directoryID ?? .zero)","data_version":1}
+            """
     }
 
     /// Reads version 1, and version 0 as nodes with `kraft.version` 0 write it.
@@ -62,9 +70,13 @@ extension ElectionState {
             }
             directory = parsed
         }
+        let stage = (try? Self.value("catchUp", in: words)).map {
+            CatchUp.Stage(rawValue: String($0)) ?? .needed
+        }
         self.init(
             epoch: LeaderEpoch(epoch), leader: leader >= 0 ? BrokerID(leader) : nil,
-            vote: vote >= 0 ? QuorumReplica(id: BrokerID(vote), directoryID: directory) : nil)
+            vote: vote >= 0 ? QuorumReplica(id: BrokerID(vote), directoryID: directory) : nil,
+            catchUp: stage ?? .done)
     }
 
     /// The cluster's id, which versions up to 0 have, and Apus' own files; nil where there is none.
@@ -76,7 +88,7 @@ extension ElectionState {
 
     /// Whether a cluster's id can stand in the file without being misread. An id may be any text.
     package static func canHold(_ clusterID: String) -> Bool {
-        let names = words(of: initial.text) + ["clusterId", "replica"]
+        let names = words(of: initial.text) + ["clusterId", "replica", "catchUp"]
         return words(of: clusterID) == [clusterID[...]] && !names.contains(clusterID[...])
             && clusterID.utf8.allSatisfy { (0x21...0x7e).contains($0) && $0 != 0x5c }
     }

@@ -12,7 +12,7 @@ internal import ApusRecordFormat
 ///   moment at which all were empty. Then the one with the lowest id founds the cluster, and nobody else.
 /// - One belongs to a cluster that was founded with this very directory: that founding is this one's, too.
 /// - One belongs to a cluster that has a leader and does not know this directory: this controller follows
-///   it without a vote.
+///   it without a vote. In a static quorum it has one again when it has caught up.
 /// - Anything else: ask again.
 ///
 /// What keeps this safe, whoever crashes or loses a disk:
@@ -45,6 +45,8 @@ package struct FoundingMachine: Sendable {
         case found(clusterID: String, VoterSet)
         /// Write that this log knows no voters yet, then the cluster's id.
         case follow(clusterID: String)
+        /// The quorum is static. Write the cluster's id, then that this node has to catch up.
+        case catchUp(clusterID: String)
         /// The node cannot join by itself.
         case giveUp(String)
     }
@@ -243,13 +245,13 @@ extension FoundingMachine {
             problems[place] = "\(name(place)) has founded a cluster"
         } else if !cluster.hasLeader {
             problems[place] = "\(name(place)) belongs to cluster \(cluster.id), which has no leader"
+        } else if cluster.kraftVersion == 0, controllers.contains(where: { $0.id != nil }) {
+            decide(.catchUp(clusterID: cluster.id), into: &effects)
         } else if cluster.kraftVersion == 0 {
-            // There an id alone may vote, whatever it has forgotten.
             decide(
                 .giveUp(
-                    "\(name(place)) belongs to cluster \(cluster.id), whose voters are those of "
-                        + "controller.quorum.voters: start this node once with --format \(cluster.id)"
-                ),
+                    "\(name(place)) belongs to cluster \(cluster.id), which has a static quorum: set "
+                        + "controller.quorum.voters as on the other controllers"),
                 into: &effects)
         } else {
             decide(.follow(clusterID: cluster.id), into: &effects)

@@ -32,9 +32,11 @@ package struct PeerLinks: Sendable {
     /// The next time at which a peer is ready again or has not answered in time.
     package var deadline: MonotonicTime? { states.values.lazy.map(\.deadline).min() }
 
-    /// Whether any request waits for its answer.
+    /// Whether any request other than a probe waits for its answer.
     var isWaiting: Bool {
-        states.values.contains { if case .waiting = $0 { true } else { false } }
+        states.values.contains {
+            if case .waiting(let sent, _) = $0 { !sent.isProbe } else { false }
+        }
     }
 
     func isReady(_ peer: BrokerID) -> Bool { states[peer] == nil }

@@ -17,7 +17,7 @@ extension QuorumMachine {
             guard canStand, now >= current.deadline else { return false }
             stand(at: now)
         case .prospective(let current):
-            if current.ballot.isWon(in: voters) {
+            if current.ballot.isWon(in: voters), mayBecomeCandidate(current, at: now) {
                 becomeCandidate(after: current.ballot, at: now)
             } else if current.ballot.isLost(in: voters) || now >= current.deadline {
                 // The leader that seemed lost may be alive after all.
@@ -123,8 +123,9 @@ extension QuorumMachine {
     /// A voter that does not know pre-votes cannot be asked, so the election begins without.
     mutating func skipPreVote(of voter: BrokerID, at now: MonotonicTime) {
         guard case .prospective(let current) = role, canStand else { return }
-        if let searchStart, now < searchStart.adding(milliseconds: settings.electionTimeout) {
-            // Too early after the start: there may be a leader, whom an election would depose.
+        // Soon after the start there may be a leader, whom an election would depose.
+        let isEarly = searchStart.map { now < $0.adding(milliseconds: settings.electionTimeout) }
+        if isEarly == true || !mayVoteForItself {
             return countVote(of: voter, isGranted: false, isPreVote: true, at: now)
         }
         becomeCandidate(after: current.ballot, at: now)
@@ -143,15 +144,19 @@ extension QuorumMachine {
         let isVoter = voters.voter(for: request.candidate) != nil
         if !isReachable(request.epoch, by: isVoter) { return answer(ticket, .invalidVoterKey) }
         adopt(request.epoch, leader: nil, at: now)
+        noteCandidate(request)
         guard isAddressed(request.voter) else { return answer(ticket, .invalidVoterKey) }
 
+        let theirs = (request.lastEpoch, request.logEnd)
         let isUpToDate =
-            (request.lastEpoch, request.logEnd) >= (log.lastEpoch, log.end)
+            theirs >= (log.lastEpoch, log.end)
+            && catchUpAllowsVote(for: theirs, in: request.isPreVote ? nextEpoch : epoch)
         let isGranted =
             request.isPreVote
             ? isUpToDate && !hasLeader(at: now)
             : mayVote(for: request.candidate, isUpToDate: isUpToDate)
         if isGranted, !request.isPreVote {
+            waiveCatchUpIfUndecided()
             let next = QuorumRole.Unattached(
                 leader: knownLeader?.id, electionDeadline: drawElectionDeadline(at: now))
             become(.unattached(next), vote: request.candidate)

@@ -5,6 +5,9 @@ internal import ApusWireProtocol
 
 /// How a node that does not lead keeps its log like the leader's.
 extension QuorumMachine {
+    /// In milliseconds.
+    private static let catchUpMaxWait: Int32 = 20
+
     /// Asks the leader for what comes next, or anybody who leads. One request is in flight in all, unless
     /// the node `seeksSuccessor`.
     package mutating func fetch(at now: MonotonicTime) {
@@ -49,9 +52,14 @@ extension QuorumMachine {
     }
 
     private var nextFetch: QuorumRequest.Fetch {
-        QuorumRequest.Fetch(
-            replica: settings.replica, epoch: epoch, offset: log.end, lastEpoch: log.lastEpoch,
-            maxWaitMilliseconds: settings.fetchMaxWait, highWatermark: highWatermark ?? Offset.none)
+        // A voter that catches up needs the response even if there is no news.
+        let wait =
+            catchUp.isPending
+            ? min(settings.fetchMaxWait, Self.catchUpMaxWait) : settings.fetchMaxWait
+        return QuorumRequest.Fetch(
+            replica: mayAcknowledge ? settings.replica : nil, epoch: epoch, offset: log.end,
+            lastEpoch: log.lastEpoch, maxWaitMilliseconds: wait,
+            highWatermark: highWatermark ?? Offset.none)
     }
 
     /// Any controller names the leader, and the leader answers with records at once.
@@ -97,6 +105,11 @@ extension QuorumMachine {
         let isOld = answer.epoch < epoch || answer.error == .unknownLeaderEpoch
         if !isOld { adopt(answer.epoch, leader: answer.leader, at: now) }
         guard let sent else { return }
+        let showsEpoch = noteEpoch(in: answer, to: sent)
+        if sent.isProbe {
+            if !showsEpoch { rest(sent.peer, at: now) }
+            return
+        }
         guard !isOld, answer.error == .noError else {
             return refused(sent, answer.error, at: now)
         }
@@ -114,6 +127,7 @@ extension QuorumMachine {
                 request.offset == log.end, request.lastEpoch == log.lastEpoch, !isInstalling
             else { return }
             noteSuccess(at: now, download: nil)
+            noteTarget(in: result, of: request)
             apply(result, from: sent.peer, at: now)
         case (.fetchSnapshot(let request), .snapshot(let piece)):
             guard case .follower(let current) = role, request.epoch == epoch,
@@ -157,6 +171,7 @@ extension QuorumMachine {
         _ sent: PeerLinks.SentRequest, _ reason: QuorumEvent.NoAnswer, at now: MonotonicTime
     ) {
         links.noteSilence(of: sent.peer, restingFor: settings.retryBackoff, at: now)
+        if sent.isProbe { return }
         switch (sent.request, role) {
         case (.vote(let request), _) where request.epoch == epoch:
             if reason == .unsupported { skipPreVote(of: sent.peer, at: now) }

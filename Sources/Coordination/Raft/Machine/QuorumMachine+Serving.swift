@@ -145,6 +145,13 @@ extension QuorumMachine {
             var progress =
                 leader.replicas[key]
                 ?? .init(end: .none, lastFetch: now, toldHighWatermark: .none)
+            if voter != nil, request.offset < progress.end { progress.lastCaughtUp = nil }
+            // A static voter may have come back with another disk.
+            if leader.reported[replica.id]?.directoryID != replica.directoryID,
+                replica.directoryID != .zero
+            {
+                leader.reported[replica.id] = nil
+            }
             progress.end = request.offset
             progress.lastFetch = now
             if isCaughtUp { progress.lastCaughtUp = now }
@@ -209,6 +216,13 @@ extension QuorumMachine {
             return answer(ticket, .positionOutOfRange)
         }
         noteContact(request.replica, at: now)
+        if let voter = request.replica.flatMap({ voters.voter(for: $0) }) {
+            // Whatever it has acknowledged before, it needs a snapshot now.
+            updateLeader {
+                $0.replicas[voter.replica] = .init(
+                    end: .zero, lastFetch: now, toldHighWatermark: .none)
+            }
+        }
         let piece = SnapshotPiece(
             id: snapshot.id, size: snapshot.size, position: request.position,
             content: .stored(maxBytes: max(1, request.maxBytes)))

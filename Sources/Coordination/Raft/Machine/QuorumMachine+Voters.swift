@@ -185,6 +185,20 @@ extension QuorumMachine {
 // MARK: Joining
 
 extension QuorumMachine {
+    /// Whether this node is a controller that lacks a vote which it gets without an operator.
+    package var awaitsVote: Bool {
+        if catchUp.isPending { return true }
+        // A log that names no voters yet may not have come to `kraft.version` either.
+        guard settings.joinsByItself, settings.isController,
+            log.voters.kraftVersion >= 1 || voters.count == 0
+        else { return false }
+        guard isVoter else {
+            return voters[settings.replica.id] != nil || voters.count < settings.joinLimit
+        }
+        let committed = log.voters.state(below: highWatermark ?? log.committedFloor).voters
+        return !committed.contains(settings.replica)
+    }
+
     /// What a controller without a vote asks of the leader to get one: first that the entry goes which it
     /// had before its disk was replaced, then to be added.
     func requestForVote(

@@ -18,6 +18,7 @@ package import ApusWireProtocol
 /// - The high watermark never falls, and the log is never cut below it.
 /// - A leader commits what a majority of the voters has synced, once a record of its own epoch is
 ///   among it. A record of an older epoch could still be replaced, however many have it.
+/// - A voter that may have lost its disk does not decide against the others (`CatchUp`).
 package struct QuorumMachine: Sendable {
     package let settings: QuorumSettings
     private let random: any RandomSource
@@ -29,6 +30,8 @@ package struct QuorumMachine: Sendable {
     package internal(set) var log: QuorumLog
     /// Everything below is committed. Nil until this node hears of it after a start.
     package internal(set) var highWatermark: Offset?
+
+    package internal(set) var catchUp: CatchUp
 
     var links = PeerLinks()
     /// The newest sync of the log that is under way, and the log's end when it began.
@@ -63,6 +66,7 @@ package struct QuorumMachine: Sendable {
         self.settings = settings
         self.log = log
         self.random = random
+        catchUp = CatchUp(of: settings.replica, log: log, election: election)
         recordedElection = state
         epoch = state.epoch
         vote = state.vote
@@ -140,6 +144,7 @@ package struct QuorumMachine: Sendable {
     /// Does what the role asks for at this time.
     private mutating func pursue(at now: MonotonicTime) {
         for sent in links.expire(at: now) { giveUp(sent, .disconnected, at: now) }
+        finishCatchUpIfDue()
         while changeRoleIfDue(at: now) {}
         if mayStop(at: now) {
             isStopped = true
@@ -149,7 +154,9 @@ package struct QuorumMachine: Sendable {
         case .prospective, .candidate: askForVotes(at: now)
         case .leader: lead(at: now)
         case .resigned(let resigned): endEpoch(resigned, at: now)
-        case .unattached, .follower: fetch(at: now)
+        case .unattached, .follower:
+            probeVoters(at: now)
+            fetch(at: now)
         }
         flushLog()
     }
@@ -225,7 +232,8 @@ extension QuorumMachine {
 
     private mutating func recordElection() {
         let state = ElectionState(
-            epoch: epoch, leader: role.leader(self: settings.replica.id), vote: vote)
+            epoch: epoch, leader: role.leader(self: settings.replica.id), vote: vote,
+            catchUp: catchUp.stage)
         guard state != recordedElection else { return }
         recordedElection = state
         outbox.append(state)
@@ -251,6 +259,7 @@ extension QuorumMachine {
             }
         }
         role = next
+        adjustCatchUpToRole()
         links.abandonRequests()
         if case .leader(let leader) = previous { endLeadership(leader, of: previousEpoch) }
     }

@@ -19,6 +19,8 @@ package struct VoterHistory: Sendable {
 
     private let configured: VoterSet
     private var changes: [Change] = []
+    /// Each node's entry in the last set that named it, and that set's size. Snapshots do not trim this.
+    private var lastSeats: [BrokerID: (voter: QuorumVoter, voterCount: Int)] = [:]
 
     /// - Parameter configured: from `controller.quorum.voters`; empty where that is not set.
     package init(configured: VoterSet) { self.configured = configured }
@@ -44,6 +46,15 @@ package struct VoterHistory: Sendable {
         return (newest == nil ? [configured] + sets : sets).contains { $0.contains(replica) }
     }
 
+    /// The voter that the replica's node was with another disk, if that voter was removed and nobody has
+    /// taken its place.
+    package func vacatedSeat(of replica: QuorumReplica) -> QuorumVoter? {
+        guard current[replica.id] == nil, let seat = lastSeats[replica.id],
+            seat.voter.directoryID != replica.directoryID, current.count < seat.voterCount
+        else { return nil }
+        return seat.voter
+    }
+
     private static func voters(_ change: Change?, or configured: VoterSet) -> VoterSet {
         guard let change, change.kraftVersion >= 1 else { return configured }
         return change.voters
@@ -55,7 +66,9 @@ package struct VoterHistory: Sendable {
             offset: offset, kraftVersion: kraftVersion, voters: changes.last?.voters ?? configured)
         switch record {
         case .kraftVersion(let version): change.kraftVersion = version
-        case .voters(let voters): change.voters = VoterSet(voters)
+        case .voters(let voters):
+            change.voters = VoterSet(voters)
+            for voter in voters { lastSeats[voter.id] = (voter, voters.count) }
         default: return
         }
         changes.append(change)

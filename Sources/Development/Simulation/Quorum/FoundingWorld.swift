@@ -164,7 +164,8 @@ final class FoundingWorld: @unchecked Sendable {
             deliver(.answered(asked.2, .empty(candidate)), to: asked.from, life: asked.life)
         case .waiting: break
         case .decided(.found(let cluster, let founders)): write(founders, cluster, on: number)
-        case .decided(.follow(let cluster)): write(VoterSet([]), cluster, on: number)
+        case .decided(.follow(let cluster)), .decided(.catchUp(let cluster)):
+            write(VoterSet([]), cluster, on: number)
         case .decided(.giveUp(let reason)):
             refusals.append(reason)
             crash(number)

@@ -88,8 +88,12 @@ extension QuorumCluster {
     private func disks(of voters: VoterSet) -> [QuorumDisk] {
         voters.voters.compactMap { voter in
             let disk = nodes[voter.id]?.disk
-            let isThere = voter.directoryID == .zero || disk?.replica == voter.replica
-            return isThere ? disk : lostDisks[voter.replica]
+            guard voter.directoryID == .zero else {
+                return disk?.replica == voter.replica ? disk : lostDisks[voter.replica]
+            }
+            // What a static voter acknowledged with a lost disk counts until it fetches again.
+            let lost = lostDisks.values.filter { $0.replica.id == voter.id }
+            return (lost + [disk].compactMap(\.self)).max { $0.syncedEnd < $1.syncedEnd }
         }
     }
 

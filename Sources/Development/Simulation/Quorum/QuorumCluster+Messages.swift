@@ -39,7 +39,9 @@ extension QuorumCluster {
         if case .vote(let request) = asked.request, !request.isPreVote,
             case .vote(isGranted: true) = answer.result
         {
-            rules.note(vote: request.candidate, in: request.epoch, by: node.replica)
+            // A static voter is the same one with every disk.
+            rules.note(
+                vote: request.candidate, in: request.epoch, by: request.voter ?? node.replica)
             crashAtMilestone(node.id)
         }
         let content = read(answer, from: node.disk)
@@ -72,9 +74,14 @@ extension QuorumCluster {
         from: BrokerID, to: BrokerID, _ arrival: @escaping @Sendable (QuorumCluster) -> Void
     ) {
         if network.cuts.contains(.init(from: from, to: to)) || happens(network.lost) { return }
+        let replicas = (nodes[from]?.replica, nodes[to]?.replica)
         for _ in 0..<(happens(network.doubled) ? 2 : 1) {
             let delay = happens(network.late) ? random.below(700_000) : 100 + random.below(200)
-            after(microseconds: delay, arrival)
+            after(microseconds: delay) { cluster in
+                // No connection outlasts the replacement of a disk. Static voters depend on that.
+                let current = (cluster.nodes[from]?.replica, cluster.nodes[to]?.replica)
+                if cluster.configured.count == 0 || current == replicas { arrival(cluster) }
+            }
         }
     }
 }

@@ -177,6 +177,9 @@ extension QuorumCluster {
         }
         guard var node = nodes[id], node.machine == nil else { return }
         node.disk = tampering.disk(node.disk)
+        if lostDisks.keys.contains(where: { $0.id == id }) {
+            node.disk = tampering.replacedDisk(node.disk)
+        }
         node.disk.recover()
         var settings = QuorumSettings(
             replica: node.replica, endpoints: node.isController ? endpoints(of: id) : [],

@@ -19,6 +19,8 @@ package enum QuorumSabotage: String, CaseIterable, Sendable {
     case deepCut
     /// A disk is replaced, and goes on under the old directory id.
     case forgottenDisk
+    /// A static voter with a new disk votes before it has caught up.
+    case skippedCatchUp
     /// A node that does not lead any more answers as if it did.
     case staleLeader
     /// Snapshots do not say who votes.
@@ -37,7 +39,7 @@ package enum QuorumSabotage: String, CaseIterable, Sendable {
         case .countedCommit, .secondVote, .deepCut: "the committed offset"
         case .staleLeader: "two leaders"
         case .votelessSnapshot: "as voters at offset"
-        case .forgottenDisk, .changedRecord: "than was committed"
+        case .forgottenDisk, .skippedCatchUp, .changedRecord: "than was committed"
         case .hungElection: "no leader after all faults ended"
         }
     }
@@ -47,6 +49,12 @@ package enum QuorumSabotage: String, CaseIterable, Sendable {
         switch self {
         case .none: break
         case .forgottenVote, .forgottenDisk, .changedRecord: result.disk = changed
+        case .skippedCatchUp:
+            result.replacedDisk = { disk in
+                var disk = disk
+                if disk.election == nil { disk.election = .init(epoch: .zero, catchUp: .waived) }
+                return disk
+            }
         case .unsyncedCommit:
             result.effect = { effect, _ in
                 if case .flush(let id) = effect { return [.step(.flushed(id))] }

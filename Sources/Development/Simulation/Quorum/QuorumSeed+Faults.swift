@@ -39,6 +39,7 @@ extension QuorumSeed {
         case .resign: scene.step(id, .resignationAsked)
         default:
             // Where the configuration names the voters, it has their addresses, too.
+            if trouble == .newAddress, scene.configured.count > 0 { return }
             let isLasting = trouble == .emptyDisk || trouble == .newAddress
             if isLasting, !scene.canSpareDisk(of: id) { return }
             scene.crash(id, losingPower: trouble == .losePower || trouble == .emptyDisk)
@@ -46,6 +47,20 @@ extension QuorumSeed {
             if trouble == .newAddress { scene.ports[id, default: 9093] += 1 }
             // In the end all are started at once, but for one that is spared.
             later(outage) { if !$0.isHealed { $0.scene.start(id) } }
+        }
+    }
+
+    /// The worst moment for a static voter to lose its disk: a minority lags, and the leader goes too.
+    /// Single faults seldom meet like this.
+    func emptyDiskBesideLaggingVoters() {
+        guard let leader = scene.leader else { return }
+        let followers = scene.configured.voters.map(\.id).filter { $0 != leader }
+        guard let emptied = followers.first else { return }
+        for id in followers.suffix(followers.count / 2) { scene.pause(id, milliseconds: 300) }
+        later(299) { seed in
+            if seed.isHealed { return }
+            seed.take(emptied, .emptyDisk)
+            seed.take(leader, .kill)
         }
     }
 
@@ -129,8 +144,24 @@ extension QuorumSeed {
 extension QuorumCluster {
     /// Whether most of the voters keep their disks without this node's.
     func canSpareDisk(of id: BrokerID) -> Bool {
-        // Where ids alone vote, a lost disk is a broken promise.
-        configured.count == 0 && canSpareAfterRemovals(id)
+        // A sole static voter, or a majority with empty logs, begins a new cluster.
+        let areFilled = configured.voters.allSatisfy { voter in
+            guard let disk = nodes[voter.id]?.disk else { return false }
+            return voter.id == id
+                ? configured.count > 1 : disk.syncedEnd > .zero && !isCatchingUp(disk)
+        }
+        return areFilled && canSpareAfterRemovals(id)
+    }
+
+    /// Whether a process that starts on this disk has to catch up before it counts.
+    func isCatchingUp(_ disk: QuorumDisk) -> Bool {
+        CatchUp(of: disk.replica, log: disk.log(configured: configured), election: disk.election)
+            .isPending
+    }
+
+    /// The replicas of the other nodes, as far as their votes count.
+    private func voting(without id: BrokerID) -> Set<QuorumReplica> {
+        Set(nodes.values.filter { $0.id != id && !isCatchingUp($0.disk) }.map(\.replica))
     }
 
     /// As `canSpare`, now and after each pending removal, which a leader has accepted but which may be in no log yet.
@@ -138,8 +169,7 @@ extension QuorumCluster {
         guard canSpare(id) else { return false }
         return removals.allSatisfy { ticket, removed in
             outcomes[ticket] != nil
-                || hasMajority(
-                    of: Set(nodes.values.filter { $0.id != id }.map(\.replica)), without: removed)
+                || hasMajority(of: voting(without: id), without: removed)
         }
     }
 
@@ -147,7 +177,7 @@ extension QuorumCluster {
     func canSpare(_ id: BrokerID) -> Bool {
         let others = nodes.values.filter { $0.id != id }
         return others.allSatisfy { $0.disk.snapshots.last?.isDamaged != true && $0.disk.canStart }
-            && hasMajority(of: Set(others.map(\.replica))) && hasAddresses
+            && hasMajority(of: voting(without: id)) && hasAddresses
     }
 
     /// Whether every log has the present address of every voter. Without it some cannot ask others for votes.

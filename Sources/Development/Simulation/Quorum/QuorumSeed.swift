@@ -75,6 +75,11 @@ package final class QuorumSeed: TroubledSeed {
         let start = scene.now
         try FoundingWorld.run(seed: random.next())
         begin()
+        if character.isStatic, !character.isHunt {
+            later(Int64(random.below(Int(plan.duration)))) {
+                if !$0.isHealed { $0.emptyDiskBesideLaggingVoters() }
+            }
+        }
         if character.isHunt { hunt() } else { try suffer() }
         isHealed = true
         sparing()

@@ -13,6 +13,8 @@ struct QuorumTampering {
     var addition: (QuorumMachine) -> [QuorumEffect] = { _ in [] }
     /// Before a process starts.
     var disk: (QuorumDisk) -> QuorumDisk = { $0 }
+    /// As `disk`, for a node that has lost one.
+    var replacedDisk: (QuorumDisk) -> QuorumDisk = { $0 }
     /// Before it is written.
     var snapshot: (QuorumDisk.Snapshot) -> QuorumDisk.Snapshot = { $0 }
 }

@@ -102,7 +102,7 @@ struct FoundingTests {
     }
 
     @Test(
-        "follow a cluster that does not know them once it has a leader, unless ids alone vote there",
+        "follow a cluster that does not know them once it has a leader, and catch up if it is static",
         arguments: [(false, 1), (true, 1), (true, 0)] as [(Bool, Int16)])
     func strangers(hasLeader: Bool, kraftVersion: Int16) throws {
         var (machine, question) = second()
@@ -113,14 +113,27 @@ struct FoundingTests {
             step(&machine, .answered(try #require(question), .cluster(other))))
         switch (hasLeader, kraftVersion) {
         case (false, _): #expect(decision == nil)
-        case (true, 0):
-            guard case .giveUp(let reason) = decision else {
-                Issue.record("it should give up")
-                return
-            }
-            #expect(reason.contains("--format c"))
+        case (true, 0): #expect(decision == .catchUp(clusterID: "c"))
         default: #expect(decision == .follow(clusterID: "c"))
         }
+    }
+
+    @Test("do not join a static quorum without knowing its voters")
+    func unnamedVoters() throws {
+        var machine = FoundingMachine(
+            Self.candidate(2, directory: 2, process: 2),
+            among: [NamedController(address: "a", id: nil)], isNamed: true,
+            random: SeededRandomSource(seed: 1), at: MonotonicTime(nanoseconds: 0))
+        let question = try #require(questions(step(&machine, .timePassed)).first)
+        let other = FoundCluster(id: "c", founders: VoterSet([]), kraftVersion: 0, hasLeader: true)
+        guard
+            case .giveUp(let reason)? = decision(
+                step(&machine, .answered(question, .cluster(other))))
+        else {
+            Issue.record("it should give up")
+            return
+        }
+        #expect(reason.contains("set controller.quorum.voters") && !reason.contains("--format"))
     }
 
     @Test("do not found a cluster with one that has restarted between the two rounds")
