@@ -22,11 +22,17 @@ extension ClusterFacts {
             .lastFetchTimestamp
         func member(_ state: DescribeQuorumResponse.ReplicaState) -> QuorumMember {
             let last = state.lastFetchTimestamp
-            return QuorumMember(
+            let node = response.nodes.first { $0.nodeId == state.replicaId }
+            var member = QuorumMember(
                 BrokerID(state.replicaId), hasFetched: state.logEndOffset >= 0,
                 sinceFetch: now.flatMap { $0 < 0 || last < 0 ? nil : $0 - last },
-                unrecordedAddress: response.nodes.first { $0.nodeId == state.replicaId }?
-                    .unrecordedAddress)
+                unrecordedAddress: node?.unrecordedAddress)
+            member.isCatchingUp =
+                last >= 0 && state.lastCaughtUpTimestamp < 0
+                && state.logEndOffset < partition.highWatermark
+            member.hasVacatedSeat =
+                node != nil && !partition.currentVoters.contains { $0.replicaId == state.replicaId }
+            return member
         }
         voters = partition.currentVoters.map(member)
         observers = partition.observers.map(member)

@@ -9,6 +9,10 @@ package struct ClusterFacts: Sendable {
         let sinceFetch: Int64?
         let hasFetched: Bool
         let unrecordedAddress: String?
+        /// It lacks committed records, and has not had them all since the election or since it lost some.
+        var isCatchingUp = false
+        /// It is an observer that was a voter with another disk, and nobody has taken its place.
+        var hasVacatedSeat = false
 
         /// - Parameters:
         ///   - sinceFetch: in milliseconds; nil if it is not known.

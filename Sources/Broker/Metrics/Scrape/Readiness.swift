@@ -48,8 +48,11 @@ extension QuorumDriver {
     /// Calls `body` once, from any thread, with the reason why this node is not ready, or nil.
     func readinessObstacle(_ body: @escaping @Sendable (String?) -> Void) {
         survey { quorum in
-            let hasLeader = quorum.leader != .none && quorum.highWatermark != .none
-            body(hasLeader ? nil : "The metadata quorum has no leader that this node knows of.")
+            guard quorum.leader != .none, quorum.highWatermark != .none else {
+                return body("The metadata quorum has no leader that this node knows of.")
+            }
+            // Replacing the next voter before then would leave the quorum without a majority.
+            body(quorum.awaitsVote ? "The controller has no vote in the metadata quorum yet." : nil)
         }
     }
 }

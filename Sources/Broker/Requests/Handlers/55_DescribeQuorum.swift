@@ -8,6 +8,8 @@ package import ApusWireProtocol
 
 /// DescribeQuorum, versions 0 to 2 (KIP-836, KIP-853): who leads the metadata quorum, and how far each
 /// voter and observer is. Only the leader knows: a broker asks it, and another controller says who it is.
+///
+/// Unlike Kafka's, `nodes` also has the observers whose seats are vacant since they lost their disks.
 struct DescribeQuorumHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...2
 
@@ -77,7 +79,10 @@ extension QuorumDriver {
         var response = DescribeQuorumResponse()
         response.errorMessage = nil
         response.topics = [topic]
-        response.nodes = machine.voters.voters.messages { node, voter in
+        let seats = machine.observers(at: loop.now).compactMap(machine.log.voters.vacatedSeat)
+        // One node may observe with two disks in a row.
+        let vacated = Set(seats.map(\.id)).sorted().compactMap { id in seats.first { $0.id == id } }
+        response.nodes = (machine.voters.voters + vacated).messages { node, voter in
             node.nodeId = voter.id.rawValue
             node.listeners = voter.endpoints.messages { listener, endpoint in
                 (listener.name, listener.host, listener.port) =
