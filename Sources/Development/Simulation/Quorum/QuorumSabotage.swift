@@ -39,7 +39,8 @@ package enum QuorumSabotage: String, CaseIterable, Sendable {
         case .countedCommit, .secondVote, .deepCut: "the committed offset"
         case .staleLeader: "two leaders"
         case .votelessSnapshot: "as voters at offset"
-        case .forgottenDisk, .skippedCatchUp, .changedRecord: "than was committed"
+        case .forgottenDisk, .changedRecord: "than was committed"
+        case .skippedCatchUp: "wants this one to cut its log"
         case .hungElection: "no leader after all faults ended"
         }
     }

@@ -21,7 +21,7 @@ struct QuorumSeedTests {
     private static let seeds: [QuorumSabotage: UInt64] = [
         .forgottenVote: 62, .unsyncedCommit: 1, .countedCommit: 4, .secondVote: 1, .deepCut: 4,
         .forgottenDisk: 7, .staleLeader: 1, .votelessSnapshot: 7, .changedRecord: 3,
-        .hungElection: 1, .skippedCatchUp: 1,
+        .hungElection: 1, .skippedCatchUp: 65,
     ]
 
     /// The rules would be worth nothing if they never caught anybody. A seed may break another one first:
