@@ -89,7 +89,7 @@ struct ContainerStartTests {
             "KAFKA_CONTROLLER_QUORUM_VOTERS=1@127.0.0.1:1,2@127.0.0.1:2,3@127.0.0.1:3",
         ])
         let traces = try ClusterTraces(fixture.prepare(), files: PosixFileSystem())
-        if case .member = traces.finding { return }
+        if case .formatted = traces.finding { return }
         Issue.record("the directory is \(traces.finding)")
     }
 
