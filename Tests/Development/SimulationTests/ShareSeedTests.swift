@@ -20,7 +20,7 @@ struct ShareSeedTests {
         case .shortLocks: (["holds it", "that it holds"], 2)
         case .releaseAsAcceptance: (["nobody has accepted it", "is lost"], 1)
         case .droppedLetters: (["has no dead letter"], 3)
-        case .offsetsUsedAgain: (["has changed", "another value", "is lost", "the lag of"], 3)
+        case .offsetsUsedAgain: (["has changed", "another value", "is lost", "the lag of"], 15)
         default: (["falls from"], 1)
         }
     }
