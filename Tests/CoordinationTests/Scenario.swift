@@ -36,7 +36,7 @@ struct FewSettings: ConfigurationSchema {
             (.topic, Self.unclean), (.topic, "segment.bytes"), (.topic, "compression.type"):
             .single
         case (.broker, "log.cleaner.threads"), (.broker, "min.insync.replicas"),
-            (.topic, "min.insync.replicas"):
+            (.topic, "min.insync.replicas"), (.topic, "acknowledge.after.flush"):
             .single
         case (.broker, "listener.names"), (.broker, "cordoned.log.dirs"): .list
         case (.group, "consumer.session.timeout.ms"): .single
@@ -54,6 +54,7 @@ struct FewSettings: ConfigurationSchema {
             value.split(separator: ",").allSatisfy { $0 == "delete" || $0 == "compact" }
                 ? nil : "cleanup.policy must be delete, compact or both, not '\(value)'."
         case "secret", "listener.names", "cordoned.log.dirs", "compression.type", Self.unclean: nil
+        case "acknowledge.after.flush": nil
         default: Int64(value) == nil ? "\(name) must be a number, not '\(value)'." : nil
         }
     }
@@ -68,8 +69,8 @@ struct FewSettings: ConfigurationSchema {
         return segment > retention ? "segment.ms must not be above retention.ms." : nil
     }
 
-    func uncleanElections(in image: MetadataImage) -> (ResourceConfiguration) -> Bool {
-        { $0[Self.unclean] == "true" }
+    func isOn(_ name: String, in image: MetadataImage) -> (ResourceConfiguration) -> Bool {
+        { $0[name] == "true" }
     }
 
     func balanceSettings(in image: MetadataImage) -> BalanceSettings? {

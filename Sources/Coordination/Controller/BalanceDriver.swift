@@ -123,7 +123,7 @@ final class BalanceDriver {
             balancer = after
             report(round)
             controller?.submit(
-                { machine, _ in machine.start(round) },
+                isPlanned: true, { $0.start(round, mayHandOver: $1.mayHandOver) },
                 answer: leadership.callback { [self] result in
                     log((try? result.get()) ?? [])
                     done(round.isBusy)

@@ -28,6 +28,7 @@ package struct ControllerIntervals: Sendable {
 ///   (`unclean.leader.election.enable`). That waits for as long as a broker's session: one that is back by then saves them.
 /// - Partitions without an in-sync or eligible replica get the one with the best log (`ComparedElections`).
 /// - Internal topics get more replicas when there are more brokers.
+/// - Internal topics become as durable as the synced topics that depend on them.
 /// - Replicas move to even out the brokers, where the operator wants that (`BalanceDriver`).
 /// - Records without content are written, where the operator wants them (`metadata.max.idle.interval.ms`).
 /// - The metadata gets the `min.insync.replicas` that eligible leader replicas need.
@@ -59,8 +60,10 @@ final class ClusterUpkeep {
     }
 
     func start() {
-        submit(every: intervals.rebalance) { $0.electPreferredLeaders() }
-        submit(every: intervals.noOp) { _ in Decision((), records: [.noOp(NoOpRecord())]) }
+        submit(every: intervals.rebalance) {
+            $0.electPreferredLeaders(mayHandOver: $1.mayHandOver)
+        }
+        submit(every: intervals.noOp) { _, _ in Decision((), records: [.noOp(NoOpRecord())]) }
         scheduleCheck()
     }
 
@@ -71,6 +74,7 @@ final class ClusterUpkeep {
             isCheckScheduled = false
             controller?.submit({ machine, _ in machine.recordMinimumInSync() }, answer: { _ in })
             growInternalTopics()
+            controller?.syncInternalTopics()
             awaitUncleanElection()
             elections?.check()
             balancer?.wake()
@@ -80,11 +84,11 @@ final class ClusterUpkeep {
 
     private func submit<Response: Sendable>(
         every interval: Int64?,
-        _ decide: @escaping @Sendable (ControllerMachine) -> Decision<Response>
+        _ decide: @escaping @Sendable (ControllerMachine, DecisionContext) -> Decision<Response>
     ) {
         guard let interval else { return }
         leadership.schedule(after: interval) { [self] in
-            controller?.submit({ machine, _ in decide(machine) }, answer: { _ in })
+            controller?.submit(isPlanned: true, decide, answer: { _ in })
             submit(every: interval, decide)
         }
     }

@@ -155,6 +155,7 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
         _ answer: @escaping @Sendable (Result<Request.Response, Refusal>) -> Void
     ) {
         submit(
+            isPlanned: request.isPlanned,
             { [self] machine, context in
                 mutations.apply(
                     to: request.decide(machine, context, from: origin), on: request, from: origin,
@@ -167,6 +168,23 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
                     renewSession(of: broker)
                 }
             })
+    }
+
+    /// As `submit`. If `isPlanned`, leaders that the decision would replace hand over first (`PlannedDecision`).
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    func submit<Response: Sendable>(
+        isPlanned: Bool,
+        _ decide: @escaping @Sendable (ControllerMachine, DecisionContext) -> Decision<Response>,
+        answer: @escaping @Sendable (Result<Response, Refusal>) -> Void,
+        decided: @escaping @Sendable (Response) -> Void = { _ in }
+    ) {
+        guard isPlanned, !settings.isAlone else {
+            return submit(decide, answer: answer, decided: decided)
+        }
+        PlannedDecision(
+            controller: self, network: quorum.peers.network, log: world.log, decide: decide,
+            answer: answer, decided: decided
+        ).submit()
     }
 
     /// Decides, has the records committed and published, and then calls `answer`. From any thread.
@@ -260,7 +278,9 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
         if state.phase != .active(epoch) { return nil }
         #endif
         for case .partitionChange(let change) in decision.records
-        where change.leaderRecoveryState == LeaderRecoveryState.recovering.rawValue {
+        where change.leaderRecoveryState == LeaderRecoveryState.recovering.rawValue
+            && (change.leader >= 0 || change.replicas != nil)
+        {
             uncleanCount.add(1, ordering: .relaxed)
         }
         // Who acts on changes follows the committed records.
@@ -269,7 +289,16 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
         if records.contains(where: { state.machine?.callsForUpkeep($0) == true }) {
             state.upkeep?.scheduleCheck()
         }
-        return decision.response
+        guard records.contains(where: \.mayChangeSyncs) else { return decision.response }
+        syncInternalTopics()
+        return state.phase == .active(epoch) ? decision.response : nil
+    }
+
+    /// Follows a decision at once, so that its response waits for these records too. If the log refuses them, the next
+    /// upkeep tries again.
+    func syncInternalTopics() {
+        let lines = try? carryOut { machine, _ in machine.syncInternalTopics() }
+        for line in lines ?? [] { world.log(.info, line) }
     }
 
     /// Apart from `carryOut`, which changes the machine: with two owners of it, each replay would copy.

@@ -16,6 +16,8 @@ package protocol ControllerRequest: RequestMessage where Response: Sendable {
     func refused(_ refusal: Refusal) -> Response
     /// The broker that shows by this request, if it is answered so, that it lives.
     func livingBroker(_ response: Response) -> BrokerID?
+    /// Whether the leaders that it replaces work, and so can hand over (`PlannedDecision`).
+    var isPlanned: Bool { get }
     /// What a client's request would change in this metadata; see `Forwarding.targets`.
     func targets(in image: MetadataImage) -> [ExactString: UUID128]
     /// The request as a node with this metadata sends it. Called for each attempt.
@@ -32,6 +34,7 @@ extension ControllerRequest {
     package static var servedVersions: ClosedRange<Int16> { versions }
     package static var firstThrottledVersion: Int16? { nil }
     package func livingBroker(_: Response) -> BrokerID? { nil }
+    package var isPlanned: Bool { false }
     package func targets(in _: MetadataImage) -> [ExactString: UUID128] { [:] }
     package func sent(knowing _: MetadataImage) -> Self { self }
     package static func isOutdated(_: Response) -> Bool { false }

@@ -37,6 +37,7 @@ extension BrokerHeartbeatRequest: NodeControllerRequest {
         wantShutDown || wantFence && response.isFenced || response.errorCode != 0
             ? nil : BrokerID(brokerId)
     }
+    package var isPlanned: Bool { wantShutDown }
     // The next one says the same.
     package var limitMilliseconds: Int64 { 5000 }
 }
@@ -56,6 +57,10 @@ extension AssignReplicasToDirsRequest: NodeControllerRequest {
 extension AlterPartitionRequest: NodeControllerRequest {
     /// Earlier ones name topics, not their ids.
     package static var servedVersions: ClosedRange<Int16> { 2...versions.upperBound }
+    /// A replica that joins may end a reassignment. One that withdraws is in trouble, unless its broker stops.
+    package var isPlanned: Bool {
+        isStopping || !topics.contains { $0.partitions.contains(where: \.isWithdrawal) }
+    }
 
     package func decide(
         _ machine: ControllerMachine, _ context: DecisionContext, from _: RequestOrigin

@@ -40,6 +40,11 @@ struct ControlLoop: Sendable {
         }
     }
 
+    /// Queues a job that may take partitions' locks. Partitions may hold it too.
+    var soon: @Sendable (@escaping @Sendable () -> Void) -> Void {
+        { [proposalScope] job in proposalScope.execute(job) }
+    }
+
     /// Assigns the partitions to the fetchers of their leaders. Takes their locks, so not for the loop.
     func follow(_ partitions: [Partition], without removed: [TopicPartition] = []) {
         if partitions.isEmpty, removed.isEmpty { return }

@@ -65,6 +65,7 @@ final class InSyncProposals {
             partition.partitionIndex = entry.partition.id.partition.rawValue
             partition.leaderEpoch = entry.proposal.leaderEpoch.rawValue
             partition.partitionEpoch = entry.proposal.partitionEpoch.rawValue
+            partition.gapEnd = entry.proposal.gapEnd
             partition.newIsrWithEpochs = zip(entry.proposal.inSync, entry.proposal.brokerEpochs).map
             {
                 var member = AlterPartitionRequest.BrokerState()

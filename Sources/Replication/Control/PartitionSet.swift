@@ -5,6 +5,7 @@ internal import ApusNetworking
 package import ApusPrimitives
 package import ApusSettings
 internal import ApusWireProtocol
+internal import Synchronization
 
 /// Reconciles this broker's partitions with the metadata: makes logs, changes settings, removes logs.
 /// Works on what changed and on nothing else.
@@ -59,7 +60,8 @@ package final class PartitionSet: Sendable {
         }
         context = PartitionContext(
             node: node, clock: world.clock, maxLag: configuration.replicaLagMilliseconds,
-            life: { cluster.life(of: $0) }, propose: control.propose, liveness: view.liveness,
+            life: { cluster.life(of: $0) }, propose: control.propose, soon: control.soon,
+            liveness: view.liveness,
             alterPartition: { request, done in
                 var request = request
                 (request.brokerId, request.brokerEpoch) = (node.rawValue, epoch.rawValue)
@@ -97,6 +99,10 @@ package final class PartitionSet: Sendable {
             changes.hasBrokerSettings
             ? Array(image.topicsByName) : ids.compactMap { image.topic($0) }
         storage.withdrawUnsynced(topics, image, settings)
+        if let topic = topics.first(where: { $0.name == CoordinatorTopic.transactions }) {
+            let isSynced = configurations(of: topic, image, settings).topic.acknowledgesAfterFlush
+            context.syncsTransactions.store(isSynced, ordering: .relaxed)
+        }
         let moved = topics.flatMap { giveUp($0, after: before.image, from: &replicas) }
         let missing = topics.flatMap { update($0, image, settings, &replicas) }
         backlog.withLock { for name in missing { $0.open(name) } }
@@ -167,8 +173,14 @@ package final class PartitionSet: Sendable {
         archives?.use(damage)
     }
 
+    /// Calls `body`, on a loop, whenever a leader epoch starts in a log with open transactions.
+    package func whenTransactionsAreOpen(_ body: @escaping @Sendable (TopicPartition) -> Void) {
+        context.whenTransactionsAreOpen.withLock { $0 = body }
+    }
+
     /// Ends fetching, proposals, reports, moves and uploads. The network may be shut down after `done`.
     package func stop(_ done: @escaping @Sendable () -> Void = {}) {
+        whenTransactionsAreOpen { _ in }
         archives?.stop()
         control.stop(done)
     }

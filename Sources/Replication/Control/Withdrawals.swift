@@ -212,6 +212,7 @@ package final class Withdrawals {
     private func send(_ leaving: ArraySlice<(topic: TopicID, partition: PartitionImage)>) {
         var request = AlterPartitionRequest(withdrawingFrom: leaving)
         (request.brokerId, request.brokerEpoch) = (node.rawValue, epoch.rawValue)
+        request.isStopping = troubles.isStopping
         for (place, topic) in request.topics.enumerated() {
             guard let name = cluster.newestImage.topic(topic.topicId)?.name else { continue }
             for (number, asked) in topic.partitions.enumerated() {

@@ -9,10 +9,11 @@ package import ApusPrimitives
 ///
 /// Invariants:
 /// - The high watermark never goes back, and never passes the log end of a replica in sync.
+/// - It does not pass the `ReadLimit`, unless it began above it.
 /// - It stands still while fewer replicas are in sync than acks=all asks for.
 /// - The leader is always in its own in-sync set.
 /// - A replica joins only if it has all that this leader's predecessors committed: its log reaches the
-///   high watermark *and* the start of this leader epoch.
+///   high watermark *and* the start of this leader epoch. If the leader has had to recover, it has the gap too.
 package struct LeaderRole: Sendable {
     /// What the cluster's metadata says of the partition.
     package struct Assignment: Sendable, Equatable {
@@ -69,6 +70,8 @@ package struct LeaderRole: Sendable {
         /// one that has not said.
         package let brokerEpochs: [BrokerEpoch]
         package let partitionEpoch: PartitionEpoch
+        /// Where the gap ends that this leader has left.
+        package var gapEnd: Offset?
     }
 
     /// How commits stand, for the decision on a handover.
@@ -104,6 +107,10 @@ package struct LeaderRole: Sendable {
     private let started: MonotonicTime
     /// The log's end when the in-sync set became too small for acks=all.
     private var endAtMinimum: Offset
+    private var limit: ReadLimit
+    /// It may lack committed records, and has not left a gap yet. Nobody joins meanwhile.
+    package private(set) var mustRecover: Bool
+    private var gapEnd: Offset?
 
     /// - Parameters:
     ///   - logEnd: the leader's log end at the start of its leader epoch.
@@ -114,8 +121,11 @@ package struct LeaderRole: Sendable {
     package init(
         leader: BrokerID, epoch: LeaderEpoch, assignment: Assignment, logEnd: Offset,
         highWatermark: Offset, minimum: Int, maxLag: Int64 = 30_000, hasTakenOver: Bool = false,
-        at now: MonotonicTime
+        limit: ReadLimit = .unlimited, mustRecover: Bool = false, at now: MonotonicTime
     ) {
+        self.limit = limit
+        self.limit.advance(logEnd: logEnd)
+        self.mustRecover = mustRecover
         self.maxLag = maxLag
         self.leader = leader
         self.epoch = epoch
@@ -147,8 +157,16 @@ package struct LeaderRole: Sendable {
     /// Whether acks=all may be answered.
     package var hasMinimum: Bool { inSyncCount >= minimum }
 
-    /// Whether records wait for a follower.
+    /// Whether records wait for a follower, or for the disk.
     package var hasUncommitted: Bool { highWatermark < logEnd }
+
+    /// Whether the log is too far ahead of the disk.
+    package var needsSync: Bool { limit.needsSync(logEnd: logEnd) }
+
+    /// Whether the follower has said that it has everything below the offset.
+    package func isCopied(upTo end: Offset, by replica: BrokerID) -> Bool {
+        followers[replica].map { $0.progress.logEnd >= end } ?? false
+    }
 
     package var commits: Commits {
         Commits(
@@ -183,11 +201,12 @@ package struct LeaderRole: Sendable {
     package mutating func appended(
         upTo end: Offset, at now: @autoclosure () -> MonotonicTime, mayJoin: MayJoin
     ) -> Bool {
+        limit.advance(logEnd: end)
         if assignment.replicas.count == 1 {
             logEnd = end
             // Nobody else counts: most partitions of a single broker.
-            guard hasMinimum, end > highWatermark else { return false }
-            highWatermark = end
+            guard hasMinimum, limit.end > highWatermark else { return false }
+            highWatermark = limit.end
             return true
         }
         let now = now()
@@ -257,6 +276,20 @@ package struct LeaderRole: Sendable {
         return advance(at: now, mayJoin)
     }
 
+    /// More of the log is on disk, or the topic's settings have changed. `timePassed` moves the high watermark.
+    package mutating func use(_ later: ReadLimit) { limit.use(later, logEnd: logEnd) }
+
+    /// The log ends with the gap now. Returns the proposal that tells the controller.
+    package mutating func recovered() -> Proposal {
+        (mustRecover, gapEnd) = (false, logEnd)
+        return propose(assignment.inSync)
+    }
+
+    /// Another change of the partition has come first, and the controller still takes this leader for recovering.
+    package mutating func proposeRecoveredAgain() -> Proposal? {
+        gapEnd == nil || pending != nil ? nil : propose(assignment.inSync)
+    }
+
     /// The high watermark stops waiting for those of these followers that were only about to join.
     package mutating func stopAwaiting(_ silent: Set<BrokerID>) {
         for replica in assignment.replicas
@@ -291,7 +324,8 @@ package struct LeaderRole: Sendable {
             return nil
         }
         let progress = follower.progress
-        guard pending == nil, progress.logEnd >= highWatermark, progress.logEnd >= epochStart,
+        guard pending == nil, !mustRecover, progress.logEnd >= highWatermark,
+            progress.logEnd >= gapEnd ?? epochStart,
             mayJoin(replica, progress.brokerEpoch)
         else { return nil }
         return propose(assignment.inSync + [replica])
@@ -332,7 +366,7 @@ package struct LeaderRole: Sendable {
             leaderEpoch: epoch,
             inSync: inSync,
             brokerEpochs: inSync.map { followers[$0]?.progress.brokerEpoch ?? .none },
-            partitionEpoch: assignment.partitionEpoch)
+            partitionEpoch: assignment.partitionEpoch, gapEnd: gapEnd)
         pending = proposal
         return proposal
     }
@@ -360,7 +394,7 @@ package struct LeaderRole: Sendable {
 
     private mutating func advance(at now: MonotonicTime, _ mayJoin: MayJoin) -> Bool {
         guard hasMinimum else { return false }
-        var least = logEnd
+        var least = limit.end
         for replica in assignment.replicas
         where replica != leader && awaits(replica, at: now, mayJoin: mayJoin) {
             least = min(least, followers[replica]?.progress.logEnd ?? .none)

@@ -1,12 +1,14 @@
 package import ApusPrimitives
+package import ApusWireProtocol
 
 /// What the metadata says about a partition.
 package struct Leadership: Sendable {
     /// `BrokerID.none` while the partition has no leader.
     package let leader: BrokerID
     package let epoch: LeaderEpoch
-    /// The leader was out of sync when it was elected.
+    /// The leader may lack committed records.
     package var isUnclean = false
+    package var recovery = RecoveryDetails()
     package var assignment: LeaderRole.Assignment
     /// acks=all never needs more replicas in sync than this.
     package var inSyncLimit: Int

@@ -27,7 +27,11 @@ package struct ReplicaMachine: Sendable {
         /// `min.insync.replicas`
         case minimumChanged(Int)
         /// The leader epoch has been started in the log. Only while `mustStartEpoch`.
-        case epochStarted(logEnd: Offset, highWatermark: Offset)
+        case epochStarted(logEnd: Offset, highWatermark: Offset, limit: ReadLimit = .unlimited)
+        /// More of the leader's log is on disk, or `acknowledge.after.flush` has changed.
+        case limitChanged(ReadLimit)
+        /// The leader has left its gap. Only while its role `mustRecover`.
+        case recovered
         case lagCheckDue
         /// These brokers have sent no Fetch for some seconds.
         case followersSilent(Set<BrokerID>)
@@ -147,12 +151,17 @@ package struct ReplicaMachine: Sendable {
         case .minimumChanged(let minimum):
             minInSyncReplicas = minimum
             advanceHighWatermark(at: now, mayJoin)
-        case .epochStarted(let logEnd, let highWatermark):
+        case .epochStarted(let logEnd, let highWatermark, let limit):
             precondition(mustStartEpoch, "a leader epoch starts once, on its leader")
             role = LeaderRole(
                 leader: node, epoch: leadership.epoch, assignment: leadership.assignment,
                 logEnd: logEnd, highWatermark: highWatermark, minimum: requiredInSync,
-                maxLag: maxLag, hasTakenOver: hasFollowed, at: now)
+                maxLag: maxLag, hasTakenOver: hasFollowed, limit: limit,
+                mustRecover: leadership.isUnclean, at: now)
+        case .limitChanged(let limit):
+            role?.use(limit)
+            advanceHighWatermark(at: now, mayJoin)
+        case .recovered: if role?.recovered() != nil { effects.insert(.propose) }
         case .lagCheckDue:
             guard isLeading else { break }
             if role?.proposeLeaving(at: now) != nil { effects.insert(.propose) }
@@ -235,6 +244,7 @@ package struct ReplicaMachine: Sendable {
         (leadership.inSyncLimit, leadership.adding) = (new.inSyncLimit, new.adding)
         if new.assignment.partitionEpoch > old.assignment.partitionEpoch {
             apply(new.assignment, at: now, mayJoin, &effects)
+            if new.isUnclean, role?.proposeRecoveredAgain() != nil { effects.insert(.propose) }
         } else if new.inSyncLimit != old.inSyncLimit {
             // The AlterPartition response came first, and it does not say that a reassignment has ended.
             advanceHighWatermark(at: now, mayJoin)

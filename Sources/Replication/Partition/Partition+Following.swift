@@ -2,7 +2,7 @@ package import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusSettings
-package import ApusWireProtocol
+internal import ApusWireProtocol
 
 /// Whom a replica follows.
 struct FollowedLeader: Sendable, Equatable {
@@ -112,7 +112,7 @@ extension Partition {
     var mustFlushCopies: Bool { withState { $0.configuration.acknowledgesAfterFlush } }
 
     /// Calls `body` once, from any thread, when all that the log has now is on disk or never will be.
-    package func whenFlushed(_ body: @escaping @Sendable (Refusal?) -> Void) {
+    func whenFlushed(_ body: @escaping @Sendable (Refusal?) -> Void) {
         let log = currentLog
         do throws(LogError) {
             log.commit(upTo: try log.logEndOffset) { body($0.map { Refusal($0) }) }
@@ -122,7 +122,10 @@ extension Partition {
     }
 
     /// Blocks.
-    package func flush() throws(LogError) { try currentLog.flush() }
+    package func flush() throws(LogError) {
+        try currentLog.flush()
+        if isLeading { noteFlush() }
+    }
 
     /// Truncates the log to the offset that `target` returns. If that is below the high watermark, the tail is set
     /// aside first, and the log is left as it is if that fails. Blocks.

@@ -19,12 +19,12 @@ extension Partition {
         let committed = max(log.knownHighWatermark ?? .zero, try log.logStartOffset, archived)
         // Nobody needs waking: the election woke every waiter, and a waiter's read starts the epoch.
         var wakeups = Wakeups()
-        step(.epochStarted(logEnd: end, highWatermark: committed), &state, &wakeups)
-        if state.machine.leadership.isUnclean {
-            context.warn(
-                "\(id) is led by this broker, which was out of sync when it was elected: records from offset "
-                    + "\(end) on are lost, if there were any")
-        }
+        let limit = try readLimit(&state)
+        step(.epochStarted(logEnd: end, highWatermark: committed, limit: limit), &state, &wakeups)
+        state.hasFailedRecovery = false
+        try? recoverIfDue(&state)
+        if state.machine.role?.needsSync == true { context.soon { [self] in noteFlush() } }
+        if log.producerSummary?.silentSince != nil { context.checkTransactions(in: id) }
     }
 
     /// Records below it are committed. A follower's is the last one that its leader sent.
@@ -37,6 +37,12 @@ extension Partition {
     /// retention and compaction stop there. May open the log, so not for a loop.
     func advanceIdleHighWatermark() {
         guard isLeading else { return }
+        // A sync or a recovery may have failed for want of room.
+        let needsSync = withState { state in
+            try? recoverIfDue(&state)
+            return state.machine.role?.needsSync == true
+        }
+        if needsSync { noteFlush() }
         let log = currentLog
         guard let committed = log.highWatermark, committed != log.knownEndOffset else { return }
         // This opens the log without the partition's lock, which loops take. Housekeeping reports errors.
@@ -47,8 +53,20 @@ extension Partition {
     // MARK: Coordinators
 
     /// The log, if this broker leads in the generation. It is not truncated while the generation lasts.
+    ///
+    /// nil too while the leader cannot recover, if that writes batches which its coordinator has to replay.
     package func log(leadingIn generation: ReplicaGeneration) -> Log? {
-        withState { $0.machine.isLeading && $0.machine.generation == generation ? $0.log : nil }
+        withState { state in
+            guard state.machine.isLeading, state.machine.generation == generation else {
+                return nil
+            }
+            guard state.machine.leadership.isUnclean else { return state.log }
+            // The caller's read reports a log that cannot be opened.
+            try? startEpochIfDue(&state)
+            try? recoverIfDue(&state)
+            return state.machine.role?.mustRecover == true && mustReplayRecovery(&state)
+                ? nil : state.log
+        }
     }
 
     /// The high watermark, if this broker leads in the generation.
@@ -81,9 +99,11 @@ extension Partition {
     ) throws(Refusal) -> AppendResult {
         let result = try perform { (state, wakeups) throws(Refusal) in
             try check(terms, &state)
+            if state.hold != nil, acks != 0 { try requireNoHold(terms, &state) }
             let hasRefused = !state.refused.isEmpty
             if hasRefused { try requireOrder(of: batches, &state) }
-            let result = try append(batches, acks: acks, now: now, &state, &wakeups)
+            let result = try append(
+                batches, acks: acks, now: now, mustFlush: mustFlush(terms), &state, &wakeups)
             if hasRefused { noteAccepted(batches, &state) }
             // A repeated batch may belong to the previous transaction.
             if !result.duplicate { state.verifications.note(terms.transaction) }
@@ -97,10 +117,15 @@ extension Partition {
     }
 
     private func append(
-        _ batches: Bytes, acks: Int16, now: Timestamp, _ state: inout State,
+        _ batches: Bytes, acks: Int16, now: Timestamp, mustFlush: Bool, _ state: inout State,
         _ wakeups: inout Wakeups
     ) throws(Refusal) -> AppendResult {
-        do throws(LogError) { try startEpochIfDue(&state) } catch { throw Refusal(error) }
+        do throws(LogError) {
+            try startEpochIfDue(&state)
+            if state.machine.leadership.isUnclean { try recoverIfDue(&state) }
+        } catch {
+            throw Refusal(error)
+        }
         let required = state.machine.requiredInSync
         if acks == -1, let inSync = state.machine.role?.inSyncCount, inSync < required {
             throw Refusal(
@@ -115,20 +140,29 @@ extension Partition {
             throw Refusal(error)
         }
         state.lastAppend = now
-        if acks != 0, state.configuration.acknowledgesAfterFlush { result.isFlushDue = true }
+        if acks != 0, mustFlush || state.configuration.acknowledgesAfterFlush {
+            result.isFlushDue = true
+        }
         let end = result.lastOffset.advanced(by: 1)
         if !result.duplicate {
             let hasMoved = state.machine.appended(
                 upTo: end, at: context.clock.monotonic(), mayJoin: { context.mayJoin($0, $1) })
             if hasMoved { storeHighWatermark(&state, &wakeups) }
             wakeups.add(state.followers)
-            if state.machine.role?.hasUncommitted == true {
+            // Otherwise the caller starts the sync.
+            if !result.isFlushDue { startSyncIfDue(&state, &wakeups) }
+            if state.machine.role?.hasUncommitted == true,
+                state.machine.leadership.assignment.replicas.count > 1
+            {
                 state.uncommitted = UncommittedBatches(
                     batches, result, in: state.machine.generation)
             }
         }
         result.leaderEpoch = epoch
-        result.awaitsReplicas = acks == -1 && end > state.machine.role?.highWatermark ?? .zero
+        // A sole replica's high watermark follows its flush.
+        result.awaitsReplicas =
+            acks == -1 && end > state.machine.role?.highWatermark ?? .zero
+            && !(result.isFlushDue && state.machine.leadership.assignment.replicas.count == 1)
         return result
     }
 
@@ -146,8 +180,6 @@ extension Partition {
             whenOnDiskAsLeader(result, body)
         }
         let end = result.lastOffset.advanced(by: 1)
-        // The leader syncs while its followers do. `whenOnDiskAsLeader` learns the result.
-        if result.isFlushDue { currentLog.commit(upTo: end) { _ in } }
         let (isDecided, refusal) = withState { state -> (Bool, Refusal?) in
             // In a later epoch, other records may have the same offsets.
             guard state.machine.isLeading, let role = state.machine.role,
@@ -159,6 +191,8 @@ extension Partition {
             state.commits.append(wait, until: end)
             return (false, nil)
         }
+        // The leader syncs while its followers do.
+        if result.isFlushDue { sync(currentLog, upTo: end) { _ in } }
         if isDecided { wait.complete(refusal) }
     }
 
@@ -178,9 +212,12 @@ extension Partition {
                 isLeader ? nil : notLeading(state.machine.phase)
             )
         }
-        if let refusal { return body(refusal) }
-        log.commit(upTo: end) { [self] error in
-            let refusal = error.map(Self.refusal(ofFlush:))
+        if let refusal {
+            // A leader whose epoch has only been renewed still has the records.
+            noteFlush()
+            return body(refusal)
+        }
+        sync(log, upTo: end) { [self] refusal in
             // In a later generation, other records may have the same offsets.
             while let wait = withState({
                 $0.machine.generation == generation ? $0.flushes.popFirst(upTo: end) : nil
@@ -199,14 +236,7 @@ extension Partition {
     /// any thread, maybe this one. Syncs are shared with other partitions of the directory.
     package func whenOnDisk(_ result: AppendResult, _ body: @escaping @Sendable (Refusal?) -> Void)
     {
-        currentLog.commit(upTo: result.lastOffset.advanced(by: 1)) {
-            body($0.map(Self.refusal(ofFlush:)))
-        }
-    }
-
-    private static func refusal(ofFlush error: LogError) -> Refusal {
-        guard case .offsetOutOfRange = error else { return Refusal(error) }
-        return Refusal(.notLeaderOrFollower, "the records were truncated before they were flushed")
+        sync(currentLog, upTo: result.lastOffset.advanced(by: 1), body)
     }
 
     // MARK: DeleteRecords
@@ -268,6 +298,7 @@ extension Partition {
     /// Returns whether there is a new proposal.
     func checkLag() -> Bool {
         perform { state, wakeups in
+            try? recoverIfDue(&state)
             step(.lagCheckDue, &state, &wakeups)
             return wakeups.hasProposal
         }

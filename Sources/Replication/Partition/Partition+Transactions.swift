@@ -32,11 +32,13 @@ package struct AppendedMarker: Sendable {
     /// The next transaction has the marker's epoch (KIP-890); else that of the last one.
     let raisesEpoch: Bool
     package let coordinatorEpoch: Int32
-    /// If a power cut takes it, the next start ends the transaction (`TransactionRecovery`).
+    /// It need not be synced in a partition without other replicas.
     package var mayBeLost = false
+    /// For a transaction that hangs: the marker is refused if the producer has written since it was like this.
+    package var expected: ProducerDescription?
 
     /// Whether it counts as soon as it is appended. Without another replica it is synced unless it may be
-    /// lost: else a power cut could leave its transaction open for ever.
+    /// lost, so that a power cut of one broker does not undo a commit in part.
     package func isSettled(by result: AppendResult) -> Bool {
         mayBeLost && !result.isFlushDue && !result.awaitsReplicas
     }
@@ -179,6 +181,16 @@ extension Partition {
         }
     }
 
+    /// Those of a leader that has started its epoch. It opens no log.
+    package var openTransactions: [ProducerDescription] {
+        withState { state in
+            guard state.machine.isLeading, state.machine.role != nil,
+                state.log.producerSummary?.silentSince != nil
+            else { return [] }
+            return (try? state.log.openTransactions) ?? []
+        }
+    }
+
     private func knownProducer(_ id: ProducerID, in log: Log) throws(Refusal) -> KnownProducer? {
         do throws(LogError) { return try log.producer(id) } catch { throw Refusal(error) }
     }
@@ -194,6 +206,11 @@ extension Partition {
         switch terms.transaction {
         case .plain: break
         case .within(let write): try check(write, &state)
+        case .marker(let marker) where marker.expected != nil:
+            if (try? state.log.openTransactions)?.contains(where: { $0 == marker.expected }) != true
+            {
+                throw Refusal(.invalidTxnState, "the transaction has changed in \(id)")
+            }
         // The last epoch cannot be raised (KAFKA-20090).
         case .marker(let marker) where marker.raisesEpoch && marker.writer.epoch.rawValue < .max:
             let known = try knownProducer(marker.writer.id, in: state.log)
@@ -226,6 +243,15 @@ extension Partition {
             throw Refusal(
                 .outOfOrderSequenceNumber,
                 "a transaction in \(id) begins with sequence number \(write.firstSequence), not 0")
+        }
+    }
+}
+
+extension Log {
+    /// The producers whose transactions a coordinator should end.
+    var openTransactions: [ProducerDescription] {
+        get throws(LogError) {
+            try producerStates.filter { $0.transactionStart != .none && $0.id != .embeddedStore }
         }
     }
 }

@@ -31,6 +31,12 @@ package final class Partition: Sendable {
         var awaitsRefill = false
         /// nil unless the topic is tiered.
         var tier: Tier?
+        /// nil unless this leader is about to be replaced by plan.
+        var hold: WriteHold?
+        /// A sync is under way that no producer waits for.
+        var isSyncing = false
+        /// The operator has been told that this leader cannot leave its gap.
+        var hasFailedRecovery = false
     }
 
     /// A producer that waits until its records are committed.
@@ -45,6 +51,7 @@ package final class Partition: Sendable {
         var parked: [Waiters.Parked] = []
         var commits: [(wait: CommitWait, refusal: Refusal?)] = []
         var hasProposal = false
+        var startsSync = false
 
         /// Allocates nothing for the first set of waiters.
         @inline(__always) mutating func add(_ waiters: Waiters) {
@@ -97,6 +104,7 @@ package final class Partition: Sendable {
             for waiter in wakeups.parked { waiter.wake() }
             for (wait, refusal) in wakeups.commits { wait.complete(refusal) }
             if wakeups.hasProposal { context.propose(self) }
+            if wakeups.startsSync { syncForReaders() }
         }
         return try state.withLock { (state) throws(Failure) in try operation(&state, &wakeups) }
     }
@@ -130,6 +138,7 @@ package final class Partition: Sendable {
             let waits =
                 state.commits.popAll() + state.flushes.popAll() + state.confirmations.removeAll()
             wakeups.commits += waits.map { ($0, notLeading(state.machine.phase)) }
+            if state.hold != nil { endHoldIfOver(&state, &wakeups) }
         }
         if effects.contains(.wakeFollowers) { wakeups.add(state.followers) }
         if effects.contains(.propose) { wakeups.hasProposal = true }
@@ -201,6 +210,7 @@ package final class Partition: Sendable {
             state.log.configuration = logConfiguration
             state.configuration = configuration
             step(.minimumChanged(configuration.minInSyncReplicas), &state, &wakeups)
+            updateReadLimit(&state, &wakeups)
         }
     }
 
@@ -234,6 +244,7 @@ package final class Partition: Sendable {
             new.noteArchive(state.tier?.id, head: state.tier?.head)
             if new !== old { state.awaitsRefill = false }
             step(.moveEnded, &state, &wakeups)
+            updateReadLimit(&state, &wakeups)
             #if APUS_SABOTAGE
             if isSabotaged("verificationLostInMove") { state.verifications = Verifications() }
             #endif
@@ -273,7 +284,7 @@ extension Leadership {
             image.eligibleLeaderReplicas.isEmpty ? image.originalReplicaCount : image.replicas.count
         self.init(
             leader: image.leader, epoch: image.leaderEpoch,
-            isUnclean: image.leaderRecoveryState == .recovering,
+            isUnclean: image.leaderRecoveryState == .recovering, recovery: image.recoveryDetails,
             assignment: LeaderRole.Assignment(
                 replicas: image.replicas, inSync: image.isr, partitionEpoch: image.partitionEpoch),
             inSyncLimit: limit, adding: image.addingReplicas)

@@ -1,6 +1,7 @@
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusWireProtocol
+internal import Synchronization
 
 /// What the partitions of a broker share.
 final class PartitionContext: Sendable {
@@ -16,6 +17,12 @@ final class PartitionContext: Sendable {
     let life: @Sendable (BrokerID) -> BrokerIncarnation?
     /// Has the partition's `openProposal` sent to the controller.
     let propose: @Sendable (Partition) -> Void
+    /// Queues a job for a loop, unless the broker stops. It may be called under a partition's lock.
+    let soon: @Sendable (@escaping @Sendable () -> Void) -> Void
+    /// Whether `__transaction_state` has `acknowledge.after.flush`.
+    let syncsTransactions = Atomic(false)
+    /// Has the coordinators asked about the open transactions of a new leader. It takes no partition's lock.
+    let whenTransactionsAreOpen = Guarded<@Sendable (TopicPartition) -> Void>({ _ in })
     let liveness: Liveness
     /// Sends a request to the controller on behalf of this broker. The completion gets nil if
     /// there is no response.
@@ -42,7 +49,9 @@ final class PartitionContext: Sendable {
     init(
         node: BrokerID, clock: any Clock, maxLag: Int64,
         life: @escaping @Sendable (BrokerID) -> BrokerIncarnation?,
-        propose: @escaping @Sendable (Partition) -> Void, liveness: Liveness = Liveness(),
+        propose: @escaping @Sendable (Partition) -> Void,
+        soon: @escaping @Sendable (@escaping @Sendable () -> Void) -> Void = { _ in },
+        liveness: Liveness = Liveness(),
         alterPartition: @escaping AlterPartition = { $1(nil) },
         warn: @escaping @Sendable (String) -> Void = { _ in }, bucket: Bucket? = nil
     ) {
@@ -51,6 +60,7 @@ final class PartitionContext: Sendable {
         self.maxLag = maxLag
         self.life = life
         self.propose = propose
+        self.soon = soon
         self.liveness = liveness
         self.alterPartition = alterPartition
         self.warn = warn
@@ -58,6 +68,10 @@ final class PartitionContext: Sendable {
     }
 
     func fillGaps(of ids: Set<TopicPartition>) { whenGapsAreFound.withLock { $0 }(ids) }
+
+    func checkTransactions(in id: TopicPartition) {
+        soon { [self] in whenTransactionsAreOpen.withLock { $0 }(id) }
+    }
 
     /// Whether a broker may join the in-sync set with this broker epoch.
     func mayJoin(_ id: BrokerID, _ epoch: BrokerEpoch) -> Bool {

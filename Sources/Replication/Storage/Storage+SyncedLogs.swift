@@ -1,10 +1,11 @@
 internal import ApusLogEngine
-internal import ApusMetadata
+package import ApusMetadata
 package import ApusPrimitives
 internal import ApusSettings
+package import ApusWireProtocol
 
 /// Keeps each directory's `SyncedLogs` true. They let a replica be elected after a power cut while another one
-/// is still down (`LogComparison`).
+/// is still down (`LogComparison`), and a sole replica go on without a gap.
 ///
 /// Only this broker's own `acknowledge.after.flush` counts, as its partitions apply it. `withdrawUnsynced` and
 /// `addSynced` are called on the publication lane, before and after the partitions get their settings.
@@ -12,6 +13,33 @@ extension Storage {
     /// - Parameter predecessor: the incarnation that this one's registration has ended.
     package func inheritSyncedLogs(from predecessor: UUID128?) {
         for logs in syncedLogs { logs.inherit(from: predecessor) }
+    }
+
+    /// The replicas that may have lost records which they had confirmed, of those that can lead without a comparison of logs.
+    /// A process that was killed in the middle of a write has lost none. Call it before the registration.
+    package func replicasWithLoss(of node: BrokerID, in image: MetadataImage) -> Set<
+        TopicIDPartition
+    > {
+        guard let life = image.broker(node) else { return [] }
+        let intact = directories.map {
+            $0.likelyIntactIncarnations.contains(life.epoch, life.incarnationID)
+        }
+        if !intact.contains(false) { return [] }
+        let synced = syncedLogs.map { $0.logs(listedBy: life.incarnationID) }
+        var lossy: Set<TopicIDPartition> = []
+        for topic in image.topics.values {
+            for partition in topic.partitions
+            where partition.replicas.contains(node)
+                && (partition.replicas.count == 1 || !image.hasEligibleLeaders)
+            {
+                let id = TopicPartition(topic: topic.name, partition: partition.index)
+                let isWhole = directories.indices.contains {
+                    directories[$0].log(id) != nil && (intact[$0] || synced[$0].contains(id))
+                }
+                if !isWhole { lossy.insert(TopicIDPartition(topic.id, partition.index)) }
+            }
+        }
+        return lossy
     }
 
     /// The replica's high watermark, if its log has on disk every record that it ever confirmed.
@@ -45,9 +73,7 @@ extension Storage {
         // Until the registration, the in-sync sets are those of the previous incarnation.
         guard image.broker(node)?.incarnationID == incarnation else { return }
         for partition in partitions where partition.mustFlushCopies {
-            guard let known = image.partition(partition.id), known.replicas.count > 1,
-                known.isr.contains(node)
-            else { continue }
+            guard image.partition(partition.id)?.isr.contains(node) == true else { continue }
             for logs in syncedLogs { logs.add(partition.currentLog) }
         }
         // If the lane is full, housekeeping stores them.

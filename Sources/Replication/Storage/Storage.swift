@@ -84,11 +84,11 @@ package final class Storage: Sendable {
     /// Whether the broker still has all that it had written when that life of it ended.
     ///
     /// - Parameter lives: what a log directory says of that.
-    package func hasAll(
-        of life: BrokerImage, by lives: (LogDirectory) -> IntactIncarnations = \.intactIncarnations
-    ) -> Bool {
+    package func hasAll(of life: BrokerImage) -> Bool {
         unusableDirectories.isEmpty
-            && directories.allSatisfy { lives($0).contains(life.epoch, life.incarnationID) }
+            && directories.allSatisfy {
+                $0.intactIncarnations.contains(life.epoch, life.incarnationID)
+            }
     }
 
     /// How many of `log.dirs` are out of use.

@@ -153,7 +153,13 @@ struct CopyCommand: ClusterCommand {
         let starts = try await RecordPlace.query(.earliest).offsets(
             of: existing.partitionIDs, admin)
         let ends = try await RecordPlace.query(.latest).offsets(of: existing.partitionIDs, admin)
-        guard appends || starts == ends else {
+        // The gap that follows a power cut has offsets, but no records.
+        let firsts =
+            appends || starts == ends
+            ? ends
+            : try await RecordPlace.query(.time(Timestamp(0))).offsets(
+                of: existing.partitionIDs, admin)
+        guard firsts == ends else {
             throw ClientError.invalid(
                 "topic \"\(target)\" already has records; add --append to copy after them")
         }

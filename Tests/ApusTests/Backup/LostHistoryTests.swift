@@ -18,12 +18,16 @@ internal import Testing
     /// Runs `before` and `after` on a cluster and backs it up. Then gives `check` the same cluster as
     /// it was between the two.
     private func rollBack(
-        before: [String], after: [String], check: (Desk) async throws -> Void
+        before: [String], after: [String], isPowerCut: Bool = false,
+        check: (Desk) async throws -> Void
     ) async throws {
         for line in before { await source(line, input: "k:1\n") }
         source.broker.stop()
         let snapshot = try Place(copying: data.path)
         defer { withExtendedLifetime(snapshot) {} }
+        for name in isPowerCut ? [".kafka_cleanshutdown", "apus-lives"] : [] {
+            try PosixFileSystem().remove("\(snapshot.path)/\(name)")
+        }
         let later = try Desk.forBackups(["log.dirs=\(data.path)"])
         for line in after { await later(line, input: "k:2\n") }
         await later("backup \(path)")
@@ -106,6 +110,16 @@ internal import Testing
         await cluster("config set --topic a cleanup.policy=\(laterPolicy)")
         await cluster("backup \(path)")
         #expect(try await listed(path) == ["a"])
+    }
+
+    @Test("the gap after a power cut does not pass for compaction, or for records")
+    func powerCut() async throws {
+        let before = ["produce a", "topic create unused"]
+        try await rollBack(before: before, after: ["produce a"], isPowerCut: true) {
+            try await expectRefusal(by: $0)
+            await $0("copy a unused")
+            #expect(await $0("consume unused") == ["k:1"])
+        }
     }
 
     @Test("a topic that has lost partitions is noticed")

@@ -44,6 +44,14 @@ final class TransactionScenario {
             cluster: clusterTime(Timestamp(1_700_000_000_000 + time)))
     }
 
+    /// From now on the log says which clients have KIP-890.
+    func raiseTransactionVersion() throws {
+        var feature = FeatureLevelRecord()
+        (feature.name, feature.featureLevel) = ("transaction.version", 2)
+        shard.cluster = try shard.cluster.applying(
+            [.featureLevel(feature)], at: .zero, epoch: .zero)
+    }
+
     private func carryOut(_ effects: [TransactionEffect]) {
         for effect in effects {
             switch effect {
@@ -87,7 +95,8 @@ final class TransactionScenario {
         try load(log)
     }
 
-    func load(_ records: [EncodedRecord]) throws {
+    /// - Parameter endsWithGap: records may have been lost after these.
+    func load(_ records: [EncodedRecord], endsWithGap: Bool = false) throws {
         log = records
         (orders, timers) = ([], [:])
         shard = TransactionShard(settings: settings, cluster: MetadataImage(clusterID: ""))
@@ -95,6 +104,7 @@ final class TransactionScenario {
             let record = try #require(try TransactionRecord(key: entry.key, value: entry.value))
             shard.replay(record, at: Offset(Int64(index)), producer: nil)
         }
+        if endsWithGap { shard.replayLoss() }
         carryOut(shard.activate(at: now))
     }
 
@@ -202,6 +212,12 @@ extension TransactionScenario {
             $0.verifyPartitions(asked, of: "t", by: producer, $1)
         }
         return try #require(answer.content as? [ErrorCode])
+    }
+
+    /// Whether a marker is going to end the producer's open transaction in the partition.
+    func confirms(_ producer: TransactionalWriter, in partition: Int32) throws -> Bool {
+        let answer = try ask(version: 0) { $0.confirm([(producer, Self.partition(partition))], $1) }
+        return answer.content as? [ErrorCode] == [.noError]
     }
 
     func end(

@@ -17,9 +17,6 @@ struct ClusterTimeTests {
         }
     }
 
-    @Test("a broker has one set of readings, apart from a single node's recovery of transactions")
-    func readings() {
-        #expect(
-            files(with: "KnownClocks()") == ["ClusterView.swift", "Storage+Transactions.swift"])
-    }
+    @Test("a broker has one set of readings")
+    func readings() { #expect(files(with: "KnownClocks()") == ["ClusterView.swift"]) }
 }

@@ -69,7 +69,14 @@ class BackwardCursor {
       from = larger(this.partition.start, to - this.span);
     const open = (this.window ??= { next: from, matches: [], bytes: 0 });
     const found = await scan(this.partition, { from: open.next, to, search });
+    const isFirst = open.next === from;
     open.next = BigInt(found.next);
+    // Empty offsets, as after a power cut, have let the window grow far into the records before them.
+    if (isFirst && open.next > from && to - open.next > 100n * (open.next - from)) {
+      this.span = (to - from) / 2n;
+      this.window = null;
+      return found;
+    }
     open.matches = [...open.matches, ...found.messages].slice(-pageLength);
     open.bytes += Number(found.bytes);
     if (found.firstTime) open.time ??= BigInt(found.firstTime);

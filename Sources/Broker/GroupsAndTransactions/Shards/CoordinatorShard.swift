@@ -42,6 +42,8 @@ package protocol CoordinatorShard: ~Copyable, Sendable {
     mutating func replayUnknown(key: Bytes, isTombstone: Bool)
     /// Takes in the marker that ends a producer's transaction.
     mutating func replayEnd(of producer: ProducerID, isCommit: Bool)
+    /// Notes that records may have been lost after those that were replayed so far, while loading.
+    mutating func replayLoss()
     /// Everything of the log has been replayed: steps may come.
     mutating func activate(at now: ShardTime) -> [Effect]
     /// Takes a step in place.
@@ -58,6 +60,7 @@ package protocol CoordinatorShard: ~Copyable, Sendable {
 
 extension CoordinatorShard where Self: ~Copyable {
     package mutating func replayUnknown(key: Bytes, isTombstone: Bool) {}
+    package mutating func replayLoss() {}
 }
 
 /// What the driver of a shard does for it, in order.

@@ -12,6 +12,8 @@ package enum TransactionTimer: Hashable, Sendable {
     case timeouts
     /// Ids that nobody has used for long are forgotten.
     case expiry
+    /// The fences that follow from a loss of records are written.
+    case fences
     /// The log did not take the record that ends the id's transaction: once more.
     case completion(ExactString)
     /// Requests for the id's next transaction have waited long enough.
@@ -46,6 +48,8 @@ package struct TransactionAppend: ShardAppend {
         case answer(ShardTicket, TransactionResult)
         /// The end of a transaction whose markers are written.
         case completion
+        /// A fence after a loss of records. It is tried again if the log refuses it.
+        case fence
         /// Nobody waits for it.
         case upkeep
     }

@@ -17,6 +17,7 @@ package import ApusWireProtocol
 /// | EndTxn | the transaction is decided, and `MarkerOrder` goes out |
 /// | `markersWritten` for the last partition | the transaction has ended |
 /// | AddPartitionsToTxn, AddOffsetsToTxn while the last transaction is `ending` | may wait a moment for that (`Waiting`) |
+/// | a gap in the log, while loading | every producer is fenced (`TransactionShard+Loss.swift`) |
 /// | time | transactions that take too long are aborted; ids that nobody uses are forgotten |
 ///
 /// Not durable, and gone when the shard is: which markers are written already (all are written
@@ -57,6 +58,10 @@ package struct TransactionShard: CoordinatorShard, ~Copyable {
     var expiryPosition: ExactString?
     /// What a round of time-outs has yet to abort; empty between rounds.
     var lateIDs: ArraySlice<String> = []
+    /// Ids that a loss of records has fenced, and that have no record since.
+    var unwrittenFences: Set<ExactString> = []
+    /// What a round of fences has yet to write; empty between rounds.
+    var dueFences: ArraySlice<String> = []
     /// While loading: the last id that had each producer id, for ids that are not ASCII.
     private var spellings: [ProducerID: ExactString] = [:]
     private var lastOrder: UInt64 = 0
@@ -136,9 +141,10 @@ extension TransactionShard {
     /// Nobody writes to this log within a transaction.
     package mutating func replayEnd(of _: ProducerID, isCommit _: Bool) {}
 
-    private mutating func replay(
+    mutating func replay(
         _ producer: TransactionalProducer?, of id: String, lastEpoch: ProducerEpoch
     ) {
+        if !unwrittenFences.isEmpty { unwrittenFences.remove(id.exact) }
         if producer?.isOngoing != true { deadlines[id.exact] = nil }
         func size(partitions: Int?) -> Int { partitions.map { id.utf8.count + 384 + 64 * $0 } ?? 0 }
         let before = entries.update(id) { entry in
@@ -166,6 +172,13 @@ extension TransactionShard {
             guard let producer = entries[id]?.producer, producer.isOngoing else { continue }
             deadlines[id.exact] = now.monotonic.adding(
                 milliseconds: producer.timeLeft(at: now.cluster))
+        }
+        if let first = unwrittenFences.sortedTexts.first {
+            let others = unwrittenFences.count > 1 ? " and \(unwrittenFences.count - 1) others" : ""
+            let text =
+                "the transaction log may have lost records: the producers of '\(first)'\(others) "
+                + "are fenced, and must be started again"
+            effects += [.note(.warn, text), .setTimer(.fences, at: now.monotonic)]
         }
         scheduleTimeouts(now, &effects)
         scheduleExpiry(now, &effects)
@@ -199,6 +212,7 @@ extension TransactionShard {
         case .completion:
             let time = now.monotonic.adding(milliseconds: Self.completionPause)
             return [.setTimer(.completion(append.id.exact), at: time)]
+        case .fence: return []
         case .upkeep: return [.note(.warn, "cannot append to the transaction log: \(code)")]
         }
     }
@@ -210,6 +224,7 @@ extension TransactionShard {
         switch timer {
         case .timeouts: abortLateTransactions(now, &effects)
         case .expiry: expireIDs(now, &effects)
+        case .fences: writeFences(now, &effects)
         case .completion(let id): completeIfMarked(id.text, now, &effects)
         case .patience(let id): refuseWaiting(of: id.text, &effects)
         }
@@ -261,9 +276,8 @@ extension TransactionShard {
         guard let entry = entries[id], entry.markers?.open.all.isEmpty == true,
             case .ending(let outcome, _) = entry.producer.phase
         else { return }
-        effects.append(
-            append(
-                entry.producer.ended(outcome, at: now.stamp), of: id, lastEpoch: entry.lastEpoch,
-                .completion))
+        var ended = entry.producer.ended(outcome, at: now.stamp)
+        if !unwrittenFences.isEmpty, unwrittenFences.contains(id.exact) { ended = ended.fenced }
+        effects.append(append(ended, of: id, lastEpoch: entry.lastEpoch, .completion))
     }
 }

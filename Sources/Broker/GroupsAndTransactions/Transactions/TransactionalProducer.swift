@@ -70,7 +70,7 @@ package struct TransactionalProducer: Equatable, Sendable {
 
     package var partitionCount: Int { partitions.count }
 
-    private var partitionSet: TransactionPartitions {
+    var partitionSet: TransactionPartitions {
         switch phase {
         case .ongoing(let partitions), .ending(_, let partitions): partitions
         case .empty, .ended: TransactionPartitions()

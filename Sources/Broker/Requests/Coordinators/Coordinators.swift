@@ -19,6 +19,7 @@ package struct Coordinators: LeadershipObserver {
     let markerWriter: MarkerWriter
     let verifier: TransactionVerifier
     package let markers: MarkerDelivery
+    package let hangingTransactions: HangingTransactions
     private let peers: (markers: PeerDirectory, verifier: PeerDirectory)
     let deadLetterPeers: PeerDirectory
 
@@ -75,6 +76,9 @@ package struct Coordinators: LeadershipObserver {
         verifier = TransactionVerifier(
             own: configuration.nodeID, view: view, transactions: transactions,
             peers: peers.verifier, memory: memory?.unverified ?? .max)
+        hangingTransactions = HangingTransactions(
+            view: view, transactions: transactions, writer: markerWriter,
+            peers: directory("hanging-transactions"), log: world.log)
     }
 
     /// It shares the connections of `latestOffsets`, whose requests do not wait either.
@@ -96,6 +100,7 @@ package struct Coordinators: LeadershipObserver {
         groups.apply()
         transactions.apply()
         verifier.replicasChanged()
+        hangingTransactions.replicasChanged()
         peers.markers.giveUpFenced()
         peers.verifier.giveUpFenced()
         latestOffsets.peers.giveUpFenced()
@@ -108,6 +113,7 @@ package struct Coordinators: LeadershipObserver {
         transactions.stop()
         markers.stop()
         verifier.stop()
+        hangingTransactions.stop()
         latestOffsets.stop()
         // Only groups take steps in the background.
         groups.stop(done)

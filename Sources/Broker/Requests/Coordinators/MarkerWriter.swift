@@ -1,7 +1,7 @@
-package import ApusMetadata
+internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusReplication
-package import ApusSettings
+internal import ApusSettings
 internal import ApusWireProtocol
 
 /// Writes the markers that end transactions into partitions that this broker leads.
@@ -33,9 +33,7 @@ struct MarkerWriter: Sendable {
     ) {
         let (cluster, now) = (view.now, clock.wall())
         var marker = marker
-        // Aborted records without their marker could pass for those of a later transaction.
-        marker.mayBeLost =
-            marker.isCommit && cluster.settings.recoversTransactions(in: cluster.image)
+        marker.mayBeLost = cluster.settings.losesLogsTogether(in: cluster.image)
         guard marker.writer.id > .none, let batch = try? marker.batch(at: now) else {
             return done(partitions.map { _ in .invalidRequest })
         }
@@ -147,10 +145,8 @@ extension Refusal {
 }
 
 extension BrokerConfiguration {
-    /// Whether a start after a power cut has to end transactions, and can: acknowledged records may be
-    /// lost, and one log directory has all partitions and coordinators.
-    package func recoversTransactions(in cluster: MetadataImage) -> Bool {
-        !topicDefaults.acknowledgesAfterFlush && partitionDirectories.count == 1 && quorum.isAlone
-            && cluster.brokers.count == 1
+    /// Whether one log directory has all partitions and coordinators. A power cut then takes the ends of all their logs.
+    fileprivate func losesLogsTogether(in cluster: MetadataImage) -> Bool {
+        partitionDirectories.count == 1 && quorum.isAlone && cluster.brokers.count == 1
     }
 }

@@ -6,9 +6,13 @@ package import ApusWireProtocol
 /// has no leader is given to a replica out of sync, at the price of records. That is the live replica with the
 /// best log, unless the request names another (`namedLeaders`).
 extension ElectLeadersRequest: ForwardedRequest {
+    package var isPlanned: Bool { true }
+
     package func decide(
-        _ machine: ControllerMachine, _: DecisionContext, from _: RequestOrigin
-    ) -> Decision<ElectLeadersResponse> { machine.electLeaders(self) }
+        _ machine: ControllerMachine, _ context: DecisionContext, from _: RequestOrigin
+    ) -> Decision<ElectLeadersResponse> {
+        machine.electLeaders(self, mayHandOver: context.mayHandOver)
+    }
 
     package func refused(_ refusal: Refusal) -> ElectLeadersResponse {
         var response = ElectLeadersResponse()

@@ -5,6 +5,7 @@ package import ApusWireProtocol
 /// under way is taken back. The answer says that it has begun; ListPartitionReassignments tells when it is done.
 extension AlterPartitionReassignmentsRequest: ForwardedRequest {
     package var limitMilliseconds: Int64 { max(Int64(timeoutMs), 1000) }
+    package var isPlanned: Bool { true }
 
     package func decide(
         _ machine: ControllerMachine, _: DecisionContext, from _: RequestOrigin

@@ -21,6 +21,8 @@ final class ParkedProduce: Sendable {
             case acknowledgement(AppendResult)
             /// Nothing was appended, for a reason that holds only if the leader epoch is not over.
             case confirmation(Refusal, LeaderEpoch)
+            /// Nothing was appended, because the leader is handing over.
+            case handover
         }
 
         let place: ProduceProofs.Place
@@ -36,6 +38,7 @@ final class ParkedProduce: Sendable {
             case .acknowledgement(let appended):
                 partition.whenAcknowledged(appended, while: isWanted, done)
             case .confirmation(let refusal, let epoch): partition.confirm(refusal, in: epoch, done)
+            case .handover: partition.whenHoldEnds(done)
             }
         }
     }

@@ -158,6 +158,11 @@ extension ProduceAppend {
         var refusal = refusal
         if refusal.code != .outOfOrderSequenceNumber {
             replica?.noteRefusal(of: records, refusal)
+            if refusal.code == .notLeaderOrFollower, request.acks != 0, let replica,
+                replica.isHoldingWrites
+            {
+                return waits.append(.init(place: next, partition: replica, kind: .handover))
+            }
         } else if let earlier = replica?.earlierRefusal(before: records) {
             refusal = earlier
         } else if let replica, request.acks != 0, cluster.image.brokers.count > 1,

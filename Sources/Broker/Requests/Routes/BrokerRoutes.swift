@@ -77,6 +77,7 @@ package enum BrokerRoutes {
             Route(VoterChangeHandler<RemoveRaftVoterRequest>(leader: leader)),
             Route(DescribeClusterHandler(view: view)),
             Route(DescribeProducersHandler(view: view)),
+            Route(HoldWritesHandler(view: view)),
             Route(ShareStateHandler<InitializeShareGroupStateRequest>(shards: coordinators.shares)),
             Route(ShareStateHandler<ReadShareGroupStateRequest>(shards: coordinators.shares)),
             Route(ShareStateHandler<WriteShareGroupStateRequest>(shards: coordinators.shares)),
@@ -147,6 +148,7 @@ package enum BrokerRoutes {
                     topicCreation: topicCreation)),
             Route(hot: EndTxnHandler(transactions: transactions, producerIDs: producerIDs)),
             Route(WriteTxnMarkersHandler(writer: coordinators.markerWriter)),
+            Route(ConfirmTransactionsHandler(confirmations: .init(transactions: transactions))),
             Route(DescribeTransactionsHandler(transactions: transactions)),
             Route(ListTransactionsHandler(transactions: transactions, background: background)),
             Route(

@@ -113,6 +113,7 @@ extension ShardLoader where Shard: ~Copyable {
         _ batch: RecordBatch, from file: String, into shard: inout Shard
     ) throws(LogReadError) -> Int {
         let header = batch.header
+        if OffsetGap.isGap(header) { shard.replayLoss() }
         var records: [Record]
         do throws(BatchError) {
             var cursor = try batch.records(decompressionLimit: contentLimit)

@@ -218,11 +218,9 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
             }
         case .chooseStart(let reset): chooseStart(reset)
         case .write(let change):
-            writeAfterFlush { [self] in
-                context.states.write(key, change) { [self] result in
-                    guard case .failure(let error) = result else { return didWrite(nil) }
-                    didWrite(error)
-                }
+            context.states.write(key, change) { [self] result in
+                guard case .failure(let error) = result else { return didWrite(nil) }
+                didWrite(error)
             }
         case .writeLetters(let ranges, let settings): writeLetters(ranges, settings)
         case .setTimer(let time):
@@ -231,19 +229,6 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
             }
         case .wake: waiters.wakeNext()
         case .respond(let replies, let refusal): for reply in replies { reply(refusal) }
-        }
-    }
-
-    /// With `acknowledge.after.flush`, the state must not get ahead of the records on disk. Otherwise a power cut would
-    /// give finished offsets to new records, which the group would never receive.
-    private func writeAfterFlush(_ write: @escaping @Sendable () -> Void) {
-        guard partition.configuration.acknowledgesAfterFlush else { return write() }
-        partition.whenFlushed { [self] refusal in
-            // A successor may have read the state by now.
-            if hasEnded { return }
-            guard let refusal else { return write() }
-            // With this code, the write is tried again.
-            didWrite(Refusal(.kafkaStorageError, refusal.message))
         }
     }
 

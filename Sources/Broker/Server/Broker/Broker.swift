@@ -140,6 +140,7 @@ package final class Broker: Sendable {
             configuration, view: partitions.view, network: peers, world: world,
             controller: member.channel, memory: memory, damage: damage)
         self.coordinators = coordinators
+        partitions.whenTransactionsAreOpen(coordinators.hangingTransactions.check)
         let checks = ReadChecks(damage: damage, world: world)
         let shares = ShareLeader(
             view: partitions.view, coordinators: coordinators, checks: checks, damage: damage,

@@ -10,8 +10,8 @@ internal import ApusWireProtocol
 /// Makes a broker that starts known to the cluster: where its replicas lie, its listeners and log
 /// directories, that it is alive and able to lead.
 ///
-/// Steps, each after the one before is committed: the metadata is known here; transactions that a power cut
-/// has left are ended; replicas that may lie in a missing log directory are marked; the broker is registered;
+/// Steps, each after the one before is committed: the metadata is known here;
+/// replicas that may lie in a missing log directory are marked; the broker is registered;
 /// the controller learns where the other replicas lie; the broker is unfenced; topics of an embedded store are adopted.
 ///
 /// A start may end after any of them. Only the last registration shows that a directory is missing, so
@@ -40,7 +40,6 @@ struct Registration: Sendable {
             do throws(StartError) {
                 let image = replay.published
                 let survey = try ReplicaSurvey(storage, image, node: node)
-                storage.recoverTransactions(image, configuration)
                 let known = image.broker(node)?.epoch ?? BrokerEpoch.none
                 assign(survey.request(from: node, known, ofLost: true), done) {
                     register(done) { epoch in
@@ -188,6 +187,7 @@ struct Registration: Sendable {
             storage.hasAll(of: $0) && !storage.hasLoss ? $0.epoch : nil
         }
         request.previousBrokerEpoch = (last ?? .none).rawValue
+        request.replicasWithLoss = storage.replicasWithLoss(of: node, in: member.feed.image)
         request.features = configuration.supportedFeatures.map { .init($0) }
         if configuration.sendsKeepAlives {
             request.features.append(

@@ -97,8 +97,8 @@ final class DeclaredSettings: ConfigurationSchema {
             + "\(id) does not support dead letters (share.version 2). Upgrade or unregister it"
     }
 
-    func uncleanElections(in image: MetadataImage) -> (ResourceConfiguration) -> Bool {
-        let (layers, name) = (image.layers(of: broker), "unclean.leader.election.enable")
+    func isOn(_ name: String, in image: MetadataImage) -> (ResourceConfiguration) -> Bool {
+        let layers = image.layers(of: broker)
         return { own in
             let overrides = own[name].map { [name: $0] } ?? [:]
             let value = TopicConfiguration.value(name, overrides: overrides, layers: layers)

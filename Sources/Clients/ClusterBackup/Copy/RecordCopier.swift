@@ -226,7 +226,9 @@ struct RecordCopier {
             if unconfirmed.remove(partition) != nil, let last {
                 if identity == last { continue }
                 // Compaction rewrites batches. Otherwise the log was truncated, and has grown again.
-                if !header.mayBeCompacted(from: last) { try handleLoss(in: partition) }
+                if !header.mayBeCompacted(from: last, endingBy: next) {
+                    try handleLoss(in: partition)
+                }
                 forgetRecords(of: partition)
                 return .advanced
             }
@@ -258,9 +260,12 @@ struct RecordCopier {
 
 extension RecordBatchHeader {
     /// Whether compaction can explain that a fetch for `original` returns this batch. It removes
-    /// batches and records and sets delete horizons, but never changes where a batch begins.
-    fileprivate func mayBeCompacted(from original: ClusterBackup.BatchIdentity) -> Bool {
+    /// batches and records and sets delete horizons, but never changes where a batch begins or ends. So a longer
+    /// empty batch is the gap that a leader leaves for lost records.
+    fileprivate func mayBeCompacted(
+        from original: ClusterBackup.BatchIdentity, endingBy end: Offset
+    ) -> Bool {
         guard baseOffset == original.offset else { return baseOffset > original.offset }
-        return recordCount <= lastOffsetDelta || deleteHorizon != nil
+        return nextOffset <= end && (recordCount <= lastOffsetDelta || deleteHorizon != nil)
     }
 }

@@ -21,7 +21,7 @@ struct PartitionRestore: Sendable {
 
     private var foreignRecords: BackupFailure {
         BackupFailure(
-            "another client has changed \(partition) during the restore; stop it, delete topic "
+            "another client has changed \(partition) during the restore, or a power cut has; stop that client, delete topic "
                 + "\"\(partition.topic)\", and run the restore again")
     }
 

@@ -202,6 +202,7 @@ extension PartitionImage {
         addingReplicas = record.addingReplicas.map { BrokerID($0) }
         leader = BrokerID(record.leader)
         leaderRecoveryState = recovery
+        recoveryDetails = record.recoveryDetails
         leaderEpoch = LeaderEpoch(record.leaderEpoch)
         partitionEpoch = PartitionEpoch(record.partitionEpoch)
         eligibleLeaderReplicas = (record.eligibleLeaderReplicas ?? []).map { BrokerID($0) }
@@ -228,7 +229,10 @@ extension PartitionImage {
         }
         if let state = record.changedRecoveryState.flatMap(LeaderRecoveryState.init(rawValue:)) {
             leaderRecoveryState = state
+            // Kafka's controllers do not name the details.
+            recoveryDetails.hasFlushedRecords = false
         }
+        if let changed = record.recoveryDetails { recoveryDetails = changed }
         if record.leader != PartitionChangeRecord.unchangedLeader {
             leader = BrokerID(record.leader)
             leaderEpoch = LeaderEpoch(leaderEpoch.rawValue + 1)

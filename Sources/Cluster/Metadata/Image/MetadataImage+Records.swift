@@ -102,6 +102,7 @@ extension PartitionImage {
         record.addingReplicas = ids(addingReplicas)
         (record.leader, record.leaderEpoch) = (leader.rawValue, leaderEpoch.rawValue)
         record.leaderRecoveryState = leaderRecoveryState.rawValue
+        record.recoveryDetails = recoveryDetails
         record.partitionEpoch = partitionEpoch.rawValue
         if withDirectories { record.directories = directories }
         if !eligibleLeaderReplicas.isEmpty {

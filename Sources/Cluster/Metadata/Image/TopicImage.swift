@@ -1,4 +1,5 @@
 package import ApusPrimitives
+package import ApusWireProtocol
 
 /// A topic and its partitions, as of one image.
 package struct TopicImage: Equatable, Sendable {
@@ -62,7 +63,7 @@ package struct TopicImage: Equatable, Sendable {
     }
 }
 
-/// Whether a partition's leader was chosen from outside the in-sync set and is still mending that.
+/// Whether a partition's leader may lack committed records, and has not dealt with that yet.
 package enum LeaderRecoveryState: Int8, Sendable {
     case recovered = 0
     case recovering = 1
@@ -82,6 +83,7 @@ package struct PartitionImage: Equatable, Sendable {
     /// `BrokerID.none` while no replica may lead.
     package var leader: BrokerID
     package var leaderRecoveryState: LeaderRecoveryState
+    package var recoveryDetails = RecoveryDetails()
     package var leaderEpoch: LeaderEpoch
     package var partitionEpoch: PartitionEpoch
     /// KIP-966: replicas out of sync that still have everything up to the high watermark.

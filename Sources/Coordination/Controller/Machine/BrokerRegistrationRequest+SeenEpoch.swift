@@ -21,6 +21,7 @@ extension BrokerRegistrationRequest {
             writer.write(newValue.rawValue)
             unknownTaggedFields.append(
                 TaggedField(tag: Self.seenEpochTag, content: writer.finish()))
+            unknownTaggedFields.sort { $0.tag < $1.tag }
         }
     }
 }

@@ -21,9 +21,8 @@ package protocol ConfigurationSchema: Sendable {
         in image: MetadataImage
     ) -> String?
 
-    /// Tells by a topic's own settings, in a cluster like `image`, whether a replica out of sync may lead when no
-    /// other is left, at the price of records (`unclean.leader.election.enable`).
-    func uncleanElections(in image: MetadataImage) -> (ResourceConfiguration) -> Bool
+    /// Tells by a topic's own settings, in a cluster like `image`, whether one of its boolean settings is true.
+    func isOn(_ name: String, in image: MetadataImage) -> (ResourceConfiguration) -> Bool
 
     /// The balancer's settings in a cluster like `image`; nil if it is off.
     func balanceSettings(in image: MetadataImage) -> BalanceSettings?
@@ -36,6 +35,13 @@ package protocol ConfigurationSchema: Sendable {
     func effectiveTopicSettings(
         overrides: ResourceConfiguration, in image: MetadataImage
     ) -> [EffectiveSetting]
+}
+
+extension ConfigurationSchema {
+    /// Tells by a topic's own settings whether a replica out of sync may lead when no other is left, at the price of records.
+    func uncleanElections(in image: MetadataImage) -> (ResourceConfiguration) -> Bool {
+        isOn("unclean.leader.election.enable", in: image)
+    }
 }
 
 package enum SettingShape: Sendable {

@@ -1,7 +1,7 @@
 package import ApusBalancing
 internal import ApusMetadata
 internal import ApusPrimitives
-internal import ApusWireProtocol
+package import ApusWireProtocol
 
 extension ControllerMachine {
     /// nil while the balancer is off.
@@ -9,10 +9,17 @@ extension ControllerMachine {
 
     /// Starts those of a round's moves that still fit the metadata, and returns them. A round without moves may
     /// elect preferred leaders instead.
-    package func start(_ round: Balancer.Round) -> Decision<[BalancePlan.Move]> {
+    ///
+    /// - Parameter mayHandOver: as for `electLeaders`.
+    package func start(
+        _ round: Balancer.Round, mayHandOver: (TopicIDPartition) -> Bool = { _ in true }
+    ) -> Decision<
+        [BalancePlan.Move]
+    > {
         guard balanceSettings != nil else { return Decision([]) }
         if round.moves.isEmpty {
-            let records = round.electsLeaders ? electPreferredLeaders().records : []
+            let records =
+                round.electsLeaders ? electPreferredLeaders(mayHandOver: mayHandOver).records : []
             return Decision([], records: records, isAtomic: false)
         }
         var (started, records) = ([BalancePlan.Move](), [MetadataRecord]())

@@ -18,9 +18,12 @@ extension ControllerMachine {
     /// Elects leaders for the partitions that are named, or for all. Partitions that need none are left
     /// out of the answer where all were meant.
     ///
-    /// - Parameter limit: the most partitions that change.
+    /// - Parameters:
+    ///   - limit: the most partitions that change.
+    ///   - mayHandOver: false where the preferred replica may lack records that the leader has acknowledged.
     package func electLeaders(
-        _ request: ElectLeadersRequest, limit: Int = .max
+        _ request: ElectLeadersRequest, limit: Int = .max,
+        mayHandOver: (TopicIDPartition) -> Bool = { _ in true }
     ) -> Decision<ElectLeadersResponse> {
         var response = ElectLeadersResponse()
         guard let type = ElectionType(rawValue: request.electionType) else {
@@ -43,6 +46,11 @@ extension ControllerMachine {
                     throw Refusal(.invalidRequest, "The partition is named twice.")
                 }
                 var change = try election(type, of: partition, named: leaders?[id])
+                if !mayHandOver(TopicIDPartition(topic.id, partition.index)) {
+                    throw Refusal(
+                        .preferredLeaderNotAvailable,
+                        "The preferred replica has not caught up with the leader in time.")
+                }
                 if let record = change.record(of: topic.id, in: image) { records.append(record) }
             } catch {
                 (result.errorCode, result.errorMessage) = (error.code.rawValue, error.message)

@@ -36,7 +36,7 @@ extension ControllerMachine {
                     let partition = try self.partition(asked, of: topic.topicId, for: sender)
                     var change = PartitionChange(partition)
                     change.after.isr = try inSyncSet(asked, of: partition)
-                    change.after.leaderRecoveryState = try recoveryState(asked, of: partition)
+                    change.after.use(try recoveryState(asked, of: partition), gapEnd: asked.gapEnd)
                     if let record = change.record(of: topic.topicId, in: image) {
                         records.append(record)
                     }
@@ -119,5 +119,13 @@ extension ControllerMachine {
             }
         }
         return inSync
+    }
+}
+
+extension PartitionImage {
+    fileprivate mutating func use(_ state: LeaderRecoveryState, gapEnd: Offset?) {
+        leaderRecoveryState = state
+        if state == .recovered { recoveryDetails.hasFlushedRecords = false }
+        recoveryDetails.gapEnd = max(recoveryDetails.gapEnd, gapEnd ?? .zero)
     }
 }

@@ -111,7 +111,8 @@ extension ControllerMachine {
             }
             // With an empty in-sync set the logs are compared first. Only eligible leader replicas allow one.
             if original.count == 1 || !image.hasEligibleLeaders {
-                (next.isr, next.leaderRecoveryState) = ([first], .recovering)
+                next.isr = [first]
+                next.noteLoss(hasFlushedRecords: false)
             }
         }
         return next

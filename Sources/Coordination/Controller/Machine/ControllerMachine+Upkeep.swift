@@ -34,12 +34,14 @@ extension ControllerMachine {
     }
 
     /// Lets the first replicas lead again, for about a thousand partitions at a time.
-    func electPreferredLeaders() -> Decision<ElectLeadersResponse> {
+    func electPreferredLeaders(mayHandOver: (TopicIDPartition) -> Bool = { _ in true }) -> Decision<
+        ElectLeadersResponse
+    > {
         // A single broker already leads all its partitions.
         if image.brokers.count < 2 { return Decision(ElectLeadersResponse()) }
         var request = ElectLeadersRequest()
         request.topicPartitions = nil
-        return electLeaders(request, limit: 1000)
+        return electLeaders(request, limit: 1000, mayHandOver: mayHandOver)
     }
 
     // MARK: Unclean elections

@@ -44,6 +44,8 @@ package struct DecisionContext: Sendable {
     package let unreadyVoters: @Sendable () -> [BrokerID]
     /// See `BalanceDriver.status`.
     package let balancerStatus: [String]
+    /// False for a partition whose successor may lack acknowledged records (`PlannedDecision`).
+    package var mayHandOver: @Sendable (TopicIDPartition) -> Bool = { _ in true }
 
     package init(
         random: any RandomSource, nextOffset: Offset,

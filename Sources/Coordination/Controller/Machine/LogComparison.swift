@@ -150,7 +150,10 @@ extension ControllerMachine {
                 continue
             }
             var change = PartitionChange(partition)
-            change.election = comparison.withAllRecords.map { .complete($0) } ?? .unclean(best)
+            let isOfAll = comparison.ends.count == partition.replicas.count
+            change.election =
+                comparison.withAllRecords.map { .complete($0) }
+                ?? (isOfAll ? .best(best) : .unclean(best))
             guard let record = change.record(of: comparison.partition.topic, in: image) else {
                 continue
             }

@@ -24,6 +24,8 @@ struct PartitionChange {
         case preferred
         /// This replica leads if no in-sync or eligible one can. See `LogComparison`.
         case unclean(BrokerID)
+        /// The same for the replica with the best log of all. It lacks only what no replica had on disk.
+        case best(BrokerID)
         /// The same for a replica that is known to have every acknowledged record.
         case complete(BrokerID)
     }
@@ -63,6 +65,9 @@ struct PartitionChange {
         record.lastKnownElr = changed { $0.lastKnownEligibleLeaderReplicas }
         if after.leaderRecoveryState != before.leaderRecoveryState {
             record.leaderRecoveryState = after.leaderRecoveryState.rawValue
+        }
+        if after.recoveryDetails != before.recoveryDetails {
+            record.recoveryDetails = after.recoveryDetails
         }
         if image.metadataVersion.recordsDirectories, after.directories != before.directories {
             record.directories = after.directories
@@ -145,11 +150,13 @@ struct PartitionChange {
             (after.leader, after.isr) = (next, [next])
             after.eligibleLeaderReplicas.removeAll { $0 == next }
         } else if let next = able.first(where: {
-            election == .unclean($0) || isLastKnownAndAlone($0, in: image)
+            election == .unclean($0) || election == .best($0) || isLastKnownAndAlone($0, in: image)
         }) {
             (after.leader, after.isr, after.eligibleLeaderReplicas) = (next, [next], [])
-            // A replica that has always been alone has nothing to be compared with.
-            if after.replicas.count > 1 { after.leaderRecoveryState = .recovering }
+            // A sole replica has said at its registration whether it may have lost records.
+            if after.replicas.count > 1 {
+                after.noteLoss(hasFlushedRecords: election == .best(next))
+            }
         } else {
             after.leader = .none
         }
@@ -201,6 +208,14 @@ extension PassingBroker? {
 }
 
 extension PartitionImage {
+    /// The next leader may lack committed records. An earlier loss that no leader has dealt with still counts.
+    mutating func noteLoss(hasFlushedRecords: Bool) {
+        recoveryDetails.hasFlushedRecords =
+            hasFlushedRecords
+            && (leaderRecoveryState == .recovered || recoveryDetails.hasFlushedRecords)
+        leaderRecoveryState = .recovering
+    }
+
     /// Replaces the assignment. Replicas that stay keep their log directories.
     mutating func assign(
         _ replicas: [BrokerID],

@@ -6,13 +6,20 @@ extension [TaggedField] {
     /// "AP", far above the tags that Kafka assigns.
     private static var apusTag: UInt32 { 0x4150 }
 
-    fileprivate var apusField: Bytes? {
-        get { first { $0.tag == Self.apusTag }?.content }
+    /// The first or a further field of Apus in one structure.
+    subscript(apus number: UInt32) -> Bytes? {
+        get { first { $0.tag == Self.apusTag + number }?.content }
         set {
-            removeAll { $0.tag == Self.apusTag }
-            if let newValue { append(TaggedField(tag: Self.apusTag, content: newValue)) }
+            let tag = Self.apusTag + number
+            removeAll { $0.tag == tag }
+            if let newValue { append(TaggedField(tag: tag, content: newValue)) }
             sort { $0.tag < $1.tag }
         }
+    }
+
+    fileprivate var apusField: Bytes? {
+        get { self[apus: 0] }
+        set { self[apus: 0] = newValue }
     }
 
     /// nil if the field is absent or malformed.

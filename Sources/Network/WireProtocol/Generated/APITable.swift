@@ -93,6 +93,8 @@ extension APIKey {
     package static let manageArchive = APIKey(rawValue: 123)
     package static let keeperTask = APIKey(rawValue: 124)
     package static let verifyArchive = APIKey(rawValue: 125)
+    package static let holdWrites = APIKey(rawValue: 126)
+    package static let confirmTransactions = APIKey(rawValue: 127)
 
     /// The names of those that are defined but not used by any code.
     static let unused: [Int16: String] = [
@@ -377,6 +379,12 @@ extension APIDescription {
             listeners: [.broker]),
         APIDescription(
             VerifyArchiveRequest.self, name: "VerifyArchive",
+            listeners: [.broker]),
+        APIDescription(
+            HoldWritesRequest.self, name: "HoldWrites",
+            listeners: [.broker]),
+        APIDescription(
+            ConfirmTransactionsRequest.self, name: "ConfirmTransactions",
             listeners: [.broker]),
     ]
 }

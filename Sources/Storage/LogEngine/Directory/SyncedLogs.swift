@@ -58,6 +58,11 @@ package final class SyncedLogs: Sendable {
         if found.count < lines.count { removeFile() }
     }
 
+    /// The logs that `predecessor` had listed. Call it before `inherit`.
+    package func logs(listedBy predecessor: UUID128) -> Set<TopicPartition> {
+        Set(state.withLock { $0.found }.lazy.filter { $0.incarnation == predecessor }.map(\.id))
+    }
+
     /// Takes over the logs that were listed at the start, if `predecessor` listed them. Call it before any addition.
     ///
     /// - Parameter predecessor: the incarnation that the controller had registered before this one.

@@ -30,3 +30,9 @@ package struct ProducerSummary: Sendable {
     /// When the oldest open transaction got its last record; nil without one.
     package let silentSince: Timestamp?
 }
+
+extension ProducerID {
+    /// The producer of a store's transactions, which no coordinator knows. A cluster counts its ids from 0, and never
+    /// gets this far.
+    package static let embeddedStore = ProducerID(0x4150_5553_0000_0001)
+}

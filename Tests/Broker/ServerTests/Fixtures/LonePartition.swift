@@ -56,6 +56,25 @@ final class LonePartition {
         partition.apply(Leadership(topic.partitions[0]))
     }
 
+    /// Makes broker 1 the leader in epoch 6, alone in sync, as after a possible loss of records.
+    func electAfterLoss(
+        lagging: [Int32] = [], hasFlushedRecords: Bool = true, gapEnd: Int64 = 0, change: Int32 = 0
+    )
+        throws
+    {
+        let image = try Self.image(leader: 1, epoch: 6, lagging: lagging, change: change)
+        var leadership = Leadership(try #require(image.topic(named: "t")).partitions[0])
+        leadership.isUnclean = true
+        leadership.recovery.hasFlushedRecords = hasFlushedRecords
+        leadership.recovery.gapEnd = Offset(gapEnd)
+        partition.apply(leadership)
+    }
+
+    func configure(_ overrides: [String: String]) {
+        partition.configure(
+            TopicConfiguration(overrides: overrides, broker: settings), log: LogConfiguration())
+    }
+
     /// The follower says that it has all below the offset.
     func fetch(by follower: Int32, from offset: Int64) throws {
         _ = try partition.read(

@@ -27,7 +27,6 @@ struct TransactionPowerCutTests {
         Cut("nothing is lost", coordinator: 8, partition: 5, read: ["a", "b"]),
         Cut("the open transaction's record", coordinator: 8, partition: 4, read: ["a", "b"]),
         Cut("the open transaction's beginning", coordinator: 7, partition: 5, read: ["a", "b"]),
-        Cut("the marker of a decided transaction", coordinator: 6, partition: 3, read: ["a", "b"]),
         Cut("the marker of an ended transaction", coordinator: 7, partition: 3, read: ["a"]),
         Cut("the coordinator's epochs", coordinator: 1, partition: 4, read: ["a", "b"]),
         Cut("every trace of the open transaction", coordinator: 7, partition: 4, read: ["a", "b"]),
@@ -58,9 +57,16 @@ struct TransactionPowerCutTests {
         try expect(cut.read + ["d"])
     }
 
-    @Test("with an epoch for each transaction, a decision does not commit the next one's records")
-    func earlierDecision() throws {
-        try recovers(Cut("", coordinator: 6, partition: 5, read: ["a", "b"]), generation: 2)
+    @Test("a decision does not commit the next transaction's records", arguments: [1, 2])
+    func earlierDecision(generation: Int) throws {
+        let cut = Cut("", coordinator: 6, partition: 5, read: ["a", "b"])
+        try recovers(cut, generation: generation)
+    }
+
+    @Test("a decided commit is completed if its epoch tells it from the next", arguments: [1, 2])
+    func decided(generation: Int) throws {
+        let read = generation == 2 ? ["a", "b"] : ["a"]
+        try recovers(Cut("", coordinator: 6, partition: 3, read: read), generation: generation)
     }
 
     @Test("where acknowledged records are on disk, the open transaction goes on")

@@ -1,0 +1,69 @@
+internal import ApusMetadata
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+extension ControllerMachine {
+    static let syncSetting = "acknowledge.after.flush"
+
+    /// Makes the coordinators' topics as durable as the synced topics, whose groups and transactions they keep. Returns a line
+    /// for the log on each topic that changes.
+    ///
+    /// They are synced too. If a synced topic can come back without one of its replicas (`LogComparison`), they get the
+    /// `min.insync.replicas` of 2 that this takes. A topic's own setting stays, and nothing is ever taken back.
+    package func syncInternalTopics() -> Decision<[String]> {
+        #if APUS_SABOTAGE
+        if isSabotaged("unsyncedCoordinators") { return Decision([]) }
+        #endif
+        let image = self.image
+        let internalTopics = settings.internalTopics.map(\.name).sorted().compactMap(image.topic)
+        if internalTopics.isEmpty { return Decision([]) }
+        let isSynced = schema.isOn(Self.syncSetting, in: image)
+        // Any other topic has the defaults, like the coordinators' topics.
+        let synced = image.configuredResources.compactMap { resource -> TopicImage? in
+            guard resource.type == .topic, !TopicName.isInternal(resource.name),
+                isSynced(image.configuration(of: resource))
+            else { return nil }
+            return image.topic(named: resource.name)
+        }
+        guard let cause = synced.first else { return Decision([]) }
+        let needsTwo = synced.contains { image.configuredMinimumInSync(of: $0.id) > 1 }
+        var (lines, records): ([String], [MetadataRecord]) = ([], [])
+        for topic in internalTopics {
+            let resource = ConfigResource(.topic, topic.name)
+            let own = image.configuration(of: resource)
+            var changes: [(name: String, value: String)] = []
+            if !isSynced(own) {
+                if own[Self.syncSetting] != nil { continue }
+                changes.append((Self.syncSetting, "true"))
+            }
+            if needsTwo, own[MetadataImage.minimumSetting] == nil,
+                image.configuredMinimumInSync(of: topic.id) < 2,
+                topic.partitions.allSatisfy({ $0.originalReplicaCount > 2 })
+            {
+                changes.append((MetadataImage.minimumSetting, "2"))
+            }
+            if changes.isEmpty { continue }
+            let changed = changes.map { settingRecord($0.name, $0.value, of: resource) }
+            // It refuses only settings of brokers.
+            records += ((try? eligibilityRecords(for: changed, of: resource)) ?? []) + changed
+            let text = changes.map { "\($0.name)=\($0.value)" }.joined(separator: " and ")
+            lines.append(
+                "topic \(topic.name) gets \(text), because synced topics such as \(cause.name) depend on it"
+            )
+        }
+        return Decision(lines, records: records, isAtomic: false)
+    }
+}
+
+extension MetadataRecord {
+    /// Whether `syncInternalTopics` may have something to do after this record.
+    var mayChangeSyncs: Bool {
+        switch self {
+        case .topic(let topic): TopicName.isInternal(topic.name)
+        case .config(let setting):
+            setting.name.hasSuffix(ControllerMachine.syncSetting)
+                || setting.name == MetadataImage.minimumSetting
+        default: false
+        }
+    }
+}
