@@ -1,5 +1,6 @@
 import ApusPrimitives
 import ApusTestDoubles
+import ApusTestSupport
 import ApusWireProtocol
 import Synchronization
 import Testing
@@ -49,12 +50,10 @@ struct AcknowledgeAfterFlushTests {
         for writer in writers.dropFirst() {
             try writer.send(produceRequest("slow", batch(["more"])), version: 9)
         }
-        // Who reads them sees that they are in the log.
-        var seen = 0
-        while seen < writers.count {
-            let offsets = try other.offset("slow", at: -1)
-            seen = Int(offsets)
-        }
+        // They are in the log, but no consumer sees them.
+        let replica = ListOffsetsRequest.debuggingReplicaID
+        try eventually { try other.offset("slow", at: -1, asReplica: replica) == writers.count }
+        #expect(try other.offset("slow", at: -1) == 0)
         #expect(writers.allSatisfy { !$0.hasAnswer })
         disk.release()
         for writer in writers {

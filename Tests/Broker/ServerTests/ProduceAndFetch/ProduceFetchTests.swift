@@ -78,7 +78,7 @@ extension TestClient {
     }
 
     /// The first offset of partition 0 at or after a time; that after the last record for -1.
-    func offset(_ topic: String, at time: Int64) throws -> Int64 {
+    func offset(_ topic: String, at time: Int64, asReplica replica: Int32? = nil) throws -> Int64 {
         var partition = ListOffsetsRequest.ListOffsetsPartition()
         partition.timestamp = time
         var entry = ListOffsetsRequest.ListOffsetsTopic()
@@ -86,6 +86,7 @@ extension TestClient {
         entry.partitions = [partition]
         var request = ListOffsetsRequest()
         request.topics = [entry]
+        if let replica { request.replicaId = replica }
         return try #require(try call(request).topics.first?.partitions.first).offset
     }
 
