@@ -182,7 +182,7 @@ let sources: [Target] = [
     module(
         "Broker/Server",
         [
-            "ClusterArchive", "Connections", "Console", "Coordination", "GroupsAndTransactions",
+            "ClusterArchive", "Connections", "Console", "Coordination",
             "HTTP", "LogCore", "LogEngine", "Metadata", "Metrics", "Networking", "ObjectStorage",
             "Primitives", "RecordFormat", "Replication", "Requests", "S3", "Security", "Settings",
             "WireProtocol", "ZooKeeper",

@@ -41,8 +41,8 @@ extension Partition {
         // Coordinators keep no offsets that a user knows.
         if isSole, InternalTopics.contains(id.topic) { return }
         let cause =
-            isSole
-            ? "may have lost what was not on disk when its broker or machine went down"
+            recovery.hasFlushedRecords
+            ? "may have lost what was not on disk when its brokers or machines went down"
             : "is led by this broker, which was out of sync when it was elected"
         context.warn(
             "\(id) \(cause): records from offset \(end) on are lost, if there were any. New ones "

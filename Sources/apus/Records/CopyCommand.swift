@@ -153,15 +153,13 @@ struct CopyCommand: ClusterCommand {
         let starts = try await RecordPlace.query(.earliest).offsets(
             of: existing.partitionIDs, admin)
         let ends = try await RecordPlace.query(.latest).offsets(of: existing.partitionIDs, admin)
-        // The gap that follows a power cut has offsets, but no records.
-        let firsts =
-            appends || starts == ends
-            ? ends
-            : try await RecordPlace.query(.time(Timestamp(0))).offsets(
-                of: existing.partitionIDs, admin)
-        guard firsts == ends else {
-            throw ClientError.invalid(
-                "topic \"\(target)\" already has records; add --append to copy after them")
+        for (id, end) in ends where !appends {
+            let gaps = OffsetGaps(
+                partition: id, offsets: (starts[id] ?? .zero, end), cluster: admin.cluster)
+            if await gaps.hasRecords() {
+                throw ClientError.invalid(
+                    "topic \"\(target)\" already has records; add --append to copy after them")
+            }
         }
         return existing.partitions.count
     }

@@ -46,9 +46,13 @@ enum RecordPlace: Equatable {
             return try await ask(.latest).merging(ask(.time(time))) { $1 }
         case .query(let query): return try await ask(query)
         case .last(let count):
-            return try await ask(.earliest).merging(ask(.latest)) {
-                max($0, $1.advanced(by: -count))
+            var places = try await ask(.earliest)
+            for (id, end) in try await ask(.latest) {
+                let gaps = OffsetGaps(
+                    partition: id, offsets: (places[id] ?? end, end), cluster: admin.cluster)
+                places[id] = await gaps.offset(beforeEnd: count)
             }
+            return places
         case .ago(let span):
             let time = Timestamp(admin.cluster.clock.wall().rawValue - span)
             return try await Self.query(.time(time)).offsets(of: partitions, admin)

@@ -117,6 +117,7 @@ internal import Testing
         let before = ["produce a", "topic create unused"]
         try await rollBack(before: before, after: ["produce a"], isPowerCut: true) {
             try await expectRefusal(by: $0)
+            #expect(await $0("consume a --from -1") == ["k:1"])
             await $0("copy a unused")
             #expect(await $0("consume unused") == ["k:1"])
         }

@@ -140,7 +140,6 @@ package final class Broker: Sendable {
             configuration, view: partitions.view, network: peers, world: world,
             controller: member.channel, memory: memory, damage: damage)
         self.coordinators = coordinators
-        partitions.whenTransactionsAreOpen(coordinators.hangingTransactions.check)
         let checks = ReadChecks(damage: damage, world: world)
         let shares = ShareLeader(
             view: partitions.view, coordinators: coordinators, checks: checks, damage: damage,
@@ -318,6 +317,7 @@ extension Broker {
         _ cursors: CursorAdoption, _ network: any Network, _ interruption: StartInterruption,
         _ publish: @escaping MetadataFeed.Publish
     ) throws(StartError) {
+        partitions.whenTransactionsAreOpen(coordinators.hangingTransactions.check)
         do throws(StartError) {
             try interruption.wait(on: network) { feed.publish(publish, then: $0) }
             try cursors.run(on: network, interruption)

@@ -114,7 +114,10 @@ extension RaceScript {
         let append = hold(2) { next, _ in next.description == lock.description }
         try produce(over: field.caller(1), acks: 1)
         try wait(for: append)
-        try elect(2, insteadOf: 1)
+        // A preferred election would be refused, because node 2 lags. A reassignment goes on.
+        let move = AlterPartitionReassignmentsRequest(Self.topic, [0], replicas: [2])
+        _ = try field.caller(1).call(move, version: 0)
+        try wait(until: "node 2 knows that it leads") { partition(at: 2)?.leader == BrokerID(2) }
         append.release()
         try scene.pass(milliseconds: 500)
 
