@@ -47,11 +47,15 @@ struct TransactionConfirmations: Sendable {
     ) {
         let client = ShardClient(id: "", host: "")
         let doubt = Refusal(.notCoordinator, "the coordinator cannot write")
-        driver.submit(version: 0, client: client, on: nil, step: { $0.confirmLeadership($1) }) {
+        driver.submit(version: 0, client: client, on: nil, isLong: nil) {
+            $0.confirmLeadership($1)
+        } answer: {
             guard case .success(.result(let written)) = $0, written.code == .noError else {
                 return done(.failure(doubt))
             }
-            driver.submit(version: 0, client: client, on: nil, step: { $0.confirm(open, $1) }) {
+            driver.submit(version: 0, client: client, on: nil, isLong: nil) {
+                $0.confirm(open, $1)
+            } answer: {
                 guard case .success(.verified(let codes)) = $0 else { return done(.failure(doubt)) }
                 done(.success(codes.indices.filter { codes[$0] == .noError }.map { Int32($0) }))
             }

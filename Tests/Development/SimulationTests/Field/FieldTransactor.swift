@@ -38,7 +38,8 @@ final class FieldTransactor {
         var request = ProduceRequest(records, to: ClusterField.topicName)
         request.transactionalId = Self.id
         producer.baseSequence += 1
-        return try ask({ try field.leader() }, request, version: 9) {
+        let leader = { try self.field.leader() }
+        return try ask(leader, request, version: 9) {
             $0.responses.first?.partitionResponses.first?.errorCode
         }
     }
