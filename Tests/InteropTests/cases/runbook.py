@@ -166,7 +166,7 @@ def own_site(context: Context, name: str) -> Iterator[Site]:
 
 @case("runbook: a node's disk is replaced", own_process=True)
 def replace_disk(context):
-    [restore_vote] = blocks("A controller lost its disk")
+    restore_vote, await_vote = blocks("A controller lost its disk")
     [wait] = blocks("Replace a disk")
     with own_site(context, "disk") as site:
         site.start(*site.nodes)
@@ -176,6 +176,7 @@ def replace_disk(context):
         third.replace_disk()
         third.start()
         site.run(restore_vote, on=third)
+        site.run(await_vote, on=third)
         site.run(wait, on=third)
         site.require_whole()
 
