@@ -52,7 +52,7 @@ extension QuorumMachine {
     }
 
     private var nextFetch: QuorumRequest.Fetch {
-        // A voter that catches up needs the response even if there is no news.
+        // A voter that catches up needs the response even if there are no new records.
         let wait =
             catchUp.isPending
             ? min(settings.fetchMaxWait, Self.catchUpMaxWait) : settings.fetchMaxWait
