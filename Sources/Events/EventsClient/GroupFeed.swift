@@ -9,7 +9,7 @@ internal import LogCore
 /// meet in one member, and they all move at once. Each rebalance and each failed commit ends the epoch.
 /// For a job with state, it delivers nothing of an assignment until its `ShapeGate` allows that.
 struct GroupFeed: WorkFeed {
-    private struct State: Sendable {
+    struct State: Sendable {
         var epoch = 0
         var isAssigned = false
         var isHeld = false
@@ -31,74 +31,23 @@ struct GroupFeed: WorkFeed {
     /// So many refusals in a row are not those of a rebalance.
     private static let refusalLimit = 10
 
-    private let records: RawRecords
-    private let session: Session
-    private let name: String
-    private let instance: String?
-    private let gate: ShapeGate?
-    private let firstOffsets: [Place: Int64]
-    private let state: Watched<State>
-
-    static nonisolated(nonsending) func lend(
-        _ request: WorkRequest, _ session: Session,
-        _ body: nonisolated(nonsending) (any WorkFeed) async throws -> Void
-    ) async throws {
-        let (topics, name, instance) = (request.topics, request.name, request.instance)
-        let state = Watched(
-            State(id: try await TransactionID(for: name, instance: instance, session)))
-        defer { state.value.id.release() }
-        // Aborts what a predecessor has left open. Until then the group's offsets cannot be read.
-        try await translating {
-            try await session.kafka.transaction(id: state.value.id.text) { _ in }
-        }
-        let gate = ShapeGate(request, session)
-        try await gate?.waitForTurn()
-        var settings = session.consumerSettings
-        (settings.groupProtocol, settings.assignors) = (.classic, [.range])
-        settings.commitMode = .manual
-        settings.instanceID = instance.map { GroupMember.id(ofInstance: $0, reading: topics) }
-        settings.userData = gate?.userData
-        // A partition that is resumed waits for the fetch that is under way.
-        settings.fetchMaxWait = min(settings.fetchMaxWait, .milliseconds(100))
-        if request.claim != nil { limitReadAhead(in: &settings) }
-        let codec = RecordCodec<KafkaBytes?>.bytes
-        try await translating {
-            try await session.kafka.consume(
-                .topics(topics), key: codec, value: codec, group: name, settings: settings,
-                hooks: hooks(state, session.runtime)
-            ) { records in
-                let feed = GroupFeed(
-                    records: records, session: session, name: name, instance: instance, gate: gate,
-                    firstOffsets: request.firstOffsets,
-                    state: state)
-                do { try await untranslated { try await body(feed) } } catch {
-                    feed.leaveIfRefused()
-                    throw error
-                }
-            }
-        }
-    }
-
-    /// A job with state is slower than its fetches, so a backlog would fill a plain consumer's 32 MiB.
-    /// What the program has set stays.
-    private static func limitReadAhead(in settings: inout ConsumerSettings) {
-        let plain = ConsumerSettings()
-        if settings.readAheadBytes == plain.readAheadBytes { settings.readAheadBytes = 4 << 20 }
-        if settings.fetchMaxBytes == plain.fetchMaxBytes { settings.fetchMaxBytes = 1 << 20 }
-        if settings.partitionFetchBytes == plain.partitionFetchBytes {
-            settings.partitionFetchBytes = 256 << 10
-        }
-    }
+    let records: RawRecords
+    let session: Session
+    let name: String
+    let instance: String?
+    let gate: ShapeGate?
+    let firstOffsets: [Place: Int64]
+    let state: Watched<State>
 
     /// A named instance stays in its group when it stops. One that was not allowed to work must not,
     /// because its shape would hold up the others.
-    private func leaveIfRefused() {
+    func leaveIfRefused() {
         let last = state.value
         guard gate != nil, instance != nil, !last.hasCommitted else { return }
         if !(last.isCleared && Task.isCancelled) { records.consumer.withdraw() }
     }
 
-    private static func hooks(_ state: Watched<State>, _ runtime: EventRuntime) -> ConsumerHooks {
+    static func hooks(_ state: Watched<State>, _ runtime: EventRuntime) -> ConsumerHooks {
         let giveUp: ConsumerHooks.Rebalance = { _ in
             state.update { ($0.epoch, $0.isAssigned) = ($0.epoch + 1, false) }
             // The member must not join again before its round has ended: the round would commit in the
