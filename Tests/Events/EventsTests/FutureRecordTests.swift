@@ -79,7 +79,7 @@ extension LogTests {
         #expect(lines.count == 1 && lines[0].contains("offset 2 of \(input.name)-0"))
     }
 
-    @Test("a stream time that is stored in the future drops no record silently")
+    @Test("a stream time that is stored in the future comes back, and drops no record")
     func futureStreamTime() async throws {
         let rig = try Rig(.store)
         let (input, output) = (try await rig.topic("in"), try await rig.topic("out"))
@@ -90,8 +90,8 @@ extension LogTests {
         #expect(try await rig.log.rows(output) == [Row("a", 1, at: 100)])
         job.futureTolerance = .seconds(3600)
         try await rig.log.append(rows.dropFirst(2), to: input)
-        let error = await expect(.invalidArgument) { try await rig.log.run(job, until: .end) }
-        #expect(error?.message.contains("a new name") == true)
+        try await rig.log.run(job, until: .end)
+        #expect(try await rig.log.rows(output) == [Row("a", 1, at: 100), Row("a", 2, at: 100)])
     }
 
     @Test("in a backlog, a record from the future does not hold back its side of a join")

@@ -125,7 +125,10 @@ extension LogTests {
         let state = try await rig.log.table(
             EventTopic<RecordBytes, RecordBytes>(
                 job.name + "-state", key: .recordBytes, value: .recordBytes))
-        #expect(state.all.keys.count { $0.starts(with: Array("pairs".utf8) + [0, 11]) } == 9)
+        // Each block that is left has some of the nine records of the time 9000.
+        let blocks = state.all.filter { $0.key.starts(with: Array("pairs".utf8) + [0, 28]) }
+        let counts = blocks.map { Array($0.value).ranges(of: [0, 0, 0, 0, 0, 0, 35, 40]).count }
+        #expect(counts.reduce(0, +) == 9 && !counts.contains(0))
     }
 
     @Test(

@@ -91,8 +91,9 @@ import Testing
         #expect(try await log.rows(numbers("late")) == [Row("late", 9, at: 116)])
     }
 
-    @Test("a record of a join reads no more of the state if its key has many records")
+    @Test("a record of a join reads no more of the state if many records of its key have spilled")
     func hotKey() async throws {
+        let log = try bench.rig.log { $0.cacheBytes = 1 }
         let bytesRead = Watched<[Int]>([])
         var job = StreamJob("job")
         job.join("pairs", left, right, within: .milliseconds(2), grace: .seconds(3600), late: nil) {
@@ -104,7 +105,8 @@ import Testing
             bytesRead.update { $0.append(bytes) }
         }
         for times in [0..<20, 20..<500] as [Range<Int64>] {
-            try await bench.run(job, on: times.map { Row("hot", $0, at: $0) }, in: left)
+            try await log.append(times.map { Row("hot", $0, at: $0) }, to: left)
+            try await log.run(job, until: .end)
             try await bench.run(job, on: [Row("hot", 0, at: times.upperBound - 10)], in: right)
         }
         #expect(try await log.rows(output).map(\.value) == Array(8...12) + Array(488...492))
@@ -153,6 +155,6 @@ import Testing
         for kind in [4, 5] as [UInt8] {
             #expect(try await bench.storedKeys(of: job, "pairs", kind: kind) == 0)
         }
-        #expect(try await bench.storedKeys(of: job, "pairs", kind: 10) == 1)
+        #expect(try await bench.storedKeys(of: job, "pairs", kind: 28) == 1)
     }
 }

@@ -43,7 +43,8 @@ extension StreamJob {
     }
 
     /// Declares values by key that are deleted when they have not been set for `timeToLive`, in event
-    /// time. A record of that time or a later one does not see them.
+    /// time. A record of that time or a later one does not see them. If a late record sets a value, its life
+    /// begins at the latest time of the partition.
     ///
     /// - Parameter name: unique in the job. A state without a time to live needs another name.
     public mutating func state<Key, Value>(
@@ -85,7 +86,7 @@ extension JobContext {
     /// - Parameter time: milliseconds since 1970; nil cancels the timer. One whose time has passed
     ///   fires after this record.
     public func setTimer<Key>(at time: Int64?, for key: Key, in timers: JobTimers<Key>) throws {
-        let state = try state(of: timers.stage)
+        let state = try share(of: timers.stage).state
         let stateKey = timers.keys(.deadline, nil, try timers.codecs.required(key: key))
         guard let time else { return try state.set(stateKey, to: nil) }
         try setDeadline(time, nil, at: stateKey, of: timers.codecs.topic)
@@ -102,9 +103,9 @@ extension JobContext {
         var deadline = deadline
         let needsTimer = deadline.due < deadline.timerTime
         if needsTimer { deadline.timerTime = deadline.due }
-        let timers = try timers(of: name)
+        let schedule = try schedule(of: name)
         try state().set(stateKey, to: deadline.stored)
-        if needsTimer { effects.schedule(stateKey, at: deadline.due, in: timers) }
+        if needsTimer { effects.schedule(stateKey.detached, at: deadline.due, in: schedule) }
     }
 }
 

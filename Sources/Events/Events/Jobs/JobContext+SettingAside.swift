@@ -6,23 +6,36 @@ extension JobContext {
     /// Clocks may differ by this much before a time counts as being in the future.
     static let clockSkewMilliseconds: Int64 = 60_000
 
-    /// Copies a late record to the topic for those. Without that topic the record is dropped, unless
-    /// it is late because stream time is past `horizon`.
-    func setAside(in late: String?, by timers: Timers) throws {
+    /// Copies a late record to the topic for those. Without that topic the record is dropped.
+    func setAside(in late: String?, by schedule: Schedule) throws {
         effects.counts.late += 1
-        if timers.now > roundStart + Self.clockSkewMilliseconds {
+        if schedule.now > roundStart + Self.clockSkewMilliseconds {
             warnings.warn(
                 .future,
                 "the job \(job.name) treats records as late from offset \(current.offset) of "
-                    + "\(source)-\(current.partition) on, because an earlier one has moved stream time "
-                    + "to \(timers.now), in the future; set the job's futureTolerance, and give the "
-                    + "windows or the join a new name")
+                    + "\(source)-\(current.partition) on, because its stream time is \(schedule.now), "
+                    + "in the future; to bring it back, set the job's futureTolerance, or lower it")
         }
-        if let late { return try copy(to: late, at: timestamp) }
-        guard timers.now > horizon else { return }
-        try reject(
-            "is late because an earlier one has moved stream time to \(timers.now), in the future; "
-                + "give the windows or the join a new name")
+        if let late { try copy(to: late, at: timestamp) }
+    }
+
+    /// Warns of what the time of a record has done to its partition's clock.
+    func warn(of jump: PartitionClock.Jump, by record: LogRecord, of input: Int, at time: Int64) {
+        let place = "offset \(record.offset) of \(job.inputs[input].topic)-\(record.partition)"
+        switch jump {
+        case .intoFuture:
+            warnings.warn(
+                .futureDeadlines,
+                "the job \(job.name) fires timers and expires values early, because \(place) has the "
+                    + "time \(time), in the future; the next record from the present brings the time "
+                    + "back, and the job's futureTolerance prevents this")
+        case .back(let name, let former):
+            warnings.warn(
+                .rewound,
+                "the job \(job.name) brings the stream time of \(name.printable) back from \(former) at "
+                    + "\(place); a window that has closed too early may have a second result, with "
+                    + "its later records")
+        }
     }
 
     /// Sets the record aside if its time is past `horizon`, and returns whether it was.
@@ -87,12 +100,12 @@ extension JobContext {
     }
 
     /// If `body` fails and the job skips failed records, undoes it and makes the record a dead letter.
-    func skippingFailure(_ body: () throws -> Void) throws {
+    @inline(__always) func skippingFailure(_ body: () throws -> Void) throws {
         guard job.skipsFailedRecords else { return try body() }
-        let before = effects.savepoint
+        let before = effects.savepoint(in: share)
         do { try body() } catch {
             guard refusal == nil, Self.isOfRecord(error) else { throw error }
-            effects.undo(to: before)
+            effects.undo(to: before, in: share)
             copiedTo = []
             guard makeDeadLetter(because: error) else { throw error }
         }
@@ -100,7 +113,9 @@ extension JobContext {
 
     /// False for a failure of the job itself, which would make dead letters of good records.
     private static func isOfRecord(_ error: any Error) -> Bool {
-        guard let error = error as? EventLogError else { return !(error is DecodeError) }
+        guard let error = error as? EventLogError else {
+            return !(error is DecodeError || error is DecodedValues.EncodingFailed)
+        }
         return error.codecRemedy == nil
             && [.tooLarge, .encodingFailed, .invalidArgument].contains(error.kind)
     }
@@ -131,6 +146,7 @@ extension JobContext {
 /// Reports each kind of trouble at most every ten minutes.
 final class JobWarnings: Sendable {
     enum Kind: Hashable {
+        case futureDeadlines, rewound
         case future, placement, strayKey, splitKey, ownInput, shape, emptyState, waiting,
             trimming, rebalances
     }

@@ -13,17 +13,17 @@ public final class JobContext {
 
     /// The time of the event, in milliseconds since 1970: the record's timestamp or what `eventTime` has
     /// found, the later one of a join's two, the last millisecond of a window, or the time of a timer.
-    public internal(set) var timestamp: Int64 = 0
+    @safe @exclusivity(unchecked) public internal(set) var timestamp: Int64 = 0
 
     let job: StreamJob
     let effects = RoundEffects()
     let warnings: JobWarnings
     /// nil for a job without state.
-    var share: JobShare?
+    @safe @exclusivity(unchecked) var share: JobShare?
     /// nil if all keys meet anyway.
-    var placement: PlacementCheck?
+    @safe @exclusivity(unchecked) var placement: PlacementCheck?
     /// Ends the round without a commit, whatever a handler catches.
-    var refusal: EventLogError?
+    @safe @exclusivity(unchecked) var refusal: EventLogError?
     /// The most bytes of a record, in the topics for which that is known.
     var recordLimits: [String: Int] = [:] {
         didSet { leastLimit = recordLimits.values.min() ?? .max }
@@ -32,19 +32,21 @@ public final class JobContext {
     var isEarly = false
     var hasShownEarlyRecord = false
 
-    private(set) var current = LogRecord(
+    @safe @exclusivity(unchecked) private(set) var current = LogRecord(
         partition: 0, offset: -1, timestamp: 0, key: nil, value: nil)
     /// The number of the record's input; nil for a timer.
-    private(set) var input: Int?
+    @safe @exclusivity(unchecked) private(set) var input: Int?
     /// For a timer, the name of what it belongs to.
     private var owner = ""
     /// When the round began, by this machine's clock.
-    private(set) var roundStart: Int64 = 0
+    @safe @exclusivity(unchecked) private(set) var roundStart: Int64 = 0
     /// The latest time that windows and joins take, as of the start of the round.
-    package private(set) var horizon = Int64.max
+    @safe @exclusivity(unchecked) package private(set) var horizon = Int64.max
+    /// A later time counts as being in the future, as of the start of the round.
+    @safe @exclusivity(unchecked) private(set) var futureLimit = Int64.max
     /// Each topic gets one copy of the record, however many handlers and windows set it aside.
-    var copiedTo: [String] = []
-    private var leastLimit = Int.max
+    @safe @exclusivity(unchecked) var copiedTo: [String] = []
+    @safe @exclusivity(unchecked) private var leastLimit = Int.max
     /// Whether the job has re-key steps, or is one.
     private let isStaged: Bool
 
@@ -68,9 +70,11 @@ public final class JobContext {
 
     /// The key's value; nil if it has none.
     public func get<Key, Value>(_ key: Key, from state: JobState<Key, Value>) throws -> Value? {
-        let key = try state.codecs.required(key: key)
-        var stored = try self.state(of: state.stage).get(state.keys(state.layout.kind, nil, key))
+        let own = try share(of: state.stage).state
+        let stateKey = try own.temporaryKey(state.keys, state.layout.kind, nil, key, state.codecs)
+        var stored = try own.get(stateKey)
         if case .table(let input) = state.layout {
+            let key = try state.keys.key(of: stateKey)
             if stored == nil { stored = try formerValue(for: key, in: state) }
             // Another job may have declared the same table, with other inputs.
             if input < job.inputs.count, job.inputs[input].topic == state.codecs.topic {
@@ -87,12 +91,16 @@ public final class JobContext {
     public func set<Key, Value>(_ value: Value?, for key: Key, in state: JobState<Key, Value>)
         throws
     {
-        let key = state.keys(state.layout.kind, nil, try state.codecs.required(key: key))
-        let (own, bytes) = (try self.state(of: state.stage), try value.flatMap(state.codecs.stored))
+        let share = try share(of: state.stage)
+        let key = try share.state.temporaryKey(
+            state.keys, state.layout.kind, nil, key, state.codecs)
+        var bytes: Bytes?
+        if let value { bytes = try state.codecs.stored(value) }
         guard case .expiring(let timeToLive) = state.layout, bytes != nil else {
-            return try own.set(key, to: bytes)
+            return try share.state.set(key, to: bytes)
         }
-        try setDeadline(timestamp + timeToLive, bytes, at: key, of: state.codecs.topic)
+        let due = max(timestamp, share.clock.reachedTime) + timeToLive
+        try setDeadline(due, bytes, at: key, of: state.codecs.topic)
     }
 
     // MARK: For the runner and the job's parts
@@ -117,10 +125,13 @@ public final class JobContext {
     func beginRound(at now: Int64) {
         roundStart = now
         horizon = job.futureTolerance.map { now + $0.wholeMilliseconds } ?? .max
+        futureLimit = (horizon == .max ? now : horizon) + Self.clockSkewMilliseconds
     }
 
     func begin(_ record: LogRecord, of input: Int?, at time: Int64) {
-        (current, self.input, timestamp) = (record, input, time)
+        current = record
+        self.input = input
+        timestamp = time
         if !copiedTo.isEmpty { copiedTo = [] }
     }
 
@@ -175,16 +186,17 @@ public final class JobContext {
     }
 
     /// - Parameter stage: the job or the step that has declared what is to be used.
-    func state(of stage: String) throws -> PartitionState {
+    func share(of stage: String) throws -> JobShare {
         if isStaged, stage != job.name { throw undeclared("a state of \(stage)") }
-        return try state()
+        guard let share else { throw undeclared("a state") }
+        return share
     }
 
-    func timers(of name: String) throws -> Timers {
-        guard let share, let index = job.clocked.firstIndex(where: { $0.name == name }) else {
+    func schedule(of name: String) throws -> Schedule {
+        guard let schedule = share?.clock.schedules.first(where: { $0.name == name }) else {
             throw undeclared(name)
         }
-        return share.timers[index]
+        return schedule
     }
 
     private func undeclared(_ what: String) -> EventLogError {

@@ -14,8 +14,17 @@ struct JobShape: Sendable, Equatable {
         case expiringState = 5
         case timers = 6
         case windows = 7
-        case join = 8
-        case leftJoin = 9
+        /// These two have no blocks. A release that writes them refuses the others, whose blocks it cannot read.
+        case formerJoin = 8
+        case formerLeftJoin = 9
+        case join = 10
+        case leftJoin = 11
+        case outerJoin = 12
+
+        /// The kind that this release declares in its place.
+        var successor: Kind {
+            self == .formerJoin ? .join : self == .formerLeftJoin ? .leftJoin : self
+        }
 
         /// Inputs and steps are named by their topics. All others share the names of states.
         var isTopic: Bool { self == .input || self == .step }
@@ -29,8 +38,9 @@ struct JobShape: Sendable, Equatable {
             case .expiringState: "a state with a time to live"
             case .timers: "timers"
             case .windows: "windows"
-            case .join: "a join"
-            case .leftJoin: "a left join"
+            case .join, .formerJoin: "a join"
+            case .leftJoin, .formerLeftJoin: "a left join"
+            case .outerJoin: "an outer join"
             }
         }
     }
@@ -167,7 +177,7 @@ struct JobShape: Sendable, Equatable {
                 "\(one.stage) has read \(one.name) without a table, so the table would lack those "
                     + "records; read it through a new re-key step, or \(startAgain)")
         }
-        guard (one.kind, one.rules) != (former.kind, former.rules) else { return }
+        guard (one.kind, one.rules) != (former.kind.successor, former.rules) else { return }
         throw EventLogError(
             .invalidArgument,
             "the state of \(one.name.printable) in \(one.stage) was made as \(former.description), "

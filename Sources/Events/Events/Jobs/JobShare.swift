@@ -6,10 +6,8 @@ final class JobShare {
     let number: Int
     let log: LogPartition
     let state: PartitionState
-    /// In the order of `StreamJob.clocked`.
-    let timers: [Timers]
-    /// Those of `timers` that follow the input.
-    let inputTimers: [Timers]
+    /// Its schedules are in the order of `StreamJob.clocked`.
+    let clock: PartitionClock
     /// The stage's number of partitions when this one was first written by this release or a later
     /// one; nil until then.
     private(set) var partitionsAtBirth: Int?
@@ -18,24 +16,22 @@ final class JobShare {
     /// The shape that the next `save` writes; nil if the stored one is right.
     var unsavedShape: Bytes?
     /// The header value of the records that it has handled before they were written; see `OwnInputs`.
-    var mark: RecordBytes?
+    @safe @exclusivity(unchecked) var mark: RecordBytes?
     /// nil unless the stage is a re-key step.
     var outbox: Outbox?
     /// The latest event time that the partition has come to.
-    var turn: Int64 = 0
-    /// Since when it has had no record, and its stream time at that moment once that is needed.
-    var quiet: (since: MonotonicTime, streamTime: Int64?)
+    @safe @exclusivity(unchecked) var turn: Int64 = 0
 
     init(
-        _ job: StreamJob, number: Int, log: LogPartition, state: PartitionState, now: MonotonicTime
-    )
-        throws
-    {
-        (self.number, self.log, self.state, quiet) = (number, log, state, (now, nil))
-        timers = try job.clocked.map {
-            try Timers($0.name, rules: $0.rules, formerRules: $0.formerRules, in: state)
-        }
-        inputTimers = zip(job.clocked, timers).filter(\.0.followsInput).map(\.1)
+        _ job: StreamJob, number: Int, log: LogPartition, state: PartitionState,
+        _ runtime: EventRuntime
+    ) throws {
+        self.number = number
+        self.log = log
+        self.state = state
+        clock = try PartitionClock(
+            try job.schedules(in: state), quietAfter: job.quietAfter?.wholeMilliseconds, in: state,
+            now: runtime.now, wallTime: runtime.wallTime)
         mark = try state.get(StateKey.job(.mark)).map { RecordBytes($0) }
         partitionsAtBirth = try state.get(StateKey.job(.birth)).map { birth in
             var reader = ByteReader(birth)
@@ -50,7 +46,7 @@ final class JobShare {
     }
 
     var isBorn: Bool { partitionsAtBirth != nil }
-    var mayBeDue: Bool { timers.contains { $0.mayBeDue } }
+    var mayBeDue: Bool { clock.mayBeDue }
 
     /// The offset up to which the state has an input's records. It outlasts the group's offsets, which
     /// expire, so that no record is counted twice.
@@ -72,7 +68,6 @@ final class JobShare {
     /// - Parameter hasBegun: whether the partition is past offset 0 of an input. Until then, or until
     ///   it has another change, nothing is written: the topic may turn out to be the program's own.
     func takeChanges(hasBegun: Bool, among partitions: Int, at now: Int64) throws -> [NewRecord] {
-        for one in timers { try one.save() }
         if partitionsAtBirth != partitions, hasBegun || state.changedBytes > 0 {
             try state.set(StateKey.job(.birth), to: Bytes(numbers: now, Int64(partitions)))
             partitionsAtBirth = partitions
@@ -80,9 +75,23 @@ final class JobShare {
         if isBorn, let shape = unsavedShape.take() {
             try state.set(StateKey.job(.shape), to: shape)
         }
-        var changes = state.takeChanges()
+        var changes = try state.takeChanges()
         // A local copy is recognised by its last record, so the job has to know that one's time.
         if !changes.isEmpty { changes[changes.count - 1].timestamp = now }
         return changes
+    }
+}
+
+extension StreamJob {
+    fileprivate func schedules(in state: PartitionState) throws -> [Schedule] {
+        let indexBytes = state.memory.cacheBytes / max(clocked.count { $0.join != nil }, 1)
+        return try clocked.map { part in
+            Schedule(
+                part.name, followsInput: part.followsInput,
+                try Timers(part.name, rules: part.rules, formerRules: part.formerRules, in: state),
+                try part.join.map {
+                    try JoinBlocks(part.name, $0.times, indexBytes: indexBytes, in: state)
+                })
+        }
     }
 }

@@ -19,7 +19,9 @@ extension StreamJob {
         within: Duration, grace: Duration, late: String?,
         matched: @escaping @Sendable (Key, Left, Right, JobContext) throws -> Void
     ) {
-        declareJoin(name, left, right, (within, grace, late), matched: matched, unmatched: nil)
+        declareJoin(name, left, right, (within, grace, late), as: .join, matched: matched) {
+            _, _, _, _ in
+        }
     }
 
     /// Like `join`. A left record that has met no partner is given to `joined` with nil, once stream time
@@ -29,42 +31,57 @@ extension StreamJob {
         within: Duration, grace: Duration, late: String?,
         joined: @escaping @Sendable (Key, Left, Right?, JobContext) throws -> Void
     ) {
+        declareJoin(name, left, right, (within, grace, late), as: .leftJoin) {
+            try joined($0, $1, .some($2), $3)
+        } unmatched: { key, left, _, context in
+            if let left { try joined(key, left, .none, context) }
+        }
+    }
+
+    /// Like `leftJoin`, for both sides: a record of either topic that has met no partner is given to
+    /// `joined` with nil for the other one.
+    public mutating func outerJoin<Key, Left, Right>(
+        _ name: String, _ left: EventTopic<Key, Left>, _ right: EventTopic<Key, Right>,
+        within: Duration, grace: Duration, late: String?,
+        joined: @escaping @Sendable (Key, Left?, Right?, JobContext) throws -> Void
+    ) {
         declareJoin(
-            name, left, right, (within, grace, late),
-            matched: { try joined($0, $1, .some($2), $3) },
-            unmatched: { try joined($0, $1, .none, $2) })
+            name, left, right, (within, grace, late), as: .outerJoin,
+            matched: { try joined($0, .some($1), .some($2), $3) }, unmatched: joined)
     }
 
     private mutating func declareJoin<Key, Left, Right>(
         _ name: String, _ left: EventTopic<Key, Left>, _ right: EventTopic<Key, Right>,
-        _ times: (within: Duration, grace: Duration, late: String?),
+        _ times: (within: Duration, grace: Duration, late: String?), as kind: JobShape.Kind,
         matched: @escaping @Sendable (Key, Left, Right, JobContext) throws -> Void,
-        unmatched: (@Sendable (Key, Left, JobContext) throws -> Void)?
+        unmatched: @escaping @Sendable (Key, Left?, Right?, JobContext) throws -> Void
     ) {
         require(min(times.within, times.grace) >= .zero, "a length of the join \(name) is negative")
-        let (within, grace) = (times.within.wholeMilliseconds, times.grace.wholeMilliseconds)
-        let isLeft = unmatched != nil
+        let within = times.within.wholeMilliseconds
+        let grace = times.grace.wholeMilliseconds
+        let outerSides = kind == .join ? 0 : kind == .leftJoin ? 1 : 2
         let keys = declare(
-            name, as: isLeft ? .leftJoin : .join,
+            name, as: kind,
             rules: "\(left.name) with \(right.name) within \(within) ms, grace \(grace) ms")
-        let rules = JoinRules(
-            name: name, records: JoinRecords(keys: keys, within: within), grace: grace,
-            late: times.late, isLeft: isLeft)
+        let records = JoinRecords(
+            keys: keys,
+            times: .init(within: within, lifetime: within + grace + 1, outerSides: outerSides))
+        let rules = JoinRules(name, records, grace: grace, late: times.late) {
+            record, side, context in
+            if side == 0 {
+                let value = try left.codecs.value(stored: record.value)
+                try unmatched(try left.codecs.key(of: record), .some(value), .none, context)
+            } else {
+                let value = try right.codecs.value(stored: record.value)
+                try unmatched(try right.codecs.key(of: record), .none, .some(value), context)
+            }
+        }
         add(
             Clocked(
-                name: name, rules: Bytes(numbers: within, isLeft ? -3 : -2, grace),
-                formerRules: isLeft ? nil : Bytes(numbers: within, -1, grace), lateTopic: times.late
-            ) { stateKey, _, context in
-                guard let gone = try rules.records.remove(stateKey, from: try context.state()),
-                    let unmatched, gone.side == 0, !gone.record.hasMatched
-                else { return }
-                try context.handleDue(gone.key, gone.record.value, at: gone.record.time, of: name) {
-                    try unmatched(
-                        try left.codecs.key(of: $0),
-                        try left.codecs.value(stored: gone.record.value),
-                        context)
-                }
-            })
+                name: name, rules: Bytes(numbers: within, [-2, -3, -6][outerSides], grace),
+                formerRules: kind == .join ? Bytes(numbers: within, -1, grace) : nil,
+                lateTopic: times.late, join: rules
+            ) { stateKey, _, context in try rules.expire(stateKey, context) })
         // A step encodes its keys as this program does, so the other side's must be encoded alike.
         let keyCodecs = left.codecs.isOfStep || right.codecs.isOfStep ? left.codecs : nil
         let encode: @Sendable (Key) -> Bytes? = { keyCodecs?.canonical($0) }
@@ -79,61 +96,5 @@ extension StreamJob {
                 try matched($0, try left.codecs.value(stored: $2), $1, context)
             }
         }
-    }
-}
-
-/// Matches a record with those of the other side, and keeps it until no record on time could match it.
-private struct JoinRules: Sendable {
-    let name: String
-    let records: JoinRecords
-    let grace: Int64
-    let late: String?
-    let isLeft: Bool
-
-    /// - Parameters:
-    ///   - inputs: the numbers of the two sides' inputs.
-    ///   - encode: gives the key under which the record is stored, or nil for the record's own bytes.
-    func handle<Key, Value>(
-        _ record: LogRecord, side: Int, of inputs: [Int], _ codecs: Codecs<Key, Value>,
-        _ encode: (Key) -> Bytes?, _ context: JobContext,
-        matched: (Key, Value, _ other: Bytes?) throws -> Void
-    ) throws {
-        let key: Key
-        let rawKey: Bytes
-        let value: Value
-        do {
-            key = try codecs.key(of: record)
-            rawKey = try codecs.rawKey(of: record)
-            value = try codecs.value(of: record)
-        } catch {
-            return try context.makeDeadLetter(orThrow: error)
-        }
-        let (state, timers) = (try context.state(), try context.timers(of: name))
-        let (time, ownKey) = (context.timestamp, encode(key) ?? rawKey)
-        context.samplePlacement(of: rawKey, encodedAs: ownKey, in: inputs[side])
-        if try context.setAsideIfFromFuture(in: late) { return }
-        let isLenient = context.job.hasKafkasGrace
-        if time < timers.now - grace - (isLenient ? records.within : 0) {
-            try context.setAside(in: late, by: timers)
-            guard isLenient else { return }
-        }
-        context.effects.advance(timers, to: time)
-        var own = JoinRecords.Record(time: time, value: codecs.storableValue(of: record))
-        let hasFormer = timers.upgradeTime.map { time <= $0 + records.within } ?? false
-        try records.forEach(of: ownKey, side: 1 - side, near: time, hasFormer: hasFormer, in: state)
-        {
-            stateKey, other in
-            if isLeft, side == 1, !other.hasMatched {
-                var marked = other
-                marked.hasMatched = true
-                try state.set(stateKey, to: marked.stored)
-            }
-            own.hasMatched = true
-            context.timestamp = max(time, other.time)
-            try matched(key, value, other.value)
-        }
-        context.checkPlacement(of: ownKey, in: inputs[1 - side], for: nil, wasFound: own.hasMatched)
-        let stateKey = try records.add(own, of: ownKey, side: side, to: state)
-        context.effects.schedule(stateKey, at: time + records.within + grace + 1, in: timers)
     }
 }

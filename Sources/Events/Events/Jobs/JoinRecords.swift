@@ -1,14 +1,14 @@
 internal import ApusPrimitives
 
-/// The stored records of a join's two sides, 0 and 1. Blocks.
+/// The records of a join's two sides, 0 and 1, that are stored by key. Each has a timer. Blocks.
 ///
-/// Time is cut into buckets of twice `within`, and the records of one key, bucket and side are numbered.
-/// So a record's partners are in at most two buckets, however many records its key has.
+/// They are those that have spilled from `JoinBlocks`, and those of earlier releases. The records of one key,
+/// bucket of time and side are numbered.
 struct JoinRecords: Sendable {
     struct Record {
         let time: Int64
         let value: Bytes?
-        /// Kept up to date only on the left side of a left join.
+        /// Kept up to date only on a side that has results without a partner.
         var hasMatched = false
 
         var stored: Bytes {
@@ -38,43 +38,51 @@ struct JoinRecords: Sendable {
     }
 
     let keys: StateKey
-    let within: Int64
-
-    private func bucket(of time: Int64) -> Int64 { time / (2 * within + 1) }
+    let times: JoinBlocks.Rules
 
     private func recordKey(_ key: Bytes, bucket: Int64, side: Int, number: Int64) -> Bytes {
         keys(.joinRecord, bucket, Bytes(numbers: 2 * number + Int64(side), rest: key))
     }
 
-    /// Visits the records of one key and side that are at most `within` from `time`, with their keys
-    /// in the state.
+    /// Throws unless the state could take the record when it spills.
+    @inline(__always) func requireRoom(for record: JoinBlock.Record, in state: PartitionState)
+        throws
+    {
+        let size = 13 + (record.value?.count ?? 0)
+        guard keys.prefixLimit + 8 + record.key.count + size > state.limit else { return }
+        try state.requireRoom(
+            for: size, under: recordKey(record.key, bucket: 0, side: 0, number: 0))
+    }
+
+    /// Visits the records of one key, side and bucket that are at most `within` from `time`. They count as
+    /// matched from then on.
     ///
-    /// - Parameter hasFormer: whether some of them may be in the layout of release 0.3.
-    func forEach(
-        of key: Bytes, side: Int, near time: Int64, hasFormer: Bool, in state: PartitionState,
-        _ visit: (Bytes, Record) throws -> Void
+    /// - Parameter bucket: nil for the records in the layout of release 0.3.
+    func match(
+        _ key: Bytes, side: Int, bucket: Int64?, near time: Int64, in state: PartitionState,
+        _ visit: (_ time: Int64, _ value: Bytes?) throws -> Void
     ) throws {
-        func visitIfNear(_ stateKey: Bytes) throws {
-            guard let record = try state.get(stateKey).map(Self.record),
-                abs(record.time - time) <= within
-            else { return }
-            try visit(stateKey, record)
-        }
-        if hasFormer {
-            for number in try formerNumbers(of: key, side: side, in: state) {
-                try visitIfNear(keys(.formerJoinRecord, 2 * number + Int64(side), key))
+        let numbers =
+            try bucket.map { try Self.bucket(try state.get(keys(.joinBucket, $0, key)))[side] }
+            ?? formerNumbers(of: key, side: side, in: state)
+        for number in numbers {
+            let stateKey =
+                bucket.map { recordKey(key, bucket: $0, side: side, number: number) }
+                ?? keys(.formerJoinRecord, 2 * number + Int64(side), key)
+            guard var record = try state.get(stateKey).map(Self.record),
+                abs(record.time - time) <= times.within
+            else { continue }
+            if side < times.outerSides, !record.hasMatched {
+                record.hasMatched = true
+                try state.set(stateKey, to: record.stored)
             }
-        }
-        for bucket in bucket(of: max(time - within, 0))...bucket(of: time + within) {
-            for number in try Self.bucket(try state.get(keys(.joinBucket, bucket, key)))[side] {
-                try visitIfNear(recordKey(key, bucket: bucket, side: side, number: number))
-            }
+            try visit(record.time, record.value)
         }
     }
 
     /// Returns the record's key in the state.
     func add(_ record: Record, of key: Bytes, side: Int, to state: PartitionState) throws -> Bytes {
-        let number = bucket(of: record.time)
+        let number = times.bucket(of: record.time)
         let bucketKey = keys(.joinBucket, number, key)
         var bucket = Bucket()
         try state.update(bucketKey) { old in

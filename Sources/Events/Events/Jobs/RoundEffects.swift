@@ -1,40 +1,35 @@
 internal import ApusPrimitives
 internal import LogCore
 
-/// What the steps of a round have done. A *step* is one record or one timer.
+/// What the calls of a round have done. A *call* handles one record, or one thing that is due.
 ///
-/// Until `settle`, a step's effects can be undone: its output, its changes to the state, its timers, and
-/// the stream times that it has moved.
+/// Until `settle`, a call's effects can be undone: its output, its changes to the state, its timers, and
+/// the stream times that it has moved. A savepoint within a call must come before the program's closure.
 final class RoundEffects {
     struct Savepoint {
         fileprivate let changes: Int
         fileprivate let appended: Int
         fileprivate let rekeyed: Int
         fileprivate let timers: Int
-        fileprivate let advances: Int
         fileprivate let counts: JobBoard.Counts
     }
 
-    var output = EventOutput()
-    private(set) var rekeyed: [RekeyedRecord] = []
+    @safe @exclusivity(unchecked) var output = EventOutput()
+    @safe @exclusivity(unchecked) private(set) var rekeyed: [RekeyedRecord] = []
     /// It may count records that were undone.
-    private var rekeyedBytes = 0
-    var counts = JobBoard.Counts()
-    let undoLog = StateUndoLog()
+    @safe @exclusivity(unchecked) private var rekeyedBytes = 0
+    @safe @exclusivity(unchecked) var counts = JobBoard.Counts()
     /// Where in `output` the records since the last `settle` are.
-    private(set) var appended: [(part: Int, index: Int)] = []
-    private var newTimers: [(timers: Timers, key: Bytes, time: Int64)] = []
-    private var advances: [(timers: Timers, before: Int64)] = []
-
-    /// A round that has thrown leaves entries in the log, and their states refer to the log.
-    deinit { undoLog.clear() }
+    @safe @exclusivity(unchecked) private(set) var appended: [(part: Int, index: Int)] = []
+    @safe @exclusivity(unchecked) private var newTimers:
+        [(schedule: Schedule, key: Bytes, time: Int64)] = []
 
     var bytes: Int { output.bytes + rekeyedBytes }
 
-    var savepoint: Savepoint {
+    @inline(__always) func savepoint(in share: JobShare?) -> Savepoint {
         Savepoint(
-            changes: undoLog.count, appended: appended.count, rekeyed: rekeyed.count,
-            timers: newTimers.count, advances: advances.count, counts: counts)
+            changes: share?.state.savepoint ?? 0, appended: appended.count, rekeyed: rekeyed.count,
+            timers: newTimers.count, counts: counts)
     }
 
     func append(_ record: NewRecord, to topic: String, partition: Int? = nil) {
@@ -47,36 +42,31 @@ final class RoundEffects {
         rekeyedBytes += record.record.approximateSize
     }
 
-    func schedule(_ key: Bytes, at time: Int64, in timers: Timers) {
-        newTimers.append((timers, key, time))
+    func schedule(_ key: Bytes, at time: Int64, in schedule: Schedule) {
+        newTimers.append((schedule, key, time))
     }
 
-    func advance(_ timers: Timers, to time: Int64) {
-        guard time > timers.now else { return }
-        advances.append((timers, timers.now))
-        timers.advance(to: time)
-    }
-
-    func undo(to point: Savepoint) {
-        undoLog.undo(to: point.changes)
+    func undo(to point: Savepoint, in share: JobShare?) {
+        share?.state.undo(to: point.changes)
+        share?.clock.undoCall()
         while appended.count > point.appended { output.removeLast(of: appended.removeLast().part) }
         rekeyed.removeLast(rekeyed.count - point.rekeyed)
         newTimers.removeLast(newTimers.count - point.timers)
-        while advances.count > point.advances {
-            let (timers, before) = advances.removeLast()
-            timers.goBack(to: before)
-        }
         counts = point.counts
     }
 
-    /// Ends a step.
-    func settle() throws {
-        undoLog.clear()
-        if !appended.isEmpty { appended.removeAll(keepingCapacity: true) }
-        if !advances.isEmpty { advances.removeAll(keepingCapacity: true) }
+    /// Ends a call.
+    func settle(in share: JobShare?) throws {
+        while !appended.isEmpty { appended.removeLast() }
+        guard let share else { return }
+        share.state.endCall()
+        share.clock.endCall()
         if newTimers.isEmpty { return }
         defer { newTimers.removeAll(keepingCapacity: true) }
-        for (timers, key, time) in newTimers { try timers.add(key, at: time) }
+        for (schedule, key, time) in newTimers {
+            try schedule.timers.add(key, at: time)
+            share.clock.didAdd(to: schedule)
+        }
     }
 
     func takeRekeyed() -> [RekeyedRecord] {

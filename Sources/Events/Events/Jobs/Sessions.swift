@@ -45,17 +45,21 @@ private struct OpenSessions {
 /// A session closes when no record that is on time could join it any more.
 extension WindowRules {
     func addToSession(
-        _ value: Value, for key: Key, encodedAs rawKey: Bytes, _ timers: Timers,
-        _ context: JobContext
-    )
-        throws
-    {
+        of key: Key, _ schedule: Schedule, _ context: JobContext, first: () throws -> Value,
+        next: (Value) throws -> Value
+    ) throws {
+        let rawKey = try codecs.required(key: key)
+        guard try admit(to: schedule, context) else { return }
         let time = context.timestamp
         var updates: [WindowUpdate<Key, Value>] = []
-        try changeSession(of: rawKey, timers, context) { span, met in
+        try changeSession(of: rawKey, schedule, context) { span, met in
             // In the order of time: the event lies in or after the first session, or before a later one.
             var values = try met.map { try codecs.value(stored: $0.value) }
-            values.insert(value, at: met.count { $0.span.lowerBound <= time })
+            if let earlier = met.first, earlier.span.lowerBound <= time {
+                values[0] = try next(values[0])
+            } else {
+                values.insert(try first(), at: 0)
+            }
             let sum = try values.dropFirst().reduce(values[0], combine)
             if updated != nil {
                 updates = (met.map(\.span).filter { $0 != span } + [span]).map {
@@ -71,11 +75,11 @@ extension WindowRules {
 
     /// Makes one session of the event and the sessions that it meets.
     func changeSession(
-        of rawKey: Bytes, _ timers: Timers, _ context: JobContext, _ change: WindowChange
+        of rawKey: Bytes, _ schedule: Schedule, _ context: JobContext, _ change: WindowChange
     ) throws {
         let (time, gap) = (context.timestamp, shape.size)
         let allowed = context.job.hasKafkasGrace ? grace + gap : grace
-        if time < timers.now - allowed { return try context.setAside(in: late, by: timers) }
+        if time < schedule.now - allowed { return try context.setAside(in: late, by: schedule) }
         let stateKey = keys(.sessions, nil, rawKey)
         var sessions = try OpenSessions(try context.state().get(stateKey))
         let start = sessions.all.firstIndex { $0.last + gap >= time } ?? sessions.all.count
@@ -109,7 +113,7 @@ extension WindowRules {
         var sessions = sessions
         if let due = sessions.all.first.map(closingTime), due < sessions.due {
             sessions.due = due
-            context.effects.schedule(stateKey, at: due, in: try context.timers(of: name))
+            context.effects.schedule(stateKey, at: due, in: try context.schedule(of: name))
         }
         try context.state().set(stateKey, to: sessions.stored)
     }

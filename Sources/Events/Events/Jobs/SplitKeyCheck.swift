@@ -24,10 +24,7 @@ struct SplitKeyCheck {
 
     /// Notes the key, and returns the partition in which the other partitioner has put it, if any.
     mutating func otherPartition(of key: Bytes, input: Int, partition: Int, time: Int64) -> Int? {
-        var hash = UInt64(input + 1) << 32
-        for index in 0..<key.count {
-            hash = (hash ^ hash >> 29 ^ UInt64(key[index])) &* 0x9e37_79b9_7f4a_7c15
-        }
+        let hash = key.hash(seed: UInt64(input + 1) << 32)
         let slot = Int(hash >> (64 - Self.slotBits))
         let last = slots[slot]
         if last.hash == hash, last.isIgnored { return nil }

@@ -41,9 +41,10 @@ public struct StreamJob: Sendable {
         /// The same rules as an earlier layout of its state stored them.
         var formerRules: Bytes?
         var lateTopic: String?
-        /// Whether each record moves its stream time, before the record is handled. Windows and joins
-        /// move theirs only when they are given a record.
+        /// See `Schedule.followsInput`.
         var followsInput = false
+        /// nil unless it is a join.
+        var join: JoinRules?
         let expire: Expiry
     }
 
@@ -61,9 +62,11 @@ public struct StreamJob: Sendable {
     /// ends the run.
     public var skipsFailedRecords = false
 
-    /// After this long without a record, a partition that has caught up lets its stream time go on with
-    /// the clock, so that its last windows close and its timers fire. The default, nil, leaves them
-    /// waiting for the next record.
+    /// How long windows, joins and timers wait for a record before their time goes on without one. The
+    /// default, nil, leaves them waiting.
+    ///
+    /// Windows and joins that get no record for this long follow the other records of their partition. A
+    /// partition that has caught up, and gets none at all, follows the clock. The time between runs counts.
     ///
     /// A record that comes afterwards may be late, so results then depend on when records arrive.
     public var quietAfter: Duration?
@@ -74,7 +77,8 @@ public struct StreamJob: Sendable {
     /// records late. It goes to their topic for late records, or else to `deadLetters`. Without either,
     /// it ends the run with `invalidArgument`, and is read again at the next one.
     ///
-    /// Without a limit, the job warns when records are late because stream time is in the future.
+    /// Without a limit, such a record closes all windows and fires all timers, and the job warns. Timers
+    /// recover with the next record. Windows and joins recover once the job has a limit.
     public var futureTolerance: Duration?
 
     private(set) var inputs: [Input] = []
@@ -228,9 +232,7 @@ extension Codecs {
     func canonical(_ key: Key) -> Bytes? { (try? encode(key: key))?.bytes }
 
     func required(key: Key) throws -> Bytes {
-        guard let bytes = try encode(key: key) else {
-            throw EventLogError(.encodingFailed, "a key of the state \(topic) must not be null")
-        }
+        guard let bytes = try encode(key: key) else { throw nullKey }
         return bytes.bytes
     }
 

@@ -12,21 +12,21 @@ extension JobContext {
         throws
     {
         let (rules, time) = (windows.base, timestamp)
-        let (state, timers) = (try state(of: rules.stage), try timers(of: rules.name))
-        if try setAsideIfFromFuture(in: rules.late) { return }
-        effects.advance(timers, to: time)
+        let state = try share(of: rules.stage).state
+        let schedule = try schedule(of: rules.name)
+        guard try rules.admit(to: schedule, self) else { return }
         guard let advance = rules.shape.advance else {
-            return try rules.changeSession(of: key, timers, self, change)
+            return try rules.changeSession(of: key, schedule, self, change)
         }
         let size = rules.shape.size
         let first = max(time - size + advance, 0) / advance * advance
-        if first + size + rules.grace <= timers.now { try setAside(in: rules.late, by: timers) }
+        if first + size + rules.grace <= schedule.now { try setAside(in: rules.late, by: schedule) }
         for start in stride(from: first, through: time, by: Int(advance)) {
-            guard case let due = start + size + rules.grace, due > timers.now else { continue }
+            guard case let due = start + size + rules.grace, due > schedule.now else { continue }
             let (stateKey, span) = (rules.keys(.window, start, key), start..<start + size)
             let old = try state.get(stateKey)
             try state.set(stateKey, to: change(span, old == nil ? [] : [(span, old)]))
-            if old == nil { effects.schedule(stateKey, at: due, in: timers) }
+            if old == nil { effects.schedule(stateKey, at: due, in: schedule) }
         }
     }
 }

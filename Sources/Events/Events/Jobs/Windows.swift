@@ -65,7 +65,7 @@ extension StreamJob {
     ///
     /// *Stream time* is the latest timestamp that has been added in a partition. A window closes when
     /// stream time is `grace` past its end, so the last windows of a quiet partition stay open
-    /// unless the job has `quietAfter`.
+    /// unless the job has `quietAfter` or `closesWindowsAtEnd`.
     ///
     /// - Parameters:
     ///   - name: unique in the job. The stored values belong to it, so another shape or grace needs
@@ -98,7 +98,7 @@ extension StreamJob {
             closed: closed, updated: updated)
     }
 
-    private mutating func declareWindows<Key, Value>(
+    mutating func declareWindows<Key, Value>(
         _ name: String, _ shape: WindowShape, _ grace: Duration, _ late: String?,
         _ codecs: Codecs<Key, Value>, combine: @escaping WindowRules<Key, Value>.Combine,
         closed: @escaping WindowRules<Key, Value>.Closed, updated: WindowRules<Key, Value>.Updated?
@@ -129,90 +129,7 @@ extension JobContext {
     public func add<Key, Value>(_ value: Value, for key: Key, to windows: JobWindows<Key, Value>)
         throws
     {
-        try windows.base.add(value, for: key, self)
-    }
-}
-
-/// Adds to windows and closes them. Each stored window has a timer.
-final class WindowRules<Key, Value>: Sendable {
-    typealias Combine = @Sendable (Value, Value) throws -> Value
-    typealias Closed = @Sendable (ClosedWindow<Key, Value>, JobContext) throws -> Void
-    typealias Updated = @Sendable (WindowUpdate<Key, Value>, JobContext) throws -> Void
-
-    let stage: String
-    let keys: StateKey
-    let codecs: Codecs<Key, Value>
-    let shape: WindowShape
-    let grace: Int64
-    let late: String?
-    let combine: Combine
-    let closed: Closed
-    let updated: Updated?
-
-    init(
-        stage: String, keys: StateKey, codecs: Codecs<Key, Value>, shape: WindowShape, grace: Int64,
-        late: String?, combine: @escaping Combine, closed: @escaping Closed, updated: Updated?
-    ) {
-        (self.stage, self.keys, self.codecs, self.shape) = (stage, keys, codecs, shape)
-        (self.grace, self.late) = (grace, late)
-        (self.combine, self.closed, self.updated) = (combine, closed, updated)
-    }
-
-    var name: String { codecs.topic }
-
-    func add(_ value: Value, for key: Key, _ context: JobContext) throws {
-        let (state, time) = (try context.state(of: stage), context.timestamp)
-        let (timers, rawKey) = (try context.timers(of: name), try codecs.required(key: key))
-        if try context.setAsideIfFromFuture(in: late) { return }
-        context.effects.advance(timers, to: time)
-        guard let advance = shape.advance else {
-            return try addToSession(value, for: key, encodedAs: rawKey, timers, context)
-        }
-        var start = time - time % advance
-        while start + shape.size > time, start >= 0 {
-            let due = start + shape.size + grace
-            if due <= timers.now { return try context.setAside(in: late, by: timers) }
-            let stateKey = keys(.window, start, rawKey)
-            var isNew = false
-            var sum = value
-            try state.update(stateKey) { old in
-                isNew = old == nil
-                if !isNew { sum = try combine(codecs.value(stored: old), value) }
-                return try codecs.stored(sum)
-            }
-            if isNew { context.effects.schedule(stateKey, at: due, in: timers) }
-            if updated != nil { try reportUpdate(key, sum, start: start, context) }
-            start -= advance
-        }
-    }
-
-    /// If it were inlined, `add` would look up the type `WindowUpdate` for each record.
-    @inline(never)
-    private func reportUpdate(_ key: Key, _ value: Value, start: Int64, _ context: JobContext)
-        throws
-    {
-        try updated?(
-            WindowUpdate(key: key, value: value, start: start, end: start + shape.size), context)
-    }
-
-    func expire(_ stateKey: Bytes, due: Int64, _ context: JobContext) throws {
-        if shape.advance == nil { return try closeSessions(stateKey, due: due, context) }
-        let state = try context.state()
-        guard let value = try state.get(stateKey) else { return }
-        try state.set(stateKey, to: nil)
-        let (number, key) = try keys.parts(of: stateKey)
-        let start = number.asEventTime
-        try close(key, value, start: start, end: start + shape.size, context)
-    }
-
-    func close(_ key: Bytes, _ value: Bytes?, start: Int64, end: Int64, _ context: JobContext)
-        throws
-    {
-        try context.handleDue(key, value, at: end - 1, of: name) { record in
-            let window = ClosedWindow(
-                key: try codecs.key(of: record), value: try codecs.value(stored: value),
-                start: start, end: end)
-            try closed(window, context)
-        }
+        let rules = windows.base
+        try rules.add(for: key, self, first: { value }, next: { try rules.combine($0, value) })
     }
 }

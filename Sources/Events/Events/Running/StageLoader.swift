@@ -21,9 +21,9 @@ struct StageLoader: Sendable {
             cacheBytes: run.runtime.limits.cacheBytes / stage.partitions,
             scanBytes: run.runtime.limits.scanBytes / stage.partitions)
         let state = PartitionState(
-            log, undoLog: context.effects.undoLog, limit: limit.map { $0 - 32 } ?? .max, memory)
+            log, limit: limit.map { $0 - 32 } ?? .max, memory)
         let share = try JobShare(
-            stage.job, number: number, log: log, state: state, now: run.runtime.now)
+            stage.job, number: number, log: log, state: state, run.runtime)
         if let former = share.partitionsAtBirth, former < stage.partitions, !stage.mayGrow {
             throw EventLogError(
                 .partitionsDiffer,

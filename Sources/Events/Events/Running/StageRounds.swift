@@ -17,6 +17,9 @@ final class StageRounds {
     /// takes 16 MiB for one partition.
     private static let largestRoundBytes = 12 << 20
 
+    /// Undoes the early handling of a record whose handler has asked for its offset.
+    private struct NeedsOffset: Error {}
+
     let merge: InputMerge
     /// By partition number, in order.
     let shares: [JobShare]
@@ -29,18 +32,18 @@ final class StageRounds {
     /// The step at which the last round has ended.
     var failure: StepFailure?
     /// Whether the last round has ended at a limit.
-    private(set) var isUnfinished = false
+    @safe @exclusivity(unchecked) private(set) var isUnfinished = false
     /// When the ends that the merge has were asked for.
     var endsTime = MonotonicTime(nanoseconds: .min)
 
     /// The shares whose timers may be due.
-    private var due: [JobShare] = []
-    private var now: MonotonicTime
-    private var deadline: MonotonicTime
-    private var steps = 0
+    @safe @exclusivity(unchecked) private var due: [JobShare] = []
+    @safe @exclusivity(unchecked) private var now: MonotonicTime
+    @safe @exclusivity(unchecked) private var deadline: MonotonicTime
+    @safe @exclusivity(unchecked) private var steps = 0
     /// nil if the stage keeps nothing by key, or has one partition.
-    private var splitKeys: SplitKeyCheck?
-    private var isCancelled: @Sendable () -> Bool = { false }
+    @safe @exclusivity(unchecked) private var splitKeys: SplitKeyCheck?
+    @safe @exclusivity(unchecked) private var isCancelled: @Sendable () -> Bool = { false }
 
     init(
         _ stage: JobStage, of run: JobRun, _ context: JobContext, _ shares: [JobShare],
@@ -70,10 +73,18 @@ final class StageRounds {
 
     /// Returns the output with the changes to the state.
     func round(isCancelled: @escaping @Sendable () -> Bool) throws -> EventOutput {
+        self.isCancelled = isCancelled
+        defer { self.isCancelled = { false } }
+        do { return try round() } catch is DecodedValues.EncodingFailed {
+            throw JobStage.Outdated()
+        }
+    }
+
+    private func round() throws -> EventOutput {
         if cachedBytes > limits.cacheBytes { for share in shares { share.state.trim() } }
-        (self.isCancelled, steps, isUnfinished, due) = (
-            isCancelled, 0, false, shares.filter(\.mayBeDue)
-        )
+        steps = 0
+        isUnfinished = false
+        due = shares.filter(\.mayBeDue)
         context.beginRound(at: run.runtime.wallTime)
         merge.beginRound(horizon: context.horizon)
         ownInputs?.beginRound()
@@ -84,6 +95,7 @@ final class StageRounds {
         do {
             repeat { try runSteps() } while try !isUnfinished && advanceQuietShares()
         } catch let failure as StepFailure {
+            if failure.error is DecodedValues.EncodingFailed { throw failure.error }
             self.failure = failure
         }
         return try takeOutput()
@@ -93,7 +105,7 @@ final class StageRounds {
     private func runSteps() throws {
         while !isUnfinished || ownInputs?.queue.isEmpty == false {
             if let share = due.last {
-                if try !fireTimer(of: share) { due.removeLast() }
+                if try !handleDue(in: share) { due.removeLast() }
             } else if let ownInputs, let first = ownInputs.queue.first {
                 try handleEarly(first, ownInputs)
             } else {
@@ -115,7 +127,8 @@ final class StageRounds {
             return
         }
         if let share {
-            guard advance(share, to: head.turn, time: head.error == nil ? head.timestamp : 0) else {
+            let time = head.error == nil ? head.timestamp : nil
+            guard advance(share, to: head.record, of: input, turn: head.turn, time: time) else {
                 return
             }
             try ownInputs?.note(head.record, of: input, in: share)
@@ -135,7 +148,14 @@ final class StageRounds {
             }
             effects.counts.handled += 1
         }
-        if isDone { merge.remove(head, from: source) }
+        guard isDone else { return }
+        merge.remove(head, from: source)
+        if let share { didHandleRecord(in: share) }
+    }
+
+    private func didHandleRecord(in share: JobShare) {
+        share.clock.didHandleRecord()
+        if share.mayBeDue { due.append(share) }
     }
 
     private func warnIfSplit(_ record: LogRecord, of input: Int, in partition: Int) {
@@ -161,38 +181,55 @@ final class StageRounds {
     }
 
     /// Moves a partition's time to that of its next record. Returns false if timers have to fire first.
-    private func advance(_ share: JobShare, to turn: Int64, time: Int64) -> Bool {
+    private func advance(
+        _ share: JobShare, to record: LogRecord, of input: Int, turn: Int64, time: Int64?
+    ) -> Bool {
         // One record from the future must not give that turn to all records after it.
         let present = context.roundStart + JobContext.clockSkewMilliseconds
         if turn > share.turn || (share.turn > present && (0...present).contains(turn)) {
             share.turn = turn.asEventTime
         }
-        share.quiet = (now, nil)
-        if share.inputTimers.isEmpty || time > context.horizon { return true }
-        for timers in share.inputTimers { timers.advance(to: time) }
+        guard let time, time <= context.horizon else { return true }
+        if let jump = share.clock.arrive(
+            at: time, limit: context.futureLimit, rewindsStreams: context.horizon < .max, now: now)
+        {
+            context.warn(of: jump, by: record, of: input, at: time)
+        }
         guard share.mayBeDue else { return true }
         due.append(share)
         return false
     }
 
-    /// Windows and joins go first, in the job's order, and then the earliest of the other timers.
-    /// Returns false if none is due.
-    private func fireTimer(of share: JobShare) throws -> Bool {
-        var first: (index: Int, time: Int64)?
-        for (index, timers) in share.timers.enumerated() {
-            guard timers.mayBeDue, let time = timers.nextTime, time <= timers.now else { continue }
-            let rank = stage.job.clocked[index].followsInput ? time : .min
-            if rank < first?.time ?? .max { first = (index, rank) }
+    /// Handles the next thing that is due. Returns false if nothing is.
+    private func handleDue(in share: JobShare) throws -> Bool {
+        guard let number = share.clock.nextDue() else { return false }
+        let schedule = share.clock.schedules[number]
+        let timerTime = schedule.timers.nextTime ?? .max
+        if let blocks = schedule.blocks, let join = stage.job.clocked[number].join {
+            if let first = blocks.firstUnmatched, first.time <= schedule.now, first.time < timerTime
+            {
+                let record = try blocks.record(first.number)
+                if try step(in: share, path: [], { try join.reportUnmatched(record, context) }) {
+                    blocks.markAsMatched(first.number)
+                }
+                return true
+            }
+            if timerTime > schedule.now {
+                context.share = share
+                try join.removeOldestBlock(of: schedule, in: share.state)
+                try effects.settle(in: share)
+                try countStep()
+                return true
+            }
         }
-        guard let index = first?.index else { return false }
-        guard let (time, key) = try share.timers[index].takeDue() else { return true }
+        guard let (time, key) = try schedule.timers.takeFirst() else { return true }
         do {
             let isDone = try step(in: share, path: []) {
-                try stage.job.clocked[index].expire(key, time, context)
+                try stage.job.clocked[number].expire(key, time, context)
             }
-            if !isDone { try share.timers[index].add(key, at: time) }
+            if !isDone { try schedule.timers.add(key, at: time) }
         } catch {
-            try share.timers[index].add(key, at: time)
+            try schedule.timers.add(key, at: time)
             throw error
         }
         return true
@@ -210,7 +247,8 @@ final class StageRounds {
         }
         guard let time = try? (reader?(record) ?? record.timestamp).asEventTime
         else { return ownInputs.postpone(needsOffsets: false) }
-        guard advance(share, to: time > context.horizon ? .min : time, time: time) else { return }
+        let turn = time > context.horizon ? .min : time
+        guard advance(share, to: record, of: first.input, turn: turn, time: time) else { return }
         try share.ensureMark(of: stage.job.name, run.runtime)
         (context.isEarly, context.hasShownEarlyRecord) = (true, false)
         defer { context.isEarly = false }
@@ -218,37 +256,38 @@ final class StageRounds {
             let isDone = try step(in: share, path: first.path) {
                 context.begin(record, of: first.input, at: time)
                 try callHandlers(of: first.input)
-                if context.hasShownEarlyRecord { throw CancellationError() }
+                if context.hasShownEarlyRecord { throw NeedsOffset() }
                 effects.counts.handled += 1
             }
-            if isDone { ownInputs.markFirst(in: &effects.output, with: share.mark(for: topic)) }
+            guard isDone else { return }
+            ownInputs.markFirst(in: &effects.output, with: share.mark(for: topic))
+            didHandleRecord(in: share)
         } catch is StepFailure {
             ownInputs.postpone(needsOffsets: context.hasShownEarlyRecord)
         }
     }
 
     /// Runs one step, all of it or nothing. Returns false if it has to wait for the next round.
-    private func step(
+    @inline(__always) private func step(
         in share: JobShare?, path: @autoclosure () -> [Int], _ body: () throws -> Void
     )
         throws -> Bool
     {
         context.share = share
-        let before = effects.savepoint
+        let before = effects.savepoint(in: share)
         do { try body() } catch {
-            effects.undo(to: before)
+            effects.undo(to: before, in: share)
             throw context.refusal ?? StepFailure(error: error, subject: context.subject)
         }
         if let refusal = context.refusal { throw refusal }
         if steps > 0, roundBytes > Self.largestRoundBytes {
-            effects.undo(to: before)
+            effects.undo(to: before, in: share)
             ownInputs?.postpone(needsOffsets: false)
             isUnfinished = true
             return false
         }
         if !effects.appended.isEmpty { try ownInputs?.collect(from: context, path: path()) }
-        try effects.settle()
-        if let share, share.mayBeDue, due.last !== share { due.append(share) }
+        try effects.settle(in: share)
         try countStep()
         return true
     }
@@ -268,12 +307,7 @@ final class StageRounds {
 
     /// When the clock brings the partition's stream time to its next timer; nil without `quietAfter`.
     func wakeUpTime(of share: JobShare) -> MonotonicTime? {
-        guard let pause = stage.job.quietAfter?.wholeMilliseconds,
-            let next = share.timers.compactMap(\.nextTime).min()
-        else { return nil }
-        let base = share.quiet.streamTime ?? share.timers.map(\.now).max() ?? 0
-        share.quiet.streamTime = base
-        return share.quiet.since.adding(milliseconds: max(pause, next - base))
+        share.clock.wakeUpTime
     }
 
     /// Returns whether a timer has become due.
@@ -281,11 +315,8 @@ final class StageRounds {
         for share in shares {
             guard let time = wakeUpTime(of: share), time <= endsTime, try merge.isDrained(share)
             else { continue }
-            let passed = endsTime.milliseconds(since: share.quiet.since)
-            for timers in share.timers {
-                timers.advance(to: (share.quiet.streamTime ?? 0) + passed)
-            }
-            if share.mayBeDue { due.append(share) }
+            share.clock.passQuietTime(until: endsTime)
+            due.append(share)
         }
         return !due.isEmpty
     }
@@ -300,13 +331,13 @@ final class StageRounds {
         let begun = Set(merge.inputs.filter { $0.lane.position > 0 }.map(\.lane.place.partition))
         for share in shares {
             try context.placement?.save(share)
+            try share.clock.save(now: run.runtime.now, wallTime: run.runtime.wallTime)
             let changes = try share.takeChanges(
                 hasBegun: stage.isStaged || begun.contains(share.number), among: stage.partitions,
                 at: context.roundStart)
             if changes.isEmpty { continue }
             output.append(changes, to: Place(StateLogs.topic(of: stage.job.name), share.number))
         }
-        try effects.settle()
         return output
     }
 

@@ -1,27 +1,6 @@
 internal import ApusPrimitives
 internal import LogCore
 
-/// The earlier values of the keys that have changed since `clear`, in all partitions of a stage.
-final class StateUndoLog {
-    fileprivate var entries: [(state: PartitionState, number: Int, value: Bytes?)] = []
-
-    var count: Int { entries.count }
-
-    func clear() {
-        if entries.capacity > 1024 { entries = [] }
-        // For the few entries of one step this is much faster than `removeAll`.
-        while !entries.isEmpty { entries.removeLast() }
-    }
-
-    /// Undoes changes, the newest first, until `count` are left.
-    func undo(to count: Int) {
-        while entries.count > count {
-            let (state, number, value) = entries.removeLast()
-            state.write(value, at: number)
-        }
-    }
-}
-
 /// One partition of a job's state: what is committed, in a local log, and the changes since. Blocks.
 ///
 /// After `takeChanges`, the changes must reach the log before it is used again, or it is dropped.
@@ -35,25 +14,56 @@ final class PartitionState {
     }
 
     private let log: LogPartition
-    private let undoLog: StateUndoLog
     /// The most bytes of a key and its value together.
-    private let limit: Int
-    private let memory: Memory
-    private var cache = StateCache()
+    let limit: Int
+    let memory: Memory
+    let decoded = DecodedValues()
+    @safe @exclusivity(unchecked) private var cache = StateCache()
     /// Whether the cache has every key that has a value, so that the log need not be searched.
-    private var isComplete: Bool
+    @safe @exclusivity(unchecked) private var isComplete: Bool
     /// The numbers in `cache` of the keys that have changed.
-    private var changed: [Int] = []
+    @safe @exclusivity(unchecked) private var changed: [Int] = []
     /// One for each state that has been scanned.
     private var sortedKeys: [SortedKeys] = []
-    private(set) var changedBytes = 0
+    @safe @exclusivity(unchecked) private(set) var changedBytes = 0
+    /// The earlier values of the entries that have changed since `endCall`.
+    @safe @exclusivity(unchecked) private var undoLog: [(number: Int, value: Bytes?, slot: Int32)] =
+        []
+    /// Where `temporaryKey` writes.
+    @safe @exclusivity(unchecked) private var scratch = Bytes(unwritten: 256)
 
-    init(_ log: LogPartition, undoLog: StateUndoLog, limit: Int, _ memory: Memory) {
-        (self.log, self.undoLog, self.limit, self.memory) = (log, undoLog, limit, memory)
+    init(_ log: LogPartition, limit: Int, _ memory: Memory) {
+        self.log = log
+        self.limit = limit
+        self.memory = memory
         isComplete = (try? log.endOffset) == 0
     }
 
     var cachedBytes: Int { cache.bytes }
+
+    /// A key in the state that needs no allocation. It is valid until the next call of this method.
+    ///
+    /// It is safe: the program's key is copied while the codec lends it.
+    @inline(__always) func temporaryKey<Key, Value>(
+        _ keys: StateKey, _ kind: StateKey.Kind, _ number: Int64?, _ key: Key,
+        _ codecs: Codecs<Key, Value>
+    ) throws -> Bytes {
+        var count = -1
+        do {
+            try unsafe codecs.key.write(key) { source in
+                guard let source = unsafe source else { return }
+                let size = keys.prefixLimit + source.count
+                if size > scratch.count { scratch = Bytes(unwritten: size) }
+                let start = keys.writePrefix(kind, number, to: scratch)
+                unsafe scratch.overwrite(with: source, at: start)
+                count = start + source.count
+            }
+        } catch {
+            throw codecs.unencodableKey(error)
+        }
+        guard count >= 0 else { throw codecs.nullKey }
+        return scratch.slice(0..<count)
+    }
 
     func get(_ key: Bytes) throws -> Bytes? {
         if isComplete { return cachedValue(of: key) }
@@ -95,38 +105,98 @@ final class PartitionState {
     }
 
     /// nil deletes the key. The state keeps `value`, so it should share its memory with nothing large.
-    func set(_ key: Bytes, to value: Bytes?) throws { try update(key) { _ in value } }
+    func set(_ key: Bytes, to value: Bytes?) throws { try set(value, at: try number(of: key)) }
 
     /// Like `set`, for a key that is known to have no value. It spares the search of the log.
     func insert(_ key: Bytes, _ value: Bytes) throws {
-        let hash = StateCache.hash(of: key)
-        let number =
-            cache.find(key, hash: hash)
-            ?? cache.add(key, hash: hash, value: nil, .init(isStored: false))
-        try update(key, at: number) { _ in value }
+        try requireRoom(for: value.count, under: key)
+        insertUnchecked(key, value)
     }
+
+    /// Like `insert`, for a value that is known to fit the topic.
+    func insertUnchecked(_ key: Bytes, _ value: Bytes) {
+        replace(at: number(of: key, isStored: false), with: value)
+    }
+
+    /// Deletes a key that is known to have a value, without reading that. So it cannot be undone.
+    func removeExisting(_ key: Bytes) { write(nil, at: number(of: key, isStored: true)) }
 
     /// `change` must not use the state.
     func update(_ key: Bytes, _ change: (Bytes?) throws -> Bytes?) throws {
-        try update(key, at: try number(of: key), change)
+        let number = try number(of: key)
+        try set(try change(try value(at: number)), at: number)
     }
 
-    private func update(_ key: Bytes, at number: Int, _ change: (Bytes?) throws -> Bytes?) throws {
-        let old = cache.value(at: number)
-        let new = try change(old)
-        if let new, key.count + new.count > limit {
-            throw EventLogError(
-                .tooLarge,
-                "\(StateKey.describe(key)) would have \(new.count) bytes, and the job's state topic "
-                    + "takes \(limit); keep less under one key, or raise that topic's max.message.bytes"
-            )
+    func requireRoom(for count: Int, under key: Bytes) throws {
+        guard key.count + count > limit else { return }
+        throw EventLogError(
+            .tooLarge,
+            "\(StateKey.describe(key)) would have \(count) bytes, and the job's state topic "
+                + "takes \(limit); keep less under one key, or raise that topic's max.message.bytes"
+        )
+    }
+
+    // MARK: Entries by number
+
+    /// The number of the key's entry, which is valid until the round ends.
+    func number(of key: Bytes) throws -> Int {
+        let hash = StateCache.hash(of: key)
+        if let number = cache.find(key, hash: hash) { return number }
+        let value = try storedValue(of: key)
+        return cache.add(key, hash: hash, value: value, .init(isStored: value != nil))
+    }
+
+    func key(at number: Int) -> Bytes { cache.key(at: number) }
+    func marks(at number: Int) -> StateCache.Marks { cache[marksAt: number] }
+
+    /// It encodes a value that is kept decoded, which `get` does not.
+    func value(at number: Int) throws -> Bytes? {
+        if case let slot = Int(cache[marksAt: number].slot), slot >= 0 {
+            replace(
+                at: number,
+                with: try decoded.encode(slot: slot, limit: limit - key(at: number).count))
         }
-        undoLog.entries.append((self, number, old))
-        write(new, at: number)
+        return cache.value(at: number)
     }
 
-    /// A key that has changed keeps its number until the round ends.
-    fileprivate func write(_ value: Bytes?, at number: Int) {
+    func set(_ value: Bytes?, at number: Int) throws {
+        if let value { try requireRoom(for: value.count, under: key(at: number)) }
+        replace(at: number, with: value)
+    }
+
+    /// Keeps the value that has just been set in `decoded` too, where it may then be changed.
+    func keepDecoded<Value>(_ value: Value, at number: Int, by encoder: any DecodedValues.Encoder) {
+        cache[marksAt: number].slot = Int32(decoded.add(value, of: encoder))
+    }
+
+    // MARK: Changes
+
+    var savepoint: Int { undoLog.count }
+
+    func undo(to savepoint: Int) {
+        decoded.undoCall()
+        while undoLog.count > savepoint {
+            let (number, value, slot) = undoLog.removeLast()
+            write(value, at: number)
+            cache[marksAt: number].slot = slot
+        }
+    }
+
+    /// What has changed so far can no longer be undone.
+    func endCall() {
+        decoded.endCall()
+        if undoLog.count > 64 { undoLog = [] }
+        // For the few entries of one call this is much faster than `removeAll`.
+        while !undoLog.isEmpty { undoLog.removeLast() }
+    }
+
+    private func replace(at number: Int, with value: Bytes?) {
+        undoLog.append((number, cache.value(at: number), cache[marksAt: number].slot))
+        write(value, at: number)
+    }
+
+    private func write(_ value: Bytes?, at number: Int) {
+        cache[marksAt: number].slot = -1
         let before = cache.setValue(at: number, to: value)
         changedBytes += (value?.count ?? 0) - before
         if !cache[marksAt: number].isChanged {
@@ -143,17 +213,21 @@ final class PartitionState {
     func expectChange(ofBytes count: Int) { changedBytes += count }
 
     /// A record for each key that has changed, except those that came and went since the last call.
-    func takeChanges() -> [NewRecord] {
-        defer { (changed, changedBytes) = ([], 0) }
+    func takeChanges() throws -> [NewRecord] {
         var records: [NewRecord] = []
         records.reserveCapacity(changed.count)
         for number in changed {
-            let (value, wasStored) = (cache.value(at: number), cache[marksAt: number].isStored)
+            let value = try value(at: number)
+            let wasStored = cache[marksAt: number].isStored
             cache[marksAt: number] = StateCache.Marks(isStored: value != nil)
             guard wasStored || value != nil else { continue }
             records.append(
                 NewRecord(value.map { RecordBytes($0) }, key: RecordBytes(cache.key(at: number))))
         }
+        changed = []
+        changedBytes = 0
+        decoded.removeAll()
+        endCall()
         return records
     }
 
@@ -168,11 +242,10 @@ final class PartitionState {
         }
     }
 
-    private func number(of key: Bytes) throws -> Int {
+    private func number(of key: Bytes, isStored: Bool) -> Int {
         let hash = StateCache.hash(of: key)
-        if let number = cache.find(key, hash: hash) { return number }
-        let value = try storedValue(of: key)
-        return cache.add(key, hash: hash, value: value, .init(isStored: value != nil))
+        return cache.find(key, hash: hash)
+            ?? cache.add(key, hash: hash, value: nil, .init(isStored: isStored))
     }
 
     private func cachedValue(of key: Bytes) -> Bytes? {

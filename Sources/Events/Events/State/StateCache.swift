@@ -30,12 +30,14 @@ struct StateCache: ~Copyable {
         /// Whether the log has a value for the key.
         var isStored: Bool
         var isChanged = false
+        /// The slot in `DecodedValues` that has a newer value, or -1.
+        var slot: Int32 = -1
     }
 
     private static let smallBytes = 128
     private static let blockBytes = 32 << 10
     /// What an entry takes in `entries` and `table`, with their spare room.
-    private static let entryOverhead = 48
+    private static let entryOverhead = 56
     /// What a block of its own takes beside its bytes.
     private static let blockOverhead = 96
 
@@ -44,7 +46,7 @@ struct StateCache: ~Copyable {
     private var table = [Int32](repeating: -1, count: 16)
     private var blocks: [Bytes] = []
     /// The block that takes small pieces, its number, and how much of it is used.
-    private var filling = (storage: ByteStorage(capacity: 0), block: -1, used: 0)
+    private var filling = (memory: Bytes.empty, block: -1, used: 0)
     /// About the memory that it takes.
     private(set) var bytes = 0
 
@@ -57,7 +59,7 @@ struct StateCache: ~Copyable {
     }
 
     /// It differs between processes, and decides on nothing but places in `table`.
-    static func hash(of key: Bytes) -> UInt32 { UInt32(truncatingIfNeeded: key.hashValue) }
+    static func hash(of key: Bytes) -> UInt32 { UInt32(truncatingIfNeeded: key.tableHash) }
 
     /// The number of the key's entry.
     func find(_ key: Bytes, hash: UInt32) -> Int? {
@@ -152,17 +154,14 @@ struct StateCache: ~Copyable {
             bytes += Self.blockOverhead
             return Piece(block: Int32(blocks.count - 1), start: 0, count: .max)
         }
-        if filling.used + source.count >= filling.storage.capacity {
+        if filling.used + source.count >= filling.memory.count {
             // The first blocks are small, because a job may have thousands of partitions.
-            let size = min(max(2 * filling.storage.capacity, 1 << 10), Self.blockBytes)
-            filling = (ByteStorage(capacity: size), blocks.count, 0)
-            blocks.append(filling.storage.bytes(0..<size))
+            let size = min(max(2 * filling.memory.count, 1 << 10), Self.blockBytes)
+            filling = (Bytes(unwritten: size), blocks.count, 0)
+            blocks.append(filling.memory)
         }
         let range = filling.used..<filling.used + source.count
-        // Safe: the range is inside the block, and no slice of it has been handed out.
-        let target = unsafe UnsafeMutableRawBufferPointer(
-            rebasing: filling.storage.unsafeMutable[range])
-        unsafe source.withUnsafeBytes { unsafe target.copyMemory(from: $0) }
+        filling.memory.overwrite(with: source, at: filling.used)
         filling.used = range.upperBound
         return Piece(
             block: Int32(filling.block), start: UInt16(range.lowerBound), count: UInt16(range.count)

@@ -47,6 +47,12 @@ struct StateKey: Sendable {
         /// Without a name, with a parcel's number, an upstream partition and a step's name: the
         /// parcel's offset and its bytes.
         case parcel = 20
+        /// Without a name: the `PartitionClock`.
+        case partitionClock = 26
+        /// The numbers of a join's first block and of its next one.
+        case joinBlocks = 27
+        /// With its number: a `JoinBlock`.
+        case joinBlock = 28
         /// Without a name, in a local copy only: the offset of the last record that it has, and a checksum.
         case lastCopied = 21
     }
@@ -59,12 +65,22 @@ struct StateKey: Sendable {
     init(name: String) { self.name = Bytes(name) }
 
     func callAsFunction(_ kind: Kind, _ number: Int64? = nil, _ key: Bytes = .empty) -> Bytes {
-        var writer = ByteWriter(capacity: name.count + 10 + key.count)
-        writer.write(raw: name)
-        writer.write(UInt16(kind.rawValue))
-        if let number { writer.write(number) }
-        writer.write(raw: key)
-        return writer.finish()
+        let memory = Bytes(unwritten: prefixLimit + key.count)
+        let start = writePrefix(kind, number, to: memory)
+        memory.overwrite(with: key, at: start)
+        return memory.slice(0..<start + key.count)
+    }
+
+    /// The most bytes that come before the program's key.
+    var prefixLimit: Int { name.count + 10 }
+
+    /// Writes what comes before the program's key, and returns its size.
+    @inline(__always) func writePrefix(_ kind: Kind, _ number: Int64?, to memory: Bytes) -> Int {
+        memory.overwrite(with: name, at: 0)
+        memory.overwrite(UInt16(kind.rawValue), at: name.count)
+        guard let number else { return name.count + 2 }
+        memory.overwrite(number, at: name.count + 2)
+        return prefixLimit
     }
 
     /// nil for a key of a later release.

@@ -1,6 +1,6 @@
 internal import ApusPrimitives
 
-/// The stream time of one window, join or set of timers in one partition, and the keys that are due at later times.
+/// The keys of one `Schedule` that are due at later times. It also stores the schedule's stream time.
 ///
 /// The state can only be read by key, so timers are stored in numbered pages. Memory holds each page's
 /// earliest time, and the pages in use. Numbers of empty pages are used again.
@@ -19,15 +19,15 @@ final class Timers {
     private let state: PartitionState
     private let keys: StateKey
     private let rules: Bytes
-    /// The latest event time so far.
-    private(set) var now: Int64 = 0
+    /// The stream time as of the last `save`.
+    private(set) var storedTime: Int64 = 0
     /// The stream time at which `formerRules` gave way to `rules`; nil if they never applied.
-    private(set) var upgradeTime: Int64?
+    @safe @exclusivity(unchecked) private(set) var upgradeTime: Int64?
     private var isUpgrading = false
     private var isChanged = false
     /// The first time of each page; nil if it is empty.
     private var firstTimes: [Int64?] = []
-    private var earliest = MinHeap<Timed>()
+    @safe @exclusivity(unchecked) private var earliest = MinHeap<Timed>()
     /// Empty pages, except `filling`.
     private var free = MinHeap<Int>()
     private var filling = 0
@@ -43,11 +43,14 @@ final class Timers {
         (keys, self.rules, self.state) = (StateKey(name: name), rules, state)
         var count: Int64 = 1
         if var clock = try state.get(keys(.clock)).map({ ByteReader($0) }) {
-            (now, count) = (try clock.readInt64().asEventTime, try clock.readInt64())
+            storedTime = try clock.readInt64().asEventTime
+            count = try clock.readInt64()
             filling = Int(clamping: try clock.readInt64())
             let stored = try clock.readBytes(count: clock.remaining)
             if stored == formerRules {
-                (upgradeTime, isUpgrading, isChanged) = (now, true, true)
+                upgradeTime = storedTime
+                isUpgrading = true
+                isChanged = true
             } else if stored == rules {
                 upgradeTime = try state.get(keys(.upgrade)).map { stored in
                     var reader = ByteReader(stored)
@@ -72,21 +75,14 @@ final class Timers {
         }
     }
 
-    /// Whether the stream time has reached a timer. It may be true of one that is gone.
-    var mayBeDue: Bool { earliest.min.map { $0.time <= now } ?? false }
+    /// No timer is earlier. It may be the time of one that is gone.
+    var earliestTime: Int64 { earliest.min?.time ?? .max }
 
     /// The time of the earliest timer.
     var nextTime: Int64? {
         while let next = earliest.min, firstTimes[next.number] != next.time { earliest.removeMin() }
         return earliest.min?.time
     }
-
-    func advance(to time: Int64) {
-        if time > now { (now, isChanged) = (time, true) }
-    }
-
-    /// Undoes an `advance` after which no timer has been taken.
-    func goBack(to time: Int64) { now = time }
 
     func add(_ key: Bytes, at time: Int64) throws {
         var timers = try take(filling)
@@ -104,9 +100,9 @@ final class Timers {
         setFirstTime(of: filling, to: timers[0].time)
     }
 
-    /// Removes the earliest timer if the stream time has reached it.
-    func takeDue() throws -> (time: Int64, key: Bytes)? {
-        while let next = earliest.min, next.time <= now {
+    /// Removes the earliest timer.
+    func takeFirst() throws -> (time: Int64, key: Bytes)? {
+        while let next = earliest.min {
             guard firstTimes[next.number] == next.time else {
                 earliest.removeMin()
                 continue
@@ -123,8 +119,8 @@ final class Timers {
     }
 
     /// Puts its changes into the state.
-    func save() throws {
-        for (number, timers) in open {
+    func save(streamTime: Int64) throws {
+        for (number, timers) in open.sorted(by: { $0.key < $1.key }) {
             var writer = ByteWriter(capacity: Self.size(of: timers))
             for timer in timers {
                 writer.write(timer.time)
@@ -136,10 +132,11 @@ final class Timers {
         open = [:]
         if isUpgrading { try state.set(keys(.upgrade), to: upgradeTime.map { Bytes(numbers: $0) }) }
         isUpgrading = false
-        guard isChanged else { return }
+        guard isChanged || streamTime != storedTime else { return }
+        storedTime = streamTime
         try state.set(
             keys(.clock),
-            to: Bytes(numbers: now, Int64(firstTimes.count), Int64(filling), rest: rules))
+            to: Bytes(numbers: streamTime, Int64(firstTimes.count), Int64(filling), rest: rules))
         isChanged = false
     }
 

@@ -64,8 +64,16 @@ public struct StopPoint: Sendable, Hashable {
 
     func encode(key: Key) throws -> RecordBytes? {
         do { return try unsafe recordBytes(of: key, by: self.key.write) } catch {
-            throw EventLogError(.encodingFailed, "a key for \(topic): \(error)", cause: error)
+            throw unencodableKey(error)
         }
+    }
+
+    func unencodableKey(_ error: any Error) -> EventLogError {
+        EventLogError(.encodingFailed, "a key for \(topic): \(error)", cause: error)
+    }
+
+    var nullKey: EventLogError {
+        EventLogError(.encodingFailed, "a key of the state \(topic) must not be null")
     }
 
     func encode(value: Value) throws -> RecordBytes? {

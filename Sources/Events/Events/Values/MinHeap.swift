@@ -3,6 +3,7 @@ struct MinHeap<Element: Comparable> {
     private var elements: [Element] = []
 
     var min: Element? { elements.first }
+    var count: Int { elements.count }
 
     mutating func insert(_ element: Element) {
         var index = elements.count

@@ -1,0 +1,281 @@
+internal import ApusPrimitives
+
+/// The time of one partition of a stage, for its windows, joins, timers and times to live. It decides
+/// what is due next, and reads no clock itself.
+///
+/// | Input | Effect |
+/// |---|---|
+/// | `arrive`: a record is next | `time` advances, or comes back from the future |
+/// | `give`: windows or a join get a record | their stream time advances |
+/// | `didHandleRecord` | windows and joins that have been quiet for `quietAfter` follow the partition |
+/// | `passQuietTime`: no record has come | `time` advances with the machine's clock |
+/// | `closeAll`: the input has ended | windows and outer joins advance until they are empty |
+///
+/// After each input the owner handles `nextDue` until that is nil. The clock is stored with every commit,
+/// so results do not depend on where rounds or runs end.
+final class PartitionClock {
+    /// What a record's time has done to the clock.
+    enum Jump {
+        /// It has moved timers and times to live past the limit.
+        case intoFuture
+        /// Windows or a join have come back from this stream time.
+        case back(name: String, from: Int64)
+    }
+
+    /// In the order of their declarations.
+    let schedules: [Schedule]
+    private let state: PartitionState
+    private let quietAfter: Int64?
+    private let hasDeadlines: Bool
+
+    /// The latest event time of the partition's records.
+    @safe @exclusivity(unchecked) private var time: Int64 = 0
+    /// The latest one that was not in the future.
+    @safe @exclusivity(unchecked) private var plausibleTime: Int64 = 0
+    /// How far timers have fired. It is `time` while a record is handled.
+    @safe @exclusivity(unchecked) private(set) var reachedTime: Int64 = 0
+    /// No stream time is later.
+    @safe @exclusivity(unchecked) private var latestStreamTime: Int64 = 0
+    /// No timer or time to live is due earlier.
+    @safe @exclusivity(unchecked) private var nextDeadline = Int64.min
+    /// When the last record came, and how many of the milliseconds since then `time` includes.
+    @safe @exclusivity(unchecked) private var quiet: (since: MonotonicTime, counted: Int64)
+    @safe @exclusivity(unchecked) private var checksQuietSchedules = false
+    @safe @exclusivity(unchecked) private var isChanged = false
+    @safe @exclusivity(unchecked) private var call = 0
+    /// If this is false, `nextDue` would return nil.
+    @safe @exclusivity(unchecked) private(set) var mayBeDue: Bool
+    private var isClosing = false
+
+    init(
+        _ schedules: [Schedule], quietAfter: Int64?, in state: PartitionState, now: MonotonicTime,
+        wallTime: Int64
+    ) throws {
+        self.schedules = schedules
+        self.quietAfter = quietAfter
+        self.state = state
+        hasDeadlines = schedules.contains(where: \.followsInput)
+        mayBeDue = !schedules.isEmpty
+        quiet = (now, 0)
+        if schedules.isEmpty { return }
+        reachedTime = schedules.filter(\.followsInput).map(\.now).max() ?? 0
+        latestStreamTime = schedules.map(\.now).max() ?? 0
+        if let stored = try state.get(StateKey.job(.partitionClock)) {
+            try load(stored, now: now, wallTime: wallTime)
+        } else {
+            time = latestStreamTime
+            plausibleTime = schedules.map(\.now).filter { $0 <= wallTime }.max() ?? 0
+        }
+        // An earlier release stores only the stream times.
+        for schedule in schedules where schedule.nextTime < .max {
+            time = max(time, reachedTime)
+            if schedule.last != nil { continue }
+            schedule.last = .init(partitionTime: plausibleTime, streamTime: schedule.now)
+            isChanged = true
+        }
+    }
+
+    // MARK: Records
+
+    /// Moves to the time of the next record. If something is due then, the owner handles that and calls again.
+    ///
+    /// - Parameters:
+    ///   - limit: later times are in the future.
+    ///   - rewindsStreams: whether windows and joins come back from the future too.
+    func arrive(at new: Int64, limit: Int64, rewindsStreams: Bool, now: MonotonicTime) -> Jump? {
+        var jump: Jump?
+        quiet = (now, 0)
+        isChanged = true
+        if new > limit {
+            if hasDeadlines, time <= limit { jump = .intoFuture }
+            time = max(time, new)
+        } else {
+            plausibleTime = plausibleTime > limit ? new : max(plausibleTime, new)
+            time = time > limit ? plausibleTime : max(time, new)
+            if rewindsStreams, latestStreamTime > limit { jump = rewindStreams(after: limit) }
+        }
+        if nextDeadline <= time {
+            mayBeDue = true
+            reachedTime = min(reachedTime, time)
+        } else {
+            reachedTime = time
+        }
+        return jump
+    }
+
+    private func rewindStreams(after limit: Int64) -> Jump? {
+        let ahead = schedules.filter { !$0.followsInput && $0.now > limit }
+        // Blocks still hold records that have expired, and those must not come back.
+        if let blocks = ahead.compactMap(\.blocks).first(where: { !$0.isEmpty }) {
+            blocks.spillsAll = true
+            mayBeDue = true
+            return nil
+        }
+        let jump = ahead.first.map { Jump.back(name: $0.name, from: $0.now) }
+        for schedule in ahead {
+            schedule.now = time
+            schedule.last = .init(partitionTime: plausibleTime, streamTime: time)
+        }
+        latestStreamTime = limit
+        return jump
+    }
+
+    /// Notes that windows or a join have got an event of this time.
+    func give(_ eventTime: Int64, to schedule: Schedule) {
+        schedule.willChange(inCall: call)
+        if eventTime > schedule.now { advance(schedule, to: eventTime) }
+        schedule.last = .init(partitionTime: plausibleTime, streamTime: schedule.now)
+        isChanged = true
+    }
+
+    /// Must be called when a schedule has got something new.
+    func didAdd(to schedule: Schedule) {
+        let earliest = schedule.earliestTime
+        if schedule.followsInput { nextDeadline = min(nextDeadline, earliest) }
+        if earliest <= (schedule.followsInput ? time : schedule.now) { mayBeDue = true }
+    }
+
+    func didHandleRecord() {
+        guard quietAfter != nil else { return }
+        checksQuietSchedules = true
+        mayBeDue = true
+    }
+
+    /// What has been given since then can no longer be undone.
+    func endCall() { call += 1 }
+    func undoCall() { for schedule in schedules { schedule.undo(call: call) } }
+
+    private func advance(_ schedule: Schedule, to new: Int64) {
+        schedule.now = new
+        latestStreamTime = max(latestStreamTime, new)
+        if schedule.earliestTime <= new { mayBeDue = true }
+    }
+
+    // MARK: What is due
+
+    /// The number of a schedule whose next thing is due. Windows and joins go first, in the job's order,
+    /// and then the earliest of the others.
+    func nextDue() -> Int? {
+        repeat {
+            var first: Int?
+            nextDeadline = .max
+            for (number, schedule) in schedules.enumerated() {
+                let next = schedule.nextTime
+                if !schedule.followsInput {
+                    if next <= schedule.now { return number }
+                } else if next < nextDeadline {
+                    nextDeadline = next
+                    first = number
+                }
+            }
+            reachedTime = max(reachedTime, min(nextDeadline, time))
+            if nextDeadline <= time { return first }
+        } while advanceWithoutRecord()
+        mayBeDue = false
+        return nil
+    }
+
+    /// Advances one schedule that is quiet or is being closed, and returns whether there was one.
+    ///
+    /// A closure can add only to windows that were declared before it. So the last declaration goes first,
+    /// and its results are not late for the others.
+    private func advanceWithoutRecord() -> Bool {
+        guard checksQuietSchedules || isClosing else { return false }
+        for schedule in schedules.reversed() where !schedule.followsInput {
+            var target = schedule.now
+            if isClosing {
+                if schedule.givesResults, schedule.nextTime < .max { target = schedule.nextTime }
+            } else if let quietAfter, let last = schedule.last,
+                case let passed = plausibleTime - last.partitionTime, passed >= quietAfter
+            {
+                target = min(last.streamTime + passed, time)
+            }
+            guard target > schedule.now else { continue }
+            advance(schedule, to: target)
+            return true
+        }
+        isChanged = isChanged || checksQuietSchedules
+        checksQuietSchedules = false
+        isClosing = false
+        return false
+    }
+
+    // MARK: Without records
+
+    /// When the machine's clock makes something due, unless a record comes; nil without `quietAfter`.
+    var wakeUpTime: MonotonicTime? {
+        guard let quietAfter else { return nil }
+        let waits = schedules.compactMap { schedule -> Int64? in
+            guard case let next = max(schedule.nextTime, 0), next == next.asEventTime else {
+                return nil
+            }
+            guard !schedule.followsInput, let last = schedule.last else { return next - time }
+            let own = max(next - last.streamTime, quietAfter)
+            return max(own - (plausibleTime - last.partitionTime), next - time)
+        }
+        return waits.min().map {
+            quiet.since.adding(milliseconds: max(quietAfter, quiet.counted + $0))
+        }
+    }
+
+    /// - Parameter moment: the partition is known to have had no further record until then.
+    func passQuietTime(until moment: MonotonicTime) {
+        let more = max(moment.milliseconds(since: quiet.since) - quiet.counted, 0)
+        quiet.counted += more
+        time = (time + more).asEventTime
+        plausibleTime = (plausibleTime + more).asEventTime
+        isChanged = true
+        didHandleRecord()
+    }
+
+    /// Whether `closeAll` would change anything.
+    var hasOpenWindows: Bool { schedules.contains { $0.givesResults && $0.nextTime < .max } }
+
+    func closeAll() {
+        isClosing = true
+        mayBeDue = true
+    }
+
+    // MARK: Storing
+
+    /// Puts its changes, and those of its schedules, into the state.
+    func save(now: MonotonicTime, wallTime: Int64) throws {
+        for schedule in schedules {
+            if schedule.followsInput { schedule.now = reachedTime }
+            try schedule.save()
+        }
+        guard isChanged, !schedules.isEmpty else { return }
+        var writer = ByteWriter()
+        let quietSince = wallTime - now.milliseconds(since: quiet.since)
+        for number in [time, plausibleTime, quietSince, quiet.counted] { writer.write(number) }
+        writer.write(checksQuietSchedules)
+        for schedule in schedules {
+            guard let last = schedule.last else { continue }
+            writer.write(string: schedule.name, compact: true)
+            writer.write(last.partitionTime)
+            writer.write(last.streamTime)
+        }
+        try state.set(StateKey.job(.partitionClock), to: writer.finish())
+        isChanged = false
+    }
+
+    private func load(_ stored: Bytes, now: MonotonicTime, wallTime: Int64) throws {
+        var reader = ByteReader(stored)
+        time = try reader.readInt64().asEventTime
+        plausibleTime = try reader.readInt64().asEventTime
+        let elapsed = wallTime - (try reader.readInt64().asEventTime)
+        let counted = min(try reader.readInt64().asEventTime, max(elapsed, 0))
+        // The last owner's clock may have been wrong, so a pause never takes the time past the present.
+        let pause = min(max(elapsed, 0), counted + max(wallTime - plausibleTime, 0))
+        quiet = (now.adding(milliseconds: -pause), counted)
+        isChanged = elapsed < 0
+        checksQuietSchedules = try reader.readBool()
+        while reader.remaining > 0 {
+            let name = try reader.readString(compact: true)
+            let last = Schedule.LastRecord(
+                partitionTime: try reader.readInt64().asEventTime,
+                streamTime: try reader.readInt64().asEventTime)
+            schedules.first { $0.name == name }?.last = last
+        }
+    }
+}
