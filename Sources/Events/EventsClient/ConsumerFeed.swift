@@ -109,6 +109,10 @@ struct ReadPlan {
                     .offsetOutOfRange, "\(request.topic) ends before its local copy")
             }
             starts[KafkaPartition(place)] = offset.map(ReadStart.offset) ?? .earliest
+        case .range(let number, let offsets):
+            let place = Place(request.topic, number)
+            ends = [place: offsets.upperBound]
+            starts[KafkaPartition(place)] = .offset(offsets.lowerBound)
         case .named(let name, let start):
             (group, settings.commitMode) = (name, .marked)
             try await store(start, for: name, in: request.topic, backend)

@@ -6,13 +6,15 @@ internal import LogCore
 /// A `WorkFeed` on a member of a group.
 ///
 /// The member uses the classic protocol with the range assignor. So equal partition numbers of all topics
-/// meet in one member, and they all move at once. Each rebalance and each failed commit ends the epoch.
+/// meet in one member, and they all move at once. Each rebalance and each failed commit ends the assignment.
 /// For a job with state, it delivers nothing of an assignment until its `ShapeGate` allows that.
 struct GroupFeed: WorkFeed {
     struct State: Sendable {
-        var epoch = 0
+        var assignment = 0
         var isAssigned = false
         var isHeld = false
+        /// The last assignment for which `begin` was called.
+        var begun: Int?
         /// Whether the gate has allowed work on this assignment.
         var isCleared = false
         /// When to ask the gate again about this assignment; nil for at once.
@@ -49,7 +51,7 @@ struct GroupFeed: WorkFeed {
 
     static func hooks(_ state: Watched<State>, _ runtime: EventRuntime) -> ConsumerHooks {
         let giveUp: ConsumerHooks.Rebalance = { _ in
-            state.update { ($0.epoch, $0.isAssigned) = ($0.epoch + 1, false) }
+            state.update { ($0.assignment, $0.isAssigned) = ($0.assignment + 1, false) }
             // The member must not join again before its round has ended: the round would commit in the
             // new generation. A new task, because the wait must not be cancelled.
             _ = try? await runtime.task { try await state.wait { $0.isHeld ? nil : () } }.value
@@ -57,7 +59,9 @@ struct GroupFeed: WorkFeed {
         return ConsumerHooks(
             assigned: { _ in
                 state.update { state in
-                    (state.epoch, state.isAssigned, state.paused) = (state.epoch + 1, true, [])
+                    (state.assignment, state.isAssigned, state.paused) = (
+                        state.assignment + 1, true, []
+                    )
                     (state.isCleared, state.nextCheck) = (false, nil)
                 }
             }, revoked: giveUp, lost: giveUp,
@@ -65,27 +69,59 @@ struct GroupFeed: WorkFeed {
     }
 
     nonisolated(nonsending) func next(within milliseconds: Int64?) async throws -> Arrival {
-        // With a time limit, because positions pass markers without waking anybody.
-        let batch = try await translating {
-            try await records.nextBatch(
-                within: .milliseconds(min(milliseconds ?? 100, 100)), limit: 1000)
-        }
-        // While the loop holds records, no new assignment begins. So they are of this epoch, or the
+        let batch = try await nextBatch(within: milliseconds)
+        // While the loop holds records, no new assignment begins. So they are of this assignment, or the
         // partitions have been lost.
         let before = state.value
-        if let failure = before.failure { throw failure }
+        if let failure = before.failure, !isPremature(failure) { throw failure }
         if let gate, !before.isCleared, try await !pass(gate, before) {
-            return Arrival(epoch: before.epoch, positions: nil, records: [])
+            return Arrival(assignment: before.assignment, positions: nil, records: [])
         }
-        if !firstOffsets.isEmpty { skipToFirstOffsets() }
+        if gate == nil, !firstOffsets.isEmpty { skipToFirstOffsets() }
         let (owned, known) = (records.consumer.assignment, records.consumer.positions)
         let isComplete =
-            before.isAssigned && owned.count == known.count && state.value.epoch == before.epoch
+            before.isAssigned && owned.count == known.count
+            && state.value.assignment == before.assignment
         state.update { $0.delivered = known }
         return Arrival(
-            epoch: before.epoch,
+            assignment: before.assignment,
             positions: isComplete ? Dictionary(known.map { ($0.place, $1.offset) }) { $1 } : nil,
-            records: batch?.logRecords ?? [])
+            records: hasBegun(before) ? batch?.logRecords ?? [] : [])
+    }
+
+    private nonisolated(nonsending) func nextBatch(within milliseconds: Int64?) async throws
+        -> ConsumerBatch<KafkaBytes?, KafkaBytes?>?
+    {
+        do {
+            // With a time limit, because positions pass markers without waking anybody.
+            return try await translating {
+                try await records.nextBatch(
+                    within: .milliseconds(min(milliseconds ?? 100, 100)), limit: 1000)
+            }
+        } catch let error as EventLogError where isPremature(error) {
+            try await session.runtime.sleep(milliseconds: 20)
+            return nil
+        }
+    }
+
+    private func hasBegun(_ state: State) -> Bool { gate == nil || state.begun == state.assignment }
+
+    /// Until `begin`, it does not matter whether the log has the group's offsets.
+    private func isPremature(_ error: EventLogError) -> Bool {
+        error.kind == .offsetOutOfRange && !hasBegun(state.value)
+    }
+
+    func begin(_ assignment: Int, at offsets: [Place: Int64]) async throws -> Bool {
+        guard hold(assignment: assignment) else { return false }
+        defer { release() }
+        let positions = records.consumer.positions
+        for (place, offset) in offsets.sorted(by: { $0.key < $1.key })
+        where positions[KafkaPartition(place)]?.offset != offset {
+            // It fails only for a partition that has been lost meanwhile.
+            try? records.consumer.seek(KafkaPartition(place), to: .offset(offset))
+        }
+        state.update { $0.begun = assignment }
+        return true
     }
 
     private func skipToFirstOffsets() {
@@ -110,7 +146,7 @@ struct GroupFeed: WorkFeed {
         }
         let nextCheck = runtime.now.adding(milliseconds: before.nextCheck == nil ? 100 : 1000)
         let isCleared = state.update { state in
-            let isCurrent = state.epoch == before.epoch
+            let isCurrent = state.assignment == before.assignment
             if isCurrent, isDue {
                 (state.isCleared, state.nextCheck) = (verdict == .work, nextCheck)
             }
@@ -119,7 +155,7 @@ struct GroupFeed: WorkFeed {
         }
         if verdict == .leave {
             consumer.withdraw()
-            state.update { ($0.epoch, $0.isAssigned) = ($0.epoch + 1, false) }
+            state.update { ($0.assignment, $0.isAssigned) = ($0.assignment + 1, false) }
             try await gate.waitAfterLeaving()
         } else if !isCleared {
             consumer.pause(consumer.assignment)
@@ -141,16 +177,18 @@ struct GroupFeed: WorkFeed {
         try await session.ends(of: places, waitsForTransactions: includingOpen)
     }
 
-    func hold(epoch: Int) -> Bool {
+    func hold(assignment: Int) -> Bool {
         state.update { state in
-            state.isHeld = state.isAssigned && state.epoch == epoch
+            state.isHeld = state.isAssigned && state.assignment == assignment
             return state.isHeld
         }
     }
 
     func release() { state.update { $0.isHeld = false } }
 
-    func commit(_ output: EventOutput, positions: [Place: Int64]) async throws -> [Place: Int64]? {
+    func commit(_ output: EventOutput, positions: [Place: Int64], stamps: [Place: String])
+        async throws -> [Place: Int64]?
+    {
         let consumer = records.consumer
         do {
             let ends = try await session.commit(output, as: state.value.id) { transaction in
@@ -159,7 +197,9 @@ struct GroupFeed: WorkFeed {
                 }
                 var offsets = state.value.delivered.moved(to: positions)
                 if let mark = gate?.mark {
-                    for partition in offsets.keys { offsets[partition]?.metadata = mark }
+                    for (place, stamp) in stamps {
+                        offsets[KafkaPartition(place)]?.metadata = "\(mark) \(stamp)"
+                    }
                 }
                 try await transaction.commit(offsets, as: member)
             }
@@ -196,6 +236,6 @@ struct GroupFeed: WorkFeed {
             }
         }
         records.consumer.seekToCommitted()
-        state.update { $0.epoch += 1 }
+        state.update { $0.assignment += 1 }
     }
 }

@@ -147,6 +147,10 @@ package struct KafkaBackend: EventBackend {
             && ["retention.ms", "retention.bytes"].contains { settings[$0, default: "-1"] != "-1" }
     }
 
+    package func isCompacted(_ topic: String) async throws -> Bool? {
+        try await settings(of: topic)?["cleanup.policy"].map { $0 != "delete" }
+    }
+
     package func describe(_ topic: String) async throws -> TopicFacts {
         try await session.describe(topic)
     }
@@ -223,8 +227,22 @@ package struct KafkaBackend: EventBackend {
         }
     }
 
-    package func setPositions(of name: String, in topic: String, to offsets: [Int64]) async throws {
-        let all = offsets.enumerated().map { (KafkaPartition(Place(topic, $0)), $1) }
+    package func committedPositions(of name: String, in topic: String) async throws -> [Int:
+        CommittedPosition]
+    {
+        let offsets = try await positions(of: name, in: topic)
+        if offsets.isEmpty { return [:] }
+        let marks = try await translating { try await session.kafka.offsetMetadata(of: name) }
+        return offsets.reduce(into: [:]) { positions, next in
+            let mark = marks[KafkaPartition(Place(topic, next.key))] ?? ""
+            positions[next.key] = CommittedPosition(next.value, by: StateMark.author(of: mark))
+        }
+    }
+
+    package func setPositions(of name: String, in topic: String, to offsets: [Int: Int64])
+        async throws
+    {
+        let all = offsets.map { (KafkaPartition(Place(topic, $0)), $1) }
         try await translating {
             try await session.kafka.admin.setOffsets(of: name, to: Dictionary(all) { $1 })
         }

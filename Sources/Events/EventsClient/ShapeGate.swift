@@ -79,7 +79,7 @@ struct ShapeGate: Sendable {
             let marks = try await session.kafka.offsetMetadata(of: request.name)
             // A shape that has not committed anything may be about to be refused itself.
             committed = suspects.compactMap(Self.shape).filter {
-                marks.values.contains(StateMark.text(for: $0))
+                marks.values.map(StateMark.withoutStamp).contains(StateMark.text(for: $0))
             }
             let topics = request.topics + StateMark.partitions(in: marks).map(\.topic)
             own = suspects.compactMap { $0.id(ofInstance: request.instance, reading: topics) }
@@ -248,12 +248,20 @@ struct ShapeGate: Sendable {
     }
 }
 
-/// The text beside the offsets that a job commits together with state. It names the job's shape.
+/// The text beside the offsets that a job commits together with state. It names the job's shape, and
+/// after a space it has the stamp of the state's progress.
 enum StateMark {
     private static let prefix = "apus-state:"
 
     static func text(for shape: Bytes) -> String {
         prefix + String(CRC32C.checksum(shape), radix: 16)
+    }
+
+    static func withoutStamp(_ text: String) -> String { String(text.prefix { $0 != " " }) }
+
+    static func author(of text: String) -> CommittedPosition.Author {
+        guard text.hasPrefix(prefix) else { return .other }
+        return .job(stamp: text.split(separator: " ").dropFirst().first.map(String.init))
     }
 
     /// The partitions whose offsets have a mark, in order.

@@ -8,7 +8,7 @@ import Testing
     private var log: EventLog { bench.log }
 
     init() async throws {
-        bench = try JobBench { ($0.inboxBytes, $0.laneBytes) = (0, 0) }
+        bench = try JobBench { ($0.inboxBytes, $0.queueBytes) = (0, 0) }
         input = try await bench.rig.topic("in")
         (own, output) = (try await bench.rig.topic("own"), try await bench.rig.topic("out"))
         try await log.append([Row("k", 7, at: 5)], to: input)

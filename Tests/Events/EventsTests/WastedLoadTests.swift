@@ -13,17 +13,21 @@ import Testing
         let run = JobRun(job, in: log, until: .cancelled, post: 0)
         let runner = JobRunner(
             try await JobStage(job, isStep: false, log.backend), of: run,
-            try await StateLogs(job: job.name, partitions: 1, in: log), hasCommitted: Watched(false)
+            try await StateLogs(job: job.name, partitions: 1, in: log),
+            start: Watched(JobRun.Start())
         )
         let request = WorkRequest(topics: [input.name], name: job.name, instance: nil)
         try await log.backend.work(request) { feed in
-            for epoch in 1...16 {
-                let inbox = Inbox(epoch: epoch, run.runtime.limits)
-                inbox.add(Arrival(epoch: epoch, positions: [Place(input.name, 0): 0], records: []))
+            for assignment in 1...16 {
+                let inbox = Inbox(assignment: assignment, run.runtime.limits)
+                inbox.add(
+                    Arrival(
+                        assignment: assignment, positions: [Place(input.name, 0): 0], records: []))
                 runner.reset()
                 _ = try await runner.prepare(inbox, feed)
-                if epoch == 5 { try await runner.didCommit(EventOutput(), ends: [:]) }
-                #expect(bench.warnings(with: "without a commit").count == (epoch == 16 ? 1 : 0))
+                if assignment == 5 { try await runner.didCommit(EventOutput(), ends: [:]) }
+                #expect(
+                    bench.warnings(with: "without a commit").count == (assignment == 16 ? 1 : 0))
             }
         }
     }

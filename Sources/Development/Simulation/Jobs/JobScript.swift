@@ -103,7 +103,7 @@ extension JobScript {
         shrink(&limits.scanBytes, to: 1, 200)
         shrink(&limits.parcelBytes, to: 1, 200)
         shrink(&limits.inboxBytes, to: 1, 2000)
-        limits.laneBytes = min(limits.laneBytes, limits.inboxBytes)
+        limits.queueBytes = min(limits.queueBytes, limits.inboxBytes)
         return limits
     }
 

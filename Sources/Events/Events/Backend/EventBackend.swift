@@ -29,6 +29,8 @@ package protocol EventBackend: Sendable {
     func partition(of key: RecordBytes, among count: Int) -> Int?
     /// Whether the topic is known to delete records by age or size.
     func deletesRecords(_ topic: String) async throws -> Bool
+    /// nil if it cannot be found out.
+    func isCompacted(_ topic: String) async throws -> Bool?
 
     /// Where a reader of committed records would begin in each partition.
     func offsets(of topic: String, at position: ReadPosition) async throws -> [Int64]
@@ -36,7 +38,11 @@ package protocol EventBackend: Sendable {
     func ends(of topic: String, partitions: Int, includingOpen: Bool) async throws -> [Int64]
     /// The name's stored position in each partition that has one.
     func positions(of name: String, in topic: String) async throws -> [Int: Int64]
-    func setPositions(of name: String, in topic: String, to offsets: [Int64]) async throws
+    /// Likewise, with who has committed each.
+    func committedPositions(of name: String, in topic: String) async throws -> [Int:
+        CommittedPosition]
+    /// Moves the name in these partitions.
+    func setPositions(of name: String, in topic: String, to offsets: [Int: Int64]) async throws
 
     /// The partitions in which the name's position was committed together with state. A store does
     /// not know them.
@@ -75,6 +81,33 @@ package protocol EventBackend: Sendable {
         _ request: WorkRequest,
         _ body: nonisolated(nonsending) (any WorkFeed) async throws -> Void
     ) async throws
+}
+
+extension EventBackend {
+    /// Moves the name in all partitions.
+    package func setPositions(of name: String, in topic: String, to offsets: [Int64]) async throws {
+        try await setPositions(of: name, in: topic, to: Dictionary(zip(0..., offsets)) { $1 })
+    }
+}
+
+/// A name's stored position in one partition.
+package struct CommittedPosition: Sendable {
+    package enum Author: Sendable, Equatable {
+        /// A job has committed it together with state. Earlier releases leave no stamp.
+        case job(stamp: String?)
+        /// It has been reset, or was committed without state.
+        case other
+        /// A cursor keeps nothing beside its offsets.
+        case unknown
+    }
+
+    let offset: Int64
+    let author: Author
+
+    package init(_ offset: Int64, by author: Author) {
+        self.offset = offset
+        self.author = author
+    }
 }
 
 /// A topic whose settings are those of its model, or else the defaults, where it states none.
@@ -138,7 +171,9 @@ package struct WorkRequest: Sendable {
     package let topics: [String]
     package let name: String
     package let instance: String?
-    /// nil without state.
+    /// For a stage of a job: the job's name, and those of `topics` that no step writes.
+    var job: (name: String, inputs: [String])?
+    /// nil without state. With it, the feed delivers no records of an assignment before `begin`.
     package var claim: StateClaim?
     /// The records before these offsets need not be delivered.
     package var firstOffsets: [Place: Int64] = [:]
@@ -171,6 +206,8 @@ package struct ReadRequest: Sendable {
         case offsets([Int64])
         /// One partition, up to the end of every transaction that has written to it so far.
         case state(partition: Int, from: Int64?)
+        /// One partition, at least at these offsets.
+        case range(partition: Int, Range<Int64>)
         /// From the name's positions, which are first stored if it has none.
         case named(String, otherwise: ReadPosition)
     }
@@ -201,14 +238,19 @@ package protocol RecordFeed: Sendable {
 
 /// The committed records of a job's inputs, and the transactions that move its positions.
 ///
-/// An *epoch* is a time in which the feed has the same partitions and delivers each record once. A
-/// new epoch begins at the committed positions.
+/// An *assignment* is a time in which the feed has the same partitions and delivers each record once. A
+/// new assignment begins at the committed positions.
 package protocol WorkFeed: Sendable {
     /// Delivers what has arrived.
     ///
     /// - Parameter milliseconds: how long to wait for a record first; nil for no limit. The wait may
     ///   end earlier without one.
     nonisolated(nonsending) func next(within milliseconds: Int64?) async throws -> Arrival
+
+    /// Starts to deliver an assignment of a job with state, from these offsets.
+    ///
+    /// - Returns: false if the assignment is over.
+    func begin(_ assignment: Int, at offsets: [Place: Int64]) async throws -> Bool
 
     /// Delivers nothing from these partitions, and goes on with all others.
     func pause(only places: Set<Place>)
@@ -221,29 +263,30 @@ package protocol WorkFeed: Sendable {
 
     /// Keeps the partitions from moving to another instance until `release`.
     ///
-    /// - Returns: false if the epoch is over. Nothing is held then.
-    func hold(epoch: Int) -> Bool
+    /// - Returns: false if the assignment is over. Nothing is held then.
+    func hold(assignment: Int) -> Bool
     func release()
 
     /// Writes the records and moves the positions, atomically.
     ///
     /// - Returns: the offset after the last record of each part that names its partition, if known.
-    ///   nil if the transaction has failed for a reason that passes, which ends the epoch.
-    func commit(_ output: EventOutput, positions: [Place: Int64]) async throws -> [Place: Int64]?
+    ///   nil if the transaction has failed for a reason that passes, which ends the assignment.
+    func commit(_ output: EventOutput, positions: [Place: Int64], stamps: [Place: String])
+        async throws -> [Place: Int64]?
 }
 
 /// What one call of `WorkFeed.next` delivers.
 package struct Arrival: Sendable {
-    package let epoch: Int
-    /// For each partition of the epoch, the offset after what has been delivered. nil while the
+    package let assignment: Int
+    /// For each partition of the assignment, the offset after what has been delivered. nil while the
     /// feed does not know all of its partitions and their positions; `records` may come before that.
     package let positions: [Place: Int64]?
     /// Each list is of one partition.
     package let records: [(place: Place, records: [LogRecord])]
 
     package init(
-        epoch: Int, positions: [Place: Int64]?, records: [(place: Place, records: [LogRecord])]
+        assignment: Int, positions: [Place: Int64]?, records: [(place: Place, records: [LogRecord])]
     ) {
-        (self.epoch, self.positions, self.records) = (epoch, positions, records)
+        (self.assignment, self.positions, self.records) = (assignment, positions, records)
     }
 }

@@ -17,7 +17,7 @@ package struct EventRuntime: Sendable {
         /// The input that has arrived and is not handled yet, of all stages together.
         package var inboxBytes = 4 << 20
         /// A partition may hold this much input, however many partitions there are.
-        package var laneBytes = 256 << 10
+        package var queueBytes = 256 << 10
         /// A parcel of re-keyed records is closed at this size.
         package var parcelBytes = 32 << 10
         /// The time between two deletions of the re-keyed records that have been read.
@@ -30,6 +30,10 @@ package struct EventRuntime: Sendable {
     /// Runs all tasks, and blocking work too. nil for Swift's own executor, with threads for that work.
     package let executor: (any TaskExecutor)?
     package var limits = JobLimits()
+    #if APUS_SABOTAGE || DEBUG
+    /// Makes jobs trust their positions at a load, so that the simulator can show that it notices.
+    package var ignoresProgress = false
+    #endif
     private let pause: @Sendable (Int64) async throws -> Void
 
     /// - Parameter sleep: takes milliseconds, and throws `CancellationError` when its task is cancelled.

@@ -12,10 +12,14 @@ extension EventBackend {
         _ body: nonisolated(nonsending) (any RecordFeed) async throws -> Void
     ) async throws {
         try codecs.requireReadable()
-        guard let preparation = codecs.preparation else { return try await read(request, body) }
-        try await read(request) { feed in
-            try await body(PreparedFeed(feed: feed, preparation: preparation, backend: self))
+        nonisolated(nonsending) func readPrepared() async throws {
+            guard let preparation = codecs.preparation else { return try await read(request, body) }
+            try await read(request) { feed in
+                try await body(PreparedFeed(feed: feed, preparation: preparation, backend: self))
+            }
         }
+        guard case .named(let name, _) = request.start else { return try await readPrepared() }
+        try await explainingDeletions(in: [request.topic], for: name) { try await readPrepared() }
     }
 
     /// Like `work`, with the preparations of each topic's codecs.
@@ -24,9 +28,13 @@ extension EventBackend {
         preparing preparations: [(topic: String, step: RecordPreparation)],
         _ body: nonisolated(nonsending) (any WorkFeed) async throws -> Void
     ) async throws {
-        try await work(request) { feed in
-            if preparations.isEmpty { return try await body(feed) }
-            try await body(PreparedWorkFeed(feed: feed, preparations: preparations, backend: self))
+        let topics = request.job?.inputs ?? request.topics
+        try await explainingDeletions(in: topics, for: request.name, of: request.job?.name) {
+            try await work(request) { feed in
+                if preparations.isEmpty { return try await body(feed) }
+                try await body(
+                    PreparedWorkFeed(feed: feed, preparations: preparations, backend: self))
+            }
         }
     }
 
@@ -105,15 +113,21 @@ private struct PreparedWorkFeed: WorkFeed {
         return arrival
     }
 
+    func begin(_ assignment: Int, at offsets: [Place: Int64]) async throws -> Bool {
+        try await feed.begin(assignment, at: offsets)
+    }
+
     func pause(only places: Set<Place>) { feed.pause(only: places) }
-    func hold(epoch: Int) -> Bool { feed.hold(epoch: epoch) }
+    func hold(assignment: Int) -> Bool { feed.hold(assignment: assignment) }
     func release() { feed.release() }
 
     func ends(of places: [Place], includingOpen: Bool) async throws -> [Place: Int64] {
         try await feed.ends(of: places, includingOpen: includingOpen)
     }
 
-    func commit(_ output: EventOutput, positions: [Place: Int64]) async throws -> [Place: Int64]? {
-        try await feed.commit(output, positions: positions)
+    func commit(_ output: EventOutput, positions: [Place: Int64], stamps: [Place: String])
+        async throws -> [Place: Int64]?
+    {
+        try await feed.commit(output, positions: positions, stamps: stamps)
     }
 }

@@ -45,8 +45,8 @@ extension StoreBackend {
     private func handle(_ records: [LogRecord], _ request: ProcessRequest, _ finished: Finished)
         async throws
     {
-        @Sendable func work(through lane: [Int]) async throws {
-            for index in lane {
+        @Sendable func work(through sequence: [Int]) async throws {
+            for index in sequence {
                 _ = try await request.handler(records[index]) { milliseconds in
                     try await runtime.sleep(milliseconds: milliseconds)
                     return true
@@ -56,11 +56,11 @@ extension StoreBackend {
         }
         if request.concurrency == 1 { return try await work(through: Array(records.indices)) }
         var keyed = Dictionary(grouping: records.indices) { records[$0].key }
-        let lanes = (keyed.removeValue(forKey: nil) ?? []).map { [$0] } + keyed.values
+        let sequences = (keyed.removeValue(forKey: nil) ?? []).map { [$0] } + keyed.values
         try await withThrowingTaskGroup(of: Void.self) { group in
-            for (started, lane) in lanes.sorted(by: { $0[0] < $1[0] }).enumerated() {
+            for (started, sequence) in sequences.sorted(by: { $0[0] < $1[0] }).enumerated() {
                 if started >= request.concurrency { try await group.next() }
-                group.addTask { try await work(through: lane) }
+                group.addTask { try await work(through: sequence) }
             }
             while try await group.next() != nil {}
         }

@@ -98,6 +98,10 @@ struct StoreBackend: EventBackend {
         }
     }
 
+    func isCompacted(_ name: String) async throws -> Bool? {
+        try await base.perform { try base.programTopic(name).settings.cleanup != .delete }
+    }
+
     func offsets(of name: String, at position: ReadPosition) async throws -> [Int64] {
         try await base.perform {
             let topic = try base.programTopic(name)
@@ -121,7 +125,19 @@ struct StoreBackend: EventBackend {
         }
     }
 
-    func setPositions(of name: String, in topic: String, to offsets: [Int64]) async throws {
+    func committedPositions(of name: String, in topic: String) async throws -> [Int:
+        CommittedPosition]
+    {
+        let stored = try await positions(of: name, in: topic)
+        // These are past a marker that has been deleted.
+        let offsets = try await base.perform {
+            try base.cursor(named: name).begin(in: try base.programTopic(topic), at: .earliest)
+        }
+        let known = zip(0..., offsets).filter { stored[$0.0] != nil }
+        return Dictionary(known.map { ($0, CommittedPosition($1, by: .unknown)) }) { $1 }
+    }
+
+    func setPositions(of name: String, in topic: String, to offsets: [Int: Int64]) async throws {
         let claim = Claim(store: ObjectIdentifier(base), name: name, topic: topic)
         guard Self.claims.update({ $0.insert(claim).inserted }) else {
             throw EventLogError(.invalidArgument, "\(name) is reading \(topic)")
@@ -129,7 +145,7 @@ struct StoreBackend: EventBackend {
         defer { Self.claims.update { _ = $0.remove(claim) } }
         try await base.perform {
             let (cursor, topic) = (try base.cursor(named: name), try base.programTopic(topic))
-            for (index, offset) in offsets.enumerated() {
+            for (index, offset) in offsets.sorted(by: { $0.key < $1.key }) {
                 try cursor.reset(to: .offset(offset), in: try topic.partition(index))
             }
         }

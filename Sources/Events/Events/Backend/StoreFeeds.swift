@@ -30,6 +30,8 @@ final class StoreRecordFeed: RecordFeed {
                 case .state(let index, let offset):
                     return Array(repeating: nil, count: index)
                         + [try offset ?? topic.partition(index).startOffset]
+                case .range(let index, let offsets):
+                    return Array(repeating: nil, count: index) + [offsets.lowerBound]
                 case .named(let name, let position):
                     let named = try store.cursor(named: name)
                     cursor = named
@@ -94,13 +96,15 @@ final class StoreRecordFeed: RecordFeed {
     }
 }
 
-/// A store's `WorkFeed`. It has all partitions, and one epoch.
+/// A store's `WorkFeed`. It has all partitions, and one assignment.
 struct StoreWorkFeed: WorkFeed {
     private let reader: StoreReader
     private let cursor: Cursor
     private let runtime: EventRuntime
+    private let hasBegun: Watched<Bool>
 
     init(_ store: LogStore, _ request: WorkRequest, _ runtime: EventRuntime) async throws {
+        hasBegun = Watched(request.claim == nil)
         self.runtime = runtime
         (reader, cursor) = try await store.perform {
             let cursor = try store.cursor(named: request.name)
@@ -115,13 +119,33 @@ struct StoreWorkFeed: WorkFeed {
     }
 
     nonisolated(nonsending) func next(within milliseconds: Int64?) async throws -> Arrival {
+        guard hasBegun.value else {
+            try Task.checkCancellation()
+            return Arrival(assignment: 0, positions: reader.positions, records: [])
+        }
         let before = milliseconds == 0 ? nil : reader.positions
         var pulled = try await reader.pull()
         if pulled == nil, before == reader.positions {
             await wait(atMost: milliseconds)
             pulled = try await reader.pull()
         }
-        return Arrival(epoch: 0, positions: reader.positions, records: pulled.map { [$0] } ?? [])
+        return Arrival(
+            assignment: 0, positions: reader.positions, records: pulled.map { [$0] } ?? [])
+    }
+
+    func begin(_ assignment: Int, at offsets: [Place: Int64]) async throws -> Bool {
+        try await reader.store.perform {
+            // A commit moves a cursor only forward.
+            for (place, offset) in offsets.sorted(by: { $0.key < $1.key }) {
+                let partition = try reader.store.programTopic(place.topic).partition(
+                    place.partition)
+                guard try cursor.position(of: partition) ?? 0 > offset else { continue }
+                try cursor.reset(to: .offset(offset), in: partition)
+            }
+        }
+        reader.seek(to: offsets)
+        hasBegun.update { $0 = true }
+        return true
     }
 
     private func wait(atMost milliseconds: Int64?) async {
@@ -151,10 +175,12 @@ struct StoreWorkFeed: WorkFeed {
         }
     }
 
-    func hold(epoch: Int) -> Bool { true }
+    func hold(assignment: Int) -> Bool { true }
     func release() {}
 
-    func commit(_ output: EventOutput, positions: [Place: Int64]) async throws -> [Place: Int64]? {
+    func commit(_ output: EventOutput, positions: [Place: Int64], stamps: [Place: String])
+        async throws -> [Place: Int64]?
+    {
         await runtime.letOthersRun()
         try await reader.store.commit(output) { transaction in
             for topic in reader.topics {

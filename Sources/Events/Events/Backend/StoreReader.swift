@@ -4,7 +4,7 @@ internal import Synchronization
 /// Reads partitions of a store's topics in turns, and knows its position in each. For one task at a
 /// time. Partitions that are added to a topic are read from their beginning.
 final class StoreReader: Sendable {
-    private struct Lane {
+    private struct Reading {
         let place: Place
         let partition: LogPartition
         var next: Int64
@@ -13,8 +13,8 @@ final class StoreReader: Sendable {
     }
 
     private struct State {
-        var lanes: [Lane] = []
-        /// How many partitions of each topic have lanes.
+        var readings: [Reading] = []
+        /// How many partitions of each topic are being read.
         var counts: [Int] = []
         var turn = 0
         var paused: Set<Place> = []
@@ -41,20 +41,28 @@ final class StoreReader: Sendable {
             let ends = stop.isAtEnd ? try topic.stableEnds() : nil
             for (index, start) in starts.enumerated() {
                 guard let start else { continue }
-                state.lanes.append(
-                    Lane(
+                state.readings.append(
+                    Reading(
                         place: Place(topic.name, index), partition: try topic.partition(index),
                         next: start, end: ends?[index]))
             }
             state.counts.append(starts.count)
         }
-        if !stop.isAtEnd { state.watch = LogPartition.watch(state.lanes.map(\.partition)) }
+        if !stop.isAtEnd { state.watch = LogPartition.watch(state.readings.map(\.partition)) }
         self.state = Mutex(state)
     }
 
     /// The offset after what `pull` has returned.
     var positions: [Place: Int64] {
-        state.withLock { Dictionary($0.lanes.map { ($0.place, $0.next) }) { $1 } }
+        state.withLock { Dictionary($0.readings.map { ($0.place, $0.next) }) { $1 } }
+    }
+
+    func seek(to offsets: [Place: Int64]) {
+        state.withLock { state in
+            for (index, reading) in state.readings.enumerated() {
+                state.readings[index].next = offsets[reading.place] ?? reading.next
+            }
+        }
     }
 
     func pause(only places: Set<Place>) { state.withLock { $0.paused = places } }
@@ -78,17 +86,17 @@ final class StoreReader: Sendable {
     }
 
     private static func pull(_ state: inout State) throws -> (place: Place, records: [LogRecord])? {
-        for _ in state.lanes.indices {
-            let (index, lane) = (state.turn, state.lanes[state.turn])
-            state.turn = (index + 1) % state.lanes.count
-            if lane.next == lane.end || state.paused.contains(lane.place) { continue }
-            var (records, next) = try lane.partition.chunk(from: lane.next)
-            if let end = lane.end, next > end {
+        for _ in state.readings.indices {
+            let (index, reading) = (state.turn, state.readings[state.turn])
+            state.turn = (index + 1) % state.readings.count
+            if reading.next == reading.end || state.paused.contains(reading.place) { continue }
+            var (records, next) = try reading.partition.chunk(from: reading.next)
+            if let end = reading.end, next > end {
                 records.removeAll { $0.offset >= end }
                 next = end
             }
-            state.lanes[index].next = next
-            if !records.isEmpty { return (lane.place, records) }
+            state.readings[index].next = next
+            if !records.isEmpty { return (reading.place, records) }
         }
         return nil
     }
@@ -98,13 +106,13 @@ final class StoreReader: Sendable {
         where state.watch != nil && topic.partitionCount > state.counts[number] {
             for index in state.counts[number]..<topic.partitionCount {
                 let partition = try topic.partition(index)
-                state.lanes.append(
-                    Lane(
+                state.readings.append(
+                    Reading(
                         place: Place(topic.name, index), partition: partition,
                         next: try partition.startOffset, end: nil))
                 state.counts[number] += 1
             }
-            state.watch = LogPartition.watch(state.lanes.map(\.partition))
+            state.watch = LogPartition.watch(state.readings.map(\.partition))
         }
     }
 }

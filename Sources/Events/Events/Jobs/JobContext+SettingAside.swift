@@ -149,6 +149,7 @@ final class JobWarnings: Sendable {
         case futureDeadlines, rewound
         case future, placement, strayKey, splitKey, ownInput, shape, emptyState, waiting,
             trimming, rebalances
+        case progress(String)
     }
 
     private static let intervalMilliseconds: Int64 = 600_000

@@ -39,10 +39,12 @@ extension EventLog {
         )
         key.preparation = topic.codecs.key.preparation
         value.preparation = topic.codecs.value.preparation
-        try await backend.process(
-            ProcessRequest(
-                topic: topic.name, name: name, stop: stop, concurrency: concurrency,
-                codecs: (key, value), handler: { try await handling.handle($0, waiting: $1) }))
+        try await backend.explainingDeletions(in: [topic.name], for: name) {
+            try await backend.process(
+                ProcessRequest(
+                    topic: topic.name, name: name, stop: stop, concurrency: concurrency,
+                    codecs: (key, value), handler: { try await handling.handle($0, waiting: $1) }))
+        }
     }
 }
 

@@ -25,6 +25,9 @@ public struct EventLog: Sendable {
     /// state itself.
     public var stateDirectory: String?
 
+    /// Rewrites a job's warnings about its progress, for users who cannot follow advice in Swift.
+    package var rewording: @Sendable (String) -> String = { $0 }
+
     package init(_ backend: any EventBackend) { self.backend = backend }
 
     /// Creates a topic unless it exists. One that exists is left as it is.
@@ -98,25 +101,6 @@ public struct EventLog: Sendable {
             let (start, end) = next.element
             return lag + max(end - max(positions[next.offset] ?? start, start), 0)
         }
-    }
-
-    /// Moves a consumer that is not running, in all partitions of a topic.
-    ///
-    /// - Throws: `invalidArgument` if it is running, and `offsetOutOfRange` for an offset that one of the
-    ///   partitions does not have.
-    public func reset<Key, Value>(
-        _ name: String, in topic: EventTopic<Key, Value>, to position: ReadPosition
-    ) async throws {
-        if case .offset(let offset) = position {
-            let starts = try await backend.offsets(of: topic.name, at: .earliest)
-            let ends = try await backend.offsets(of: topic.name, at: .latest)
-            guard zip(starts, ends).allSatisfy({ $0 <= offset && offset <= $1 }) else {
-                throw EventLogError(
-                    .offsetOutOfRange, "a partition of \(topic.name) has no offset \(offset)")
-            }
-        }
-        let offsets = try await backend.offsets(of: topic.name, at: position)
-        try await backend.setPositions(of: try Self.checked(name), in: topic.name, to: offsets)
     }
 
     /// A name must fit a cursor, a group and a part of a topic's name alike.

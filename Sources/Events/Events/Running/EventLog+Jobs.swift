@@ -34,8 +34,8 @@ extension EventLog {
         }
     }
 
-    /// The lag of a job and of its steps, in all their inputs.
-    package func lag(of job: StreamJob) async throws -> Int64 {
+    /// How many offsets a job and its re-key steps have not committed yet, in all their inputs.
+    public func lag(of job: StreamJob) async throws -> Int64 {
         var sum: Int64 = 0
         for stage in job.stages {
             for input in stage.inputs {
@@ -62,6 +62,15 @@ extension EventLog {
 /// The steps start when the last stage has committed, because only that stage knows whether the job's
 /// shape may follow the stored one. They end when it does.
 final class JobRun: Sendable {
+    /// How far the stages have come with starting.
+    struct Start: Sendable {
+        var hasCommitted = false
+        /// The steps that have yet to load their state, and to check it against their inputs.
+        var uncheckedSteps: [String] = []
+
+        var hasUncheckedSteps: Bool { hasCommitted && !uncheckedSteps.isEmpty }
+    }
+
     let job: StreamJob
     let log: EventLog
     let shape: JobShape
@@ -71,7 +80,7 @@ final class JobRun: Sendable {
     let runtime: EventRuntime
     /// The most bytes of a record, by topic, as far as they are known.
     let recordLimits = Watched<[String: Int]>([:])
-    private let stop: StopPoint
+    let stop: StopPoint
     private let post: Int
     private let hasStarted = Watched(false)
     /// Whether a step has appended to an input, whose end is then past the stop point.
@@ -115,17 +124,17 @@ final class JobRun: Sendable {
         var last = try await JobStage(job, isStep: false, log.backend)
         try await last.createTopics(in: log)
         var runners: [JobRunner] = []
-        let mayStart = Watched(false)
+        let start = Watched(Start(uncheckedSteps: last.all.dropFirst().map(\.job.name)))
         do {
             for stage in last.all {
                 let logs =
                     stage.hasState
                     ? try await StateLogs(
                         job: stage.job.name, partitions: stage.partitions, in: log) : nil
-                runners.append(JobRunner(stage, of: self, logs, hasCommitted: mayStart))
+                runners.append(JobRunner(stage, of: self, logs, start: start))
                 try await findRecordLimits(of: stage)
             }
-            try await run(runners, steps: mayStart)
+            try await run(runners, start)
         } catch {
             let cause = (error as? StepFailure)?.error ?? error
             for runner in runners { await runner.logs?.close(after: cause) }
@@ -134,13 +143,13 @@ final class JobRun: Sendable {
         for runner in runners { await runner.logs?.close() }
     }
 
-    private func run(_ runners: [JobRunner], steps mayStart: Watched<Bool>) async throws {
+    private func run(_ runners: [JobRunner], _ start: Watched<Start>) async throws {
         if runners.count == 1 { return try await work(runners[0], until: stop, post: post) }
         try await withThrowingTaskGroup { group in
             group.addTask { try await self.work(runners[0], until: self.stop, post: self.post) }
             for runner in runners.dropFirst() {
                 group.addTask {
-                    try await mayStart.wait { $0 ? () : nil }
+                    try await start.wait { $0.hasCommitted ? () : nil }
                     let post = self.job.board.add(runner.stage.job.name)
                     defer { self.job.board.remove(post) }
                     try await self.work(runner, until: .cancelled, post: post)
@@ -156,6 +165,7 @@ final class JobRun: Sendable {
         let stage = runner.stage.job
         var request = WorkRequest(
             topics: stage.inputs.map(\.topic), name: stage.name, instance: log.instance)
+        request.job = (job.name, runner.stage.ordinaryInputs)
         for (topic, start) in stage.starts {
             for place in start.offsets.indices.map({ Place(topic, $0) }) {
                 request.firstOffsets[place] = runner.stage.firstOffset(in: place)

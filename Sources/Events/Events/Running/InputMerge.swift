@@ -32,45 +32,47 @@ final class InputMerge {
 
     /// One partition of one input.
     final class Input {
-        let lane: Inbox.Lane
+        let queue: Inbox.InputQueue
         let number: Int
         let share: JobShare?
         fileprivate let timeReader: StreamJob.TimeReader?
-        fileprivate let topicID: String
-        /// The state has the records before this offset already, or the job begins there.
-        fileprivate var known: Int64
-        fileprivate var handled: Int64
+        /// The job does not want the records before this offset.
+        private let firstWanted: Int64
+        /// Counts the records that the merge has given out.
+        fileprivate var handledCount = 0
+        /// For the backlog of a compacted table: its gaps, and the inputs that are joined with it.
+        fileprivate var backlog: (gaps: TableGaps, streams: [Input])?
         /// As of the last `setEnds`: where the partition ended, and how much of it had arrived.
         fileprivate var end: Int64 = 0
         fileprivate var vouched: Int64 = 0
         /// For a re-keyed input, the numbers of its sources, by upstream partition.
         fileprivate var channels: Range<Int>?
 
-        fileprivate init(_ lane: Inbox.Lane, number: Int, _ share: JobShare?, _ stage: JobStage)
-            throws
-        {
-            (self.lane, self.number, self.share) = (lane, number, share)
-            timeReader = stage.job.timeReaders[lane.place.topic]
-            topicID = stage.facts[lane.place.topic]?.id ?? ""
-            known = max(
-                try share?.position(in: lane.place.topic, id: topicID) ?? 0,
-                stage.firstOffset(in: lane.place))
-            handled = known
+        fileprivate init(
+            _ queue: Inbox.InputQueue, number: Int, _ share: JobShare?, _ stage: JobStage
+        ) {
+            self.queue = queue
+            self.number = number
+            self.share = share
+            timeReader = stage.job.timeReaders[queue.place.topic]
+            firstWanted = stage.firstOffset(in: queue.place)
         }
 
-        /// The lane's next record that is new to the job.
+        /// The queue's next record that is new to the job.
         var first: LogRecord? {
-            while let record = lane.first {
-                let isEarly = share?.hasHandledEarly(record, of: lane.place.topic) == true
-                guard record.offset < known || isEarly else { return record }
+            while let record = queue.first {
+                let isEarly = share?.hasHandledEarly(record, of: queue.place.topic) == true
+                guard record.offset < firstWanted || isEarly else { return record }
                 remove(record)
             }
             return nil
         }
 
         fileprivate func remove(_ record: LogRecord) {
-            handled = max(handled, record.offset + 1)
-            lane.removeFirst()
+            if let joined = backlog?.streams.reduce(0, { $0 + $1.handledCount }) {
+                backlog?.gaps.note(offset: record.offset, joined: joined)
+            }
+            queue.removeFirst()
         }
     }
 
@@ -113,10 +115,10 @@ final class InputMerge {
     /// The source that it has stopped to wait for.
     private var blocker: Source?
 
-    init(_ stage: JobStage, _ lanes: [Inbox.Lane], shares: [Int: JobShare]) throws {
+    init(_ stage: JobStage, _ queues: [Inbox.InputQueue], shares: [Int: JobShare]) throws {
         let all = stage.job.inputs
         (self.stage, hasMeetingSources) = (stage, all.count > 1 || !stage.steps.isEmpty)
-        waits = hasMeetingSources || (!stage.isStep && lanes.count > 1)
+        waits = hasMeetingSources || (!stage.isStep && queues.count > 1)
         for number in all.indices.filter({ all[$0].isTable })
             + all.indices.filter({ !all[$0].isTable })
         {
@@ -124,8 +126,8 @@ final class InputMerge {
             let origins = (0..<(step?.partitions ?? 0)).map { upstream in
                 (step?.origins(of: upstream) ?? []).map { (stage.origin($0), $0) }
             }
-            for lane in lanes where lane.place.topic == all[number].topic {
-                try add(Input(lane, number: number, shares[lane.place.partition], stage), origins)
+            for queue in queues where queue.place.topic == all[number].topic {
+                try add(Input(queue, number: number, shares[queue.place.partition], stage), origins)
             }
         }
     }
@@ -139,7 +141,7 @@ final class InputMerge {
         input.channels = sources.count..<sources.count + origins.count
         for upstream in origins.indices {
             let channel = try Channel(
-                of: input.lane.place.topic, upstream: upstream, partition: share.number,
+                of: input.queue.place.topic, upstream: upstream, partition: share.number,
                 in: share.state)
             sources.append(Source(input, channel, origins[upstream]))
         }
@@ -149,18 +151,18 @@ final class InputMerge {
 
     /// The partitions that `setEnds` needs.
     var watchedPlaces: [Place] {
-        Set(inputs.filter { $0.channels == nil }.map(\.lane.place) + stage.upstreamPlaces).sorted()
+        Set(inputs.filter { $0.channels == nil }.map(\.queue.place) + stage.upstreamPlaces).sorted()
     }
 
     var hasRecords: Bool {
-        inputs.contains { !$0.lane.isEmpty } || sources.contains { $0.channel?.isEmpty == false }
+        inputs.contains { !$0.queue.isEmpty } || sources.contains { $0.channel?.isEmpty == false }
     }
 
-    /// - Parameter ends: found out after all that is in the lanes had arrived.
+    /// - Parameter ends: found out after all that is in the queues had arrived.
     func setEnds(_ ends: [Place: Int64]) {
         (self.ends, needsEnds) = (ends, false)
         for input in inputs {
-            (input.end, input.vouched) = (ends[input.lane.place] ?? 0, input.lane.arrived)
+            (input.end, input.vouched) = (ends[input.queue.place] ?? 0, input.queue.arrived)
         }
     }
 
@@ -177,11 +179,29 @@ final class InputMerge {
 
     /// What it waits for, in words; nil if it does not wait.
     var awaited: String? {
-        guard let place = blocker?.input.lane.place else { return nil }
+        guard let place = blocker?.input.queue.place else { return nil }
         guard let upstream = blocker?.channel?.upstream else {
             return "\(place.topic)-\(place.partition), which may have an open transaction"
         }
         return "partition \(upstream) of the re-key step \(place.topic)"
+    }
+
+    /// Watches partitions of compacted tables for missing values, up to these offsets.
+    func watchTables(upTo ends: [Place: Int64]) {
+        for table in inputs {
+            guard let end = ends[table.queue.place] else { continue }
+            let streams = inputs.filter {
+                $0.share === table.share && !stage.job.inputs[$0.number].isTable
+            }
+            table.backlog = (TableGaps(from: table.queue.position, to: end), streams)
+        }
+    }
+
+    /// The tables that have lacked values since the last call.
+    func takeIncompleteTables() -> [String] {
+        let found = inputs.filter { $0.backlog?.gaps.hasMissedValues == true }
+        for table in found { table.backlog = nil }
+        return found.map(\.queue.place.topic)
     }
 
     // MARK: In a round
@@ -229,20 +249,16 @@ final class InputMerge {
 
     func remove(_ head: Head, from source: Source) {
         source.head = nil
+        source.input.handledCount += 1
         guard let end = head.end else { return source.input.remove(head.record) }
         source.channel?.remove(upTo: end)
     }
 
-    /// Puts the positions and the channels into the state.
+    /// Puts the channels into the state.
     func save() throws {
         for source in sources {
             source.head = nil
             try source.channel?.save()
-        }
-        for input in inputs where input.handled > input.known {
-            try input.share?.setPosition(
-                in: input.lane.place.topic, id: input.topicID, to: input.handled)
-            if input.share != nil { input.known = input.handled }
         }
     }
 
@@ -270,7 +286,7 @@ final class InputMerge {
             let own =
                 source.channel.map { channel in
                     source.origins.map { ($0.origin, channel.progress[$0.origin] ?? 0) }
-                } ?? [(stage.origin(input.lane.place), input.lane.position)]
+                } ?? [(stage.origin(input.queue.place), input.queue.position)]
             offsets.merge(own, uniquingKeysWith: min)
         }
         let earliest = bounds.map { !hasDrained || $0.isVouched ? $0.turn : .min }.min()
@@ -297,19 +313,26 @@ final class InputMerge {
     /// - Precondition: it has no head.
     private func isDrained(_ source: Source) -> Bool {
         source.channel == nil
-            ? source.input.lane.arrived >= source.input.end : source.hasPassed(ends)
+            ? source.input.queue.arrived >= source.input.end : source.hasPassed(ends)
     }
 
     /// A stored parcel may be from an earlier topic of the same name, so its offset is limited.
     private func isVouched(_ offset: Int64, in input: Input) -> Bool {
-        min(offset, input.lane.arrived - 1) < input.vouched
+        min(offset, input.queue.arrived - 1) < input.vouched
     }
 
     private func isAtTarget(_ source: Source) -> Bool {
-        guard let channel = source.channel else { return source.input.lane.isAtTarget }
+        guard let channel = source.channel else { return source.input.queue.isAtTarget }
         guard let targets else { return false }
         if source.target.offset != channel.finishedOffset {
-            source.target = (source.hasPassed(targets), channel.finishedOffset)
+            // Stored progress beyond an input's end is from before a restore. The step's next parcel
+            // says how far it is now.
+            let isStale =
+                channel.finishedOffset < 0
+                && source.origins.contains {
+                    channel.progress[$0.origin] ?? 0 > targets[$0.place] ?? .max
+                }
+            source.target = (!isStale && source.hasPassed(targets), channel.finishedOffset)
         }
         return source.target.isReached
     }
@@ -331,7 +354,7 @@ final class InputMerge {
     private func pull(from input: Input) throws -> Bool {
         guard let channels = input.channels, let record = input.first else { return false }
         guard let parcel = record.value.flatMap({ Parcel($0.bytes, offset: record.offset) }) else {
-            let place = input.lane.place
+            let place = input.queue.place
             throw EventLogError(
                 .decodingFailed,
                 "the job \(stage.job.name) owns \(place.topic), and another program has written offset "

@@ -52,7 +52,7 @@ struct JobBelongings: Sendable {
                 let value = record.value?.bytes
             else { return false }
             switch StateKey.job.kind(of: key) {
-            case .position?:
+            case .position?, .reset?:
                 let topic = String(decoding: try StateKey.job.key(of: key).array, as: UTF8.self)
                 guard EventLogError(checking: topic) == nil else { return false }
                 inputs[stage, default: []].insert(topic)
@@ -66,7 +66,7 @@ struct JobBelongings: Sendable {
                     UnfinishedReset.steps(in: value)
                     ?? declarations.filter { $0.kind == .step }.map(\.name)
                 steps.formUnion(names.filter { $0.hasPrefix("\(stage)-rekey-") })
-            default: return key == StateKey.job(.birth)
+            default: return key == StateKey.job(.birth) || key == StateKey.job(.commitStart)
             }
             return true
         }

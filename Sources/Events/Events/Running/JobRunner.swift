@@ -2,54 +2,40 @@ internal import ApusPrimitives
 internal import LogCore
 internal import Synchronization
 
-/// The `Worker` of one stage of a job. It does all that a round needs from the backend, and runs the
-/// `StageRounds` on the stage's thread.
+/// The `Worker` of one stage of a job. It fulfils the needs of a `StageMachine` with the backend, and runs
+/// the `StageRounds` on the stage's thread.
 ///
 /// It is safe to send: one task uses it, and waits while it works on the stage's thread.
 final class JobRunner: Worker, @unchecked Sendable {
-    /// A merge that has waited this long gets new ends, and the wait is reported.
-    private static let longWaitMilliseconds: Int64 = 10_000
-    /// So many loads of the state without a commit are reported.
-    private static let wastedLoadLimit = 10
-
     let drainsFeed = true
     let stage: JobStage
     let logs: StateLogs?
     /// The output of the last round, until it is committed.
     private(set) var uncommitted: EventOutput?
     private let run: JobRun
-    private let hasCommitted: Watched<Bool>
+    private let start: Watched<JobRun.Start>
     /// One real thread, which a queue of Dispatch is not. Each thread has its own arena in malloc, and
     /// each arena would keep the memory of a whole cache. nil in a simulation.
     private let thread: BackgroundThreads?
     private let isCancelled = Atomic(false)
-    private var stop = StopPoint.cancelled
     private var post = 0
-    /// nil until the epoch's partitions are loaded.
-    private var epoch: Epoch?
-    private var loadsSinceCommit = 0
-    private var nextTrim: MonotonicTime
-    /// How far the job has read its steps' topics, where that is not deleted yet.
-    private var untrimmed: [Place: Int64] = [:]
+    private var machine: StageMachine
+    /// nil until the assignment's partitions are loaded.
+    private var rounds: StageRounds?
+    /// nil without state.
+    private var ledger: ProgressLedger?
+    private var needsRound = false
 
-    private struct Epoch {
-        let rounds: StageRounds
-        let inbox: Inbox
-        let laneCount: Int
-        /// The inbox's count of deliveries when the topics were last checked, and the ends last asked for.
-        var checked = -1
-        var vouched = -1
-        var hasTargets = false
-        /// Since when the merge has waited without handling a record.
-        var waitingSince: MonotonicTime?
-    }
-
-    /// - Parameter hasCommitted: is set by the first commit.
-    init(_ stage: JobStage, of run: JobRun, _ logs: StateLogs?, hasCommitted: Watched<Bool>) {
-        (self.stage, self.run, self.logs, self.hasCommitted) = (stage, run, logs, hasCommitted)
+    init(_ stage: JobStage, of run: JobRun, _ logs: StateLogs?, start: Watched<JobRun.Start>) {
+        self.stage = stage
+        self.run = run
+        self.logs = logs
+        self.start = start
         thread = run.runtime.executor == nil ? BackgroundThreads() : nil
-        // At the first commit, because a run may be shorter than the time between two deletions.
-        nextTrim = run.runtime.now
+        machine = StageMachine(
+            hasState: logs != nil,
+            needsTargets: run.stop.isAtEnd && !stage.isStep && !stage.steps.isEmpty,
+            trimMilliseconds: run.runtime.limits.trimMilliseconds)
     }
 
     private var backend: any EventBackend { run.log.backend }
@@ -58,47 +44,36 @@ final class JobRunner: Worker, @unchecked Sendable {
     nonisolated(nonsending) func run(on feed: any WorkFeed, until stop: StopPoint, post: Int)
         async throws
     {
-        (self.stop, self.post) = (stop, post)
+        self.post = post
         var loop = WorkLoop(feed, self, until: stop, run.runtime)
         try await loop.run { _ in try await round() }
-        try await trim()
+        if !machine.untrimmed.isEmpty { try await trim(before: machine.untrimmed) }
+    }
+
+    private var summary: RoundsSummary {
+        guard let rounds else { return RoundsSummary() }
+        let merge = rounds.merge
+        return RoundsSummary(
+            hasFailure: rounds.failure != nil,
+            isUnfinished: rounds.isUnfinished || rounds.shares.contains { $0.mayBeDue },
+            hasRecords: merge.hasRecords, ordersInputs: merge.waits, needsEnds: merge.needsEnds,
+            isAtTargets: merge.isAtTargets, awaited: merge.awaited,
+            wakeUpTime: rounds.shares.compactMap(rounds.wakeUpTime).min())
     }
 
     // MARK: Worker
 
-    var patience: Int64? {
-        guard let epoch else { return nil }
-        if needsAnotherRound { return 0 }
-        let times = [
-            wakeUpTime, untrimmed.isEmpty ? nil : nextTrim,
-            epoch.waitingSince.map { _ in now.adding(milliseconds: 1000) },
-        ]
-        return times.compactMap(\.self).min().map {
-            min(max($0.milliseconds(since: now), 20), 60_000)
-        }
-    }
+    var patience: Int64? { machine.patience(summary, at: now) }
+    var stamps: [Place: String] { ledger?.stamps ?? [:] }
 
-    private var needsAnotherRound: Bool {
-        guard let rounds = epoch?.rounds else { return false }
-        return rounds.isUnfinished || rounds.merge.needsEnds || rounds.failure != nil
-            || rounds.shares.contains { $0.mayBeDue }
-    }
-
-    private var wakeUpTime: MonotonicTime? {
-        epoch.flatMap { $0.rounds.shares.compactMap($0.rounds.wakeUpTime).min() }
-    }
-
-    func hasWork(in inbox: Inbox) -> Bool {
-        needsAnotherRound || epoch?.rounds.merge.hasRecords == true || epoch?.waitingSince != nil
-            || wakeUpTime.map { $0 <= now } == true
-    }
-
-    func isAtTargets(of inbox: Inbox) -> Bool {
-        !needsAnotherRound && epoch?.rounds.merge.isAtTargets == true
-    }
+    func hasWork(in inbox: Inbox) -> Bool { needsRound }
+    func isAtTargets(of inbox: Inbox) -> Bool { machine.mayStop(summary) }
 
     func reset() {
-        (epoch, uncommitted) = (nil, nil)
+        machine.didLoseAssignment()
+        rounds = nil
+        ledger = nil
+        uncommitted = nil
         // The feed may have said that it waits for other instances.
         stage.job.board.update(post) { post in
             post.partitions = []
@@ -108,51 +83,48 @@ final class JobRunner: Worker, @unchecked Sendable {
 
     nonisolated(nonsending) func prepare(_ inbox: Inbox, _ feed: any WorkFeed) async throws -> Bool
     {
-        if let failure = epoch?.rounds.failure { try await resolve(failure) }
-        if let logs, epoch?.checked != inbox.deliveries || epoch?.laneCount != inbox.lanes.count {
-            try await stage.requireUnchanged(state: logs, backend)
+        machine.didReceive(
+            deliveries: inbox.deliveries, queueCount: inbox.queues.count,
+            hasUncheckedSteps: start.value.hasUncheckedSteps)
+        while true {
+            let need = machine.need(summary, at: now)
+            needsRound = need == .run
+            switch need {
+            case .resolveFailure: try await resolveFailure()
+            case .checkTopics:
+                if let logs { try await stage.requireUnchanged(state: logs, backend) }
+                machine.didCheckTopics()
+            case .load: guard try await load(inbox, feed) else { return false }
+            case .receive: return false
+            case .fetchTargets:
+                let targets = try await feed.ends(of: stage.upstreamPlaces, includingOpen: false)
+                rounds?.merge.setTargets(targets)
+                machine.didFetchTargets()
+            case .fetchEnds: try await fetchEnds(from: feed)
+            case .trim(let offsets): try await trim(before: offsets)
+            case .run, .wait: return true
+            }
         }
-        if epoch?.laneCount != inbox.lanes.count, try await !load(inbox) { return false }
-        epoch?.checked = inbox.deliveries
-        guard let merge = epoch?.rounds.merge else { return false }
-        if stop.isAtEnd, !stage.steps.isEmpty, epoch?.hasTargets == false {
-            merge.setTargets(try await feed.ends(of: stage.upstreamPlaces, includingOpen: false))
-            epoch?.hasTargets = true
-        }
-        if wantsEnds {
-            let began = now
-            // An open transaction holds up other partitions only if it could change their results.
-            let includingOpen = merge.hasMeetingSources || stage.job.quietAfter != nil
-            merge.setEnds(
-                try await feed.ends(of: merge.watchedPlaces, includingOpen: includingOpen))
-            epoch?.rounds.endsTime = began
-            epoch?.vouched = inbox.deliveries
-        }
-        if now >= nextTrim { try await trim() }
-        return true
     }
 
     nonisolated(nonsending) func didCommit(_ output: EventOutput, ends: [Place: Int64]) async throws
     {
-        (uncommitted, loadsSinceCommit) = (nil, 0)
-        guard let rounds = epoch?.rounds else { return }
+        uncommitted = nil
+        guard let rounds else { return }
         var counts = exchange(&rounds.context.effects.counts, with: JobBoard.Counts())
         counts.commits = 1
         stage.job.board.update(post, adding: counts) { post in
             if rounds.shares.isEmpty { return }
             post.partitions = rounds.shares.map { ($0.number, $0.turn > 0 ? $0.turn : nil) }
         }
-        if !hasCommitted.value { hasCommitted.update { $0 = true } }
-        for input in rounds.merge.inputs where stage.job.inputs[input.number].isOfStep {
-            untrimmed[input.lane.place] = input.lane.position
-        }
-        // The job's own output has moved the ends of these inputs.
+        if !start.value.hasCommitted { start.update { $0.hasCommitted = true } }
+        let ofSteps = rounds.merge.inputs.filter { stage.job.inputs[$0.number].isOfStep }
         let written = Set(output.parts.map(\.topic))
-        if !written.isDisjoint(with: stage.upstreamInputs) { epoch?.hasTargets = false }
-        if !written.isDisjoint(with: stage.ordinaryInputs) {
-            rounds.merge.forgetEnds()
-            epoch?.vouched = -1
-        }
+        let movesEnds = !written.isDisjoint(with: stage.ordinaryInputs)
+        machine.didCommit(
+            parcels: Dictionary(ofSteps.map { ($0.queue.place, $0.queue.position) }) { $1 },
+            movesTargets: !written.isDisjoint(with: stage.upstreamInputs), movesEnds: movesEnds)
+        if movesEnds { rounds.merge.forgetEnds() }
         guard let logs else { return }
         for part in output.parts where part.topic == logs.topic {
             guard let share = rounds.shares.first(where: { $0.number == part.partition }) else {
@@ -163,10 +135,11 @@ final class JobRunner: Worker, @unchecked Sendable {
         }
     }
 
-    // MARK: Before a round
+    // MARK: Needs
 
     /// Prepares a codec that was not prepared, which a handler cannot wait for. Throws any other failure.
-    private nonisolated(nonsending) func resolve(_ failure: StepFailure) async throws {
+    private nonisolated(nonsending) func resolveFailure() async throws {
+        guard let failure = rounds?.failure else { return }
         guard let remedy = (failure.error as? EventLogError)?.codecRemedy else {
             throw StepFailure(error: translating(failure.error), subject: failure.subject)
         }
@@ -178,52 +151,62 @@ final class JobRunner: Worker, @unchecked Sendable {
             return true
         }
         publish(.running)
-        epoch?.rounds.failure = nil
+        rounds?.failure = nil
     }
 
     /// Returns false if the instance has some of a partition number's inputs and not the others, or has
     /// lost a partition meanwhile.
-    private nonisolated(nonsending) func load(_ inbox: Inbox) async throws -> Bool {
-        let numbers = Set(inbox.lanes.map(\.place.partition)).sorted()
-        if logs != nil,
-            let lane = inbox.lanes.first(where: { $0.place.partition >= stage.partitions })
-        {
-            throw stage.isStaged || stage.mayGrow
-                ? JobStage.Outdated() : stage.grownError(of: lane.place.topic)
-        }
-        // Another instance has the others, and would write the same partition of the state.
-        if logs != nil, inbox.lanes.count != numbers.count * stage.job.inputs.count {
-            let reason = "it has only some inputs of a partition; do other programs use its group?"
-            publish(.waiting, reason)
-            return false
-        }
+    private nonisolated(nonsending) func load(_ inbox: Inbox, _ feed: any WorkFeed) async throws
+        -> Bool
+    {
+        let numbers = Set(inbox.queues.map(\.place.partition)).sorted()
+        guard try logs == nil || hasAllInputs(of: numbers, in: inbox) else { return false }
         publish(.restoring)
-        let (loader, lanes) = (StageLoader(stage: stage, run: run), inbox.lanes.count)
+        rounds = nil
+        let loader = StageLoader(stage: stage, run: run)
         var loaded: [(number: Int, log: LogPartition)] = []
-        for number in numbers {
-            if let logs { loaded.append((number, try await logs.load(number))) }
+        if let logs {
+            ledger = try await ProgressLedger(stage, of: run, logs, inbox)
+            for number in numbers { loaded.append((number, try await logs.load(number))) }
         }
         let former = stage.isStep || loaded.isEmpty ? nil : try await loader.formerShape()
-        epoch = nil
         let built = Unsent(inbox)
-        let rounds = try await onThread { [loaded] runner in
+        let made = try await onThread { [loaded] runner in
             Unsent(try runner.makeRounds(loaded, built.value, loader, former))
         }.value
-        let new = Set(rounds.shares.filter(\.isNew).map(\.number))
-        guard try await loader.requireNothingLost(in: new, of: logs) else { return false }
-        epoch = Epoch(rounds: rounds, inbox: inbox, laneCount: lanes)
-        if !loaded.isEmpty { noteLoad() }
+        if let ledger {
+            let stored = try await onThread { [loaded] _ in try loader.progress(in: loaded) }
+            let offsets = try await ledger.reconcile(stored, feed)
+            let backlogs = try await ledger.compactedBacklogs()
+            guard try await feed.begin(inbox.assignment, at: offsets) else { return false }
+            inbox.add(Arrival(assignment: inbox.assignment, positions: offsets, records: []))
+            made.merge.watchTables(upTo: backlogs)
+        }
+        rounds = made
+        if let count = machine.didLoad() { warnOfLoads(count) }
+        start.update { $0.uncheckedSteps.removeAll { $0 == stage.job.name } }
         stage.job.board.update(post) { $0.partitions = numbers.map { ($0, nil) } }
         publish(.running)
         return true
     }
 
-    private func noteLoad() {
-        defer { loadsSinceCommit += 1 }
-        guard loadsSinceCommit >= Self.wastedLoadLimit else { return }
+    /// Throws if an input has a partition that the state does not have.
+    private func hasAllInputs(of numbers: [Int], in inbox: Inbox) throws -> Bool {
+        if let queue = inbox.queues.first(where: { $0.place.partition >= stage.partitions }) {
+            throw stage.isStaged || stage.mayGrow
+                ? JobStage.Outdated() : stage.grownError(of: queue.place.topic)
+        }
+        if inbox.queues.count == numbers.count * stage.job.inputs.count { return true }
+        // Another instance has the others, and would write the same partition of the state.
+        publish(
+            .waiting, "it has only some inputs of a partition; do other programs use its group?")
+        return false
+    }
+
+    private func warnOfLoads(_ count: Int) {
         run.warnings.warn(
             .rebalances,
-            "the job \(stage.job.name) has loaded its state \(loadsSinceCommit) times without "
+            "the job \(stage.job.name) has loaded its state \(count) times without "
                 + "a commit; do other instances keep starting and stopping? Each time, all of them load again"
         )
     }
@@ -246,31 +229,29 @@ final class JobRunner: Worker, @unchecked Sendable {
         return try StageRounds(stage, of: run, context, shares, inbox)
     }
 
-    /// A merge that waits keeps its ends. New ones could be ahead again each time that it has caught up.
-    private var wantsEnds: Bool {
-        guard let epoch else { return false }
-        let (rounds, merge) = (epoch.rounds, epoch.rounds.merge)
-        if merge.awaited != nil {
-            return now > rounds.endsTime.adding(milliseconds: Self.longWaitMilliseconds)
+    private nonisolated(nonsending) func fetchEnds(from feed: any WorkFeed) async throws {
+        let began = now
+        if let merge = rounds?.merge {
+            // An open transaction holds up other partitions only if it could change their results.
+            let includingOpen = merge.hasMeetingSources || stage.job.quietAfter != nil
+            merge.setEnds(
+                try await feed.ends(of: merge.watchedPlaces, includingOpen: includingOpen))
         }
-        return merge.needsEnds
-            || (merge.waits && epoch.vouched != epoch.inbox.deliveries && merge.hasRecords)
-            || wakeUpTime.map { $0 <= now && $0 > rounds.endsTime } == true
+        rounds?.endsTime = began
+        machine.didFetchEnds(askedAt: began)
     }
 
     /// Deletes the parcels that the stage has committed. If that fails, they only take space.
-    private nonisolated(nonsending) func trim() async throws {
-        if untrimmed.isEmpty { return }
-        nextTrim = now.adding(milliseconds: run.runtime.limits.trimMilliseconds)
+    private nonisolated(nonsending) func trim(before offsets: [Place: Int64]) async throws {
         do {
-            try await backend.trim(before: untrimmed)
+            try await backend.trim(before: offsets)
         } catch let error as EventLogError {
-            if error.kind == .unavailable { return }
+            if error.kind == .unavailable { return machine.didTrim(isDone: false, at: now) }
             run.warnings.warn(
                 .trimming,
                 "the job \(stage.job.name) cannot trim its steps' topics, which grow: \(error)")
         }
-        untrimmed = [:]
+        machine.didTrim(isDone: true, at: now)
     }
 
     private func publish(_ phase: JobStatus.Phase, _ reason: String? = nil) {
@@ -281,34 +262,35 @@ final class JobRunner: Worker, @unchecked Sendable {
     // MARK: A round
 
     private nonisolated(nonsending) func round() async throws -> EventOutput {
-        guard let rounds = epoch?.rounds else { return EventOutput() }
+        guard let rounds else { return EventOutput() }
         let handledBefore = rounds.context.effects.counts.handled
-        let output = try await withTaskCancellationHandler {
+        var output = try await withTaskCancellationHandler {
             try await onThread { runner in
-                try runner.epoch?.rounds.round { runner.isCancelled.load(ordering: .relaxed) }
+                try runner.rounds?.round { runner.isCancelled.load(ordering: .relaxed) }
+                    ?? EventOutput()
             }
         } onCancel: {
             isCancelled.store(true, ordering: .relaxed)
         }
+        await ledger?.seal(&output)
         uncommitted = output
-        if stage.isStep, let output { run.noteOutputOfStep(output) }
-        noteWait(
-            for: rounds.merge.awaited,
-            hasMoved: rounds.context.effects.counts.handled > handledBefore)
-        return output ?? EventOutput()
+        if stage.isStep { run.noteOutputOfStep(output) }
+        for table in rounds.merge.takeIncompleteTables() { warnOfCompaction(in: table) }
+        let hasMoved = rounds.context.effects.counts.handled > handledBefore
+        switch machine.didRun(summary, hasMoved: hasMoved, at: now) {
+        case .waiting(let awaited): publish(.waiting, "its next record may come from \(awaited)")
+        case .running: publish(.running)
+        case nil: break
+        }
+        return output
     }
 
-    private func noteWait(for awaited: String?, hasMoved: Bool) {
-        let before = epoch?.waitingSince
-        epoch?.waitingSince = awaited == nil ? nil : hasMoved ? now : before ?? now
-        guard let before, now.milliseconds(since: before) >= Self.longWaitMilliseconds else {
-            return
-        }
-        if let awaited, !hasMoved {
-            publish(.waiting, "its next record may come from \(awaited)")
-        } else {
-            publish(.running)
-        }
+    private func warnOfCompaction(in table: String) {
+        run.warnings.warn(
+            .progress(table),
+            "the job \(run.job.name) catches up with the table \(table), which lacks the older values "
+                + "that compaction has removed, so records of that time may find no value or an earlier one"
+        )
     }
 
     private nonisolated(nonsending) func onThread<Success: Sendable>(
@@ -317,7 +299,7 @@ final class JobRunner: Worker, @unchecked Sendable {
         do {
             guard let thread else { return try body(self) }
             return try await withCheckedThrowingContinuation { caller in
-                // This lane has one thread, at normal priority.
+                // Work of this kind gets one thread, at normal priority.
                 let isTaken = thread.submit(to: .publication) {
                     caller.resume(with: Result { try body(self) })
                 }

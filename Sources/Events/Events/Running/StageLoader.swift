@@ -1,7 +1,7 @@
 internal import ApusPrimitives
 internal import LogCore
 
-/// Loads the partitions of a stage's state at the start of an epoch, and refuses those that the job
+/// Loads the partitions of a stage's state at the start of an assignment, and refuses those that the job
 /// cannot go on with.
 struct StageLoader: Sendable {
     let stage: JobStage
@@ -52,49 +52,11 @@ struct StageLoader: Sendable {
                 + "what is stored there stays unused, and a new name starts empty")
     }
 
-    /// Throws if the state has lost partitions that the job's positions were committed with.
-    ///
-    /// - Parameter numbers: the partitions whose state has nothing of the job.
-    /// - Returns: false if another instance has taken one of them over since it was loaded.
-    func requireNothingLost(in numbers: Set<Int>, of logs: StateLogs?) async throws -> Bool {
-        guard let logs, !numbers.isEmpty else { return true }
-        let (backend, name) = (run.log.backend, stage.job.name)
-        let marked = try await stage.placesReadWithState(backend)
-            .filter { numbers.contains($0.partition) }
-        let begun =
-            try await backend.begunPlaces(of: name, in: stage.ordinaryInputs)
-            .filter { numbers.contains($0.partition) } + marked
-        guard let place = begun.first else { return true }
-        // Only a state that is read after the positions must have what was committed with them.
-        for number in Set(begun.map(\.partition)).sorted() {
-            if try await hasBirth(partition: number, of: logs.topic) { return false }
-        }
-        let state = StateLogs.topic(of: name)
-        if marked.isEmpty {
-            run.warnings.warn(
-                .emptyState,
-                "the job \(name) goes on in the middle of \(place.topic), and its state \(state) is "
-                    + "empty; if that topic was created again, start again with log.reset(job)")
-            return true
-        }
-        throw EventLogError(
-            .unknownTopic,
-            "the job \(name) has positions, but its state \(state) has been created again; start again "
-                + "with log.reset(job), or to go on with an empty state, reset the job's name in each input"
-        )
-    }
-
-    /// It reads the topic itself. Loading the partition again could replace the copy that is in use.
-    private func hasBirth(partition: Int, of topic: String) async throws -> Bool {
-        var isFound = false
-        let key = RecordBytes(StateKey.job(.birth))
-        let request = ReadRequest(
-            topic: topic, start: .state(partition: partition, from: nil), stop: .end)
-        try await run.log.backend.read(request) { feed in
-            while !isFound, let records = try await feed.next(limit: nil) {
-                isFound = records.contains { $0.key == key }
-            }
-        }
-        return isFound
+    /// Reads the progress of each partition. Blocks.
+    func progress(in logs: [(number: Int, log: LogPartition)]) throws -> [Int: StoredProgress] {
+        let inputs = stage.job.inputs.map(\.topic)
+        return Dictionary(
+            try logs.map { ($0.number, try StoredProgress(in: $0.log, inputs: inputs)) }
+        ) { $1 }
     }
 }

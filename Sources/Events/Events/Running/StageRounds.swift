@@ -7,7 +7,7 @@ struct StepFailure: Error {
     let subject: String
 }
 
-/// Runs a stage's handlers and timers, in rounds, for one epoch. Blocks.
+/// Runs a stage's handlers and timers, in rounds, for one assignment. Blocks.
 ///
 /// A round ends when the merge has to wait, when it is large or has taken long, or at a step that fails.
 /// That step is undone, and those before it are committed. Timers that are due fire before the next
@@ -55,7 +55,7 @@ final class StageRounds {
         (limits, clock) = (run.runtime.limits, run.runtime.world.clock)
         (now, deadline) = (run.runtime.now, run.runtime.now)
         merge = try InputMerge(
-            stage, inbox.lanes, shares: Dictionary(shares.map { ($0.number, $0) }) { $1 })
+            stage, inbox.queues, shares: Dictionary(shares.map { ($0.number, $0) }) { $1 })
         ownInputs =
             shares.isEmpty
             ? nil
@@ -328,7 +328,7 @@ final class StageRounds {
         try run.job.requireAbsent(run.ownTopics, from: output.parts.map(\.topic))
         if stage.isStep { try addParcels(to: &output) }
         try merge.save()
-        let begun = Set(merge.inputs.filter { $0.lane.position > 0 }.map(\.lane.place.partition))
+        let begun = Set(merge.inputs.filter { $0.queue.position > 0 }.map(\.queue.place.partition))
         for share in shares {
             try context.placement?.save(share)
             try share.clock.save(now: run.runtime.now, wallTime: run.runtime.wallTime)

@@ -55,6 +55,12 @@ struct StateKey: Sendable {
         case joinBlock = 28
         /// Without a name, in a local copy only: the offset of the last record that it has, and a checksum.
         case lastCopied = 21
+        /// Without a name: the `StageProgress`, which is the last record of each commit.
+        case progress = 22
+        /// Without a name: the number of the commit that this record begins.
+        case commitStart = 23
+        /// Without a name, and with an input's name as the key: an `InputReset`.
+        case reset = 24
     }
 
     /// For what belongs to the job as a whole.

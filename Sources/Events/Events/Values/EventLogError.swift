@@ -45,6 +45,8 @@ public struct EventLogError: Error, CustomStringConvertible {
     public let cause: (any Error)?
     /// If a handler throws this error, its job runs this until it succeeds, and handles the record again.
     package var remedy: (@Sendable () async throws -> Void)?
+    /// The group or cursor whose next records have been deleted, and where.
+    package var overtaken: (reader: String, places: [Place])?
 
     package init(
         _ kind: Kind, _ message: String, isOutcomeUnknown: Bool = false, cause: (any Error)? = nil

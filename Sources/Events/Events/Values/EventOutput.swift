@@ -81,6 +81,14 @@ public struct EventOutput: Sendable {
         parts[part].records[index].headers.append(header)
     }
 
+    /// Puts records before and after those for a partition.
+    mutating func enclose(_ place: Place, between first: NewRecord, and last: [NewRecord]) {
+        let index = parts.lastIndex { $0.partition == place.partition && $0.topic == place.topic }
+        guard let index else { return append([first] + last, to: place) }
+        parts[index].records.insert(first, at: 0)
+        parts[index].records += last
+    }
+
     mutating func append(_ records: [NewRecord], to place: Place) {
         parts.append(Part(topic: place.topic, partition: place.partition, records: records))
     }

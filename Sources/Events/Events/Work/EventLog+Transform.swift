@@ -55,21 +55,23 @@ private final class PacedBatches: Worker {
     func take(_ limit: Int, from inbox: Inbox) -> [LogRecord] {
         var (records, bytes) = ([LogRecord](), 0)
         turn += 1
-        for step in inbox.lanes.indices {
-            let lane = inbox.lanes[(turn + step) % inbox.lanes.count]
-            while records.count < limit, bytes < Self.batchBytes, !lane.isAtTarget,
-                let record = lane.first
+        for step in inbox.queues.indices {
+            let queue = inbox.queues[(turn + step) % inbox.queues.count]
+            while records.count < limit, bytes < Self.batchBytes, !queue.isAtTarget,
+                let record = queue.first
             {
                 records.append(record)
                 bytes += record.sizeInBytes
-                lane.removeFirst()
+                queue.removeFirst()
             }
         }
         return records
     }
 
-    func hasWork(in inbox: Inbox) -> Bool { inbox.lanes.contains { !$0.isEmpty && !$0.isAtTarget } }
-    func isAtTargets(of inbox: Inbox) -> Bool { inbox.lanes.allSatisfy(\.isAtTarget) }
+    func hasWork(in inbox: Inbox) -> Bool {
+        inbox.queues.contains { !$0.isEmpty && !$0.isAtTarget }
+    }
+    func isAtTargets(of inbox: Inbox) -> Bool { inbox.queues.allSatisfy(\.isAtTarget) }
 
     func reset() {}
 

@@ -6,8 +6,10 @@ protocol Worker {
     var drainsFeed: Bool { get }
     /// The milliseconds that the loop may wait for records before it calls the worker; nil for no limit.
     var patience: Int64? { get }
+    /// What a group keeps beside the positions of the next commit.
+    var stamps: [Place: String] { get }
 
-    /// Forgets everything that is not committed. A new epoch begins.
+    /// Forgets everything that is not committed. A new assignment begins.
     func reset()
     /// Gets ready for a round with what has arrived. Returns false if there can be none yet.
     nonisolated(nonsending) func prepare(_ inbox: Inbox, _ feed: any WorkFeed) async throws -> Bool
@@ -17,10 +19,14 @@ protocol Worker {
     nonisolated(nonsending) func didCommit(_ output: EventOutput, ends: [Place: Int64]) async throws
 }
 
+extension Worker {
+    var stamps: [Place: String] { [:] }
+}
+
 /// Works in rounds: receive records, handle some, and commit the output with the positions.
 ///
 /// The feed is held from the start of a round until its commit, so no other instance gets the
-/// partitions in between. A failed commit ends the epoch, and everything since the last one is redone.
+/// partitions in between. A failed commit ends the assignment, and everything since the last one is redone.
 struct WorkLoop {
     private let feed: any WorkFeed
     private let worker: any Worker
@@ -33,7 +39,7 @@ struct WorkLoop {
     init(_ feed: any WorkFeed, _ worker: any Worker, until stop: StopPoint, _ runtime: EventRuntime)
     {
         (self.feed, self.worker, self.stop, self.runtime) = (feed, worker, stop, runtime)
-        inbox = Inbox(epoch: -1, runtime.limits)
+        inbox = Inbox(assignment: -1, runtime.limits)
     }
 
     /// - Parameter handle: takes some records, and returns what to commit with their positions.
@@ -60,8 +66,8 @@ struct WorkLoop {
             feed.pause(only: inbox.fullPlaces)
             let arrival = try await feed.next(within: milliseconds)
             milliseconds = 0
-            if arrival.epoch != inbox.epoch {
-                (inbox, targeted) = (Inbox(epoch: arrival.epoch, runtime.limits), [])
+            if arrival.assignment != inbox.assignment {
+                (inbox, targeted) = (Inbox(assignment: arrival.assignment, runtime.limits), [])
                 worker.reset()
             }
             inbox.add(arrival)
@@ -72,14 +78,14 @@ struct WorkLoop {
     /// Returns false during an outage, which the loop waits out.
     private nonisolated(nonsending) mutating func prepare() async throws -> Bool {
         do {
-            // A store adds a new partition without a new epoch.
-            let lanes = inbox.lanes.filter {
+            // A store adds a new partition without a new assignment.
+            let queues = inbox.queues.filter {
                 stop.isAtEnd && ($0.target == .max || !targeted.contains($0.place.topic))
             }
-            if !lanes.isEmpty {
-                let ends = try await feed.ends(of: lanes.map(\.place), includingOpen: false)
-                for lane in lanes { lane.target = ends[lane.place] ?? 0 }
-                targeted.formUnion(lanes.map(\.place.topic))
+            if !queues.isEmpty {
+                let ends = try await feed.ends(of: queues.map(\.place), includingOpen: false)
+                for queue in queues { queue.target = ends[queue.place] ?? 0 }
+                targeted.formUnion(queues.map(\.place.topic))
             }
             return try await worker.prepare(inbox, feed)
         } catch let error as EventLogError where error.kind == .unavailable {
@@ -92,13 +98,16 @@ struct WorkLoop {
     private nonisolated(nonsending) mutating func round(
         _ handle: nonisolated(nonsending) (Inbox) async throws -> EventOutput
     ) async throws -> Bool {
-        guard feed.hold(epoch: inbox.epoch) else { return true }
+        guard feed.hold(assignment: inbox.assignment) else { return true }
         defer { feed.release() }
         let output = try await handle(inbox)
         try Task.checkCancellation()
         guard inbox.hasMoved || !output.parts.isEmpty else { return false }
         // Always with positions: they make a cluster refuse an instance that has been replaced.
-        guard let ends = try await feed.commit(output, positions: inbox.positions) else {
+        guard
+            let ends = try await feed.commit(
+                output, positions: inbox.positions, stamps: worker.stamps)
+        else {
             return true
         }
         inbox.didCommit()

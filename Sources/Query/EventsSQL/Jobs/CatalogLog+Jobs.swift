@@ -71,29 +71,24 @@ extension CatalogLog {
         log.instance = log.instance.map {
             "\(String(Bytes(query.job + $0).murmur2 % 4096, radix: 16))-\($0)"
         }
+        log.rewording = { $0.contains("log.reset") ? query.advisingRestart(after: $0) : $0 }
         return log
     }
 
     /// What an error of the query's job means to somebody who has only SQL.
     func explanation(of error: any Error, in query: PersistentQuery) -> String {
         let text = String("\(error)".printable.prefix(1000))
-        let ending = query.isInsert ? "TERMINATE \(query.id)" : "DROP \(query.sink.title)"
-        let (cause, again) = (
-            text.prefix { $0 != ";" }, "to begin again, \(ending) and repeat its statement"
-        )
-        guard (error as? EventLogError)?.kind == .offsetOutOfRange else {
-            return text.contains("log.reset") ? "\(cause); \(again)" : text
+        let own = error as? EventLogError
+        guard let (group, places) = own?.overtaken, let topic = places.first?.topic else {
+            let needsRestart = own?.kind == .offsetOutOfRange || text.contains("log.reset")
+            return needsRestart ? query.advisingRestart(after: text) : text
         }
-        guard (try? log)?.backend.store == nil, let job = try? outline(of: query) else {
-            return "\(cause); \(again)"
-        }
-        let commands = Set(query.sources.map(\.topic)).sorted().flatMap { topic in
-            job.stages(reading: topic).map {
-                "apus group reset-offsets \($0) --topic \(topic) --to-earliest --execute"
-            }
-        }
+        // A store has no commands, and only a Swift program runs its queries.
+        guard (try? log)?.backend.store == nil else { return text }
+        let partitions = places.map { "\($0.partition)" }.joined(separator: ",")
         return
-            "\(cause); to go on without those records, stop the instances and run \(commands.joined(separator: " and "))"
+            "\(text.prefix { $0 != ";" }); to go on without those records, stop the instances and run "
+            + "apus group reset-offsets \(group) --topic \(topic):\(partitions) --to-earliest --execute"
     }
 
     /// How many offsets of its sources the query has not read.
@@ -136,6 +131,14 @@ extension CatalogLog {
             ).allSatisfy({ $0 == 0 })
         else { return }
         try await log.backend.delete(query.deadLetters)
+    }
+}
+
+extension PersistentQuery {
+    /// Replaces the advice in a message of the query's job.
+    fileprivate func advisingRestart(after message: String) -> String {
+        let ending = isInsert ? "TERMINATE \(id)" : "DROP \(sink.title)"
+        return "\(message.prefix { $0 != ";" }); to begin again, \(ending) and repeat its statement"
     }
 }
 

@@ -201,7 +201,8 @@ package final class QueryRunner: Sendable {
                 (slot.past, slot.job) = (slot.status, nil)
                 (slot.past.state, slot.past.reason) = (.failed, reason)
             }
-            throw error
+            guard let own = error as? EventLogError, !own.isOutcomeUnknown else { throw error }
+            throw EventLogError(own.kind, reason, cause: own.cause)
         }
     }
 
@@ -239,7 +240,7 @@ package final class QueryRunner: Sendable {
         var (last, lastTime): (InstanceReport?, MonotonicTime) = (nil, runtime.now)
         var seen: [QueryStatus] = []
         var hasWarned = false
-        // The totals.
+        // The last warnings give the final counts.
         defer { warnOfCounts(since: []) }
         while true {
             try await runtime.sleep(milliseconds: Self.pollMilliseconds)

@@ -1,0 +1,47 @@
+// Whatever follows the first semicolon is advice, which SQL replaces with its own.
+
+extension InputEvidence.Warning {
+    func message(job: String, topic: String) -> String {
+        switch self {
+        case .repeats:
+            "the state of the job \(job) is older than its position in \(topic), so it goes on from "
+                + "the state, and repeats the output that it has written since"
+        case .skips:
+            "the position of the job \(job) in \(topic) has been moved past its state, so its output "
+                + "lacks the records in between; unless that was meant, start again with log.reset(job)"
+        case .emptyState:
+            "the job \(job) goes on in the middle of \(topic), and its state is empty, so its output lacks "
+                + "the earlier records; if the state topic was created again, start again with log.reset(job)"
+        case .mayBeCopy:
+            "the job \(job) reads \(topic) from its beginning, because that topic was created again, "
+                + "and repeats any of its records that were restored; if some were, start again with log.reset(job)"
+        }
+    }
+}
+
+extension InputEvidence.Refusal {
+    /// - Parameter places: the partitions of one topic that are refused for this reason.
+    func error(job: String, stage: String, places: [Place], isOfStep: Bool) -> EventLogError {
+        switch self {
+        case .lostState:
+            EventLogError(
+                .unknownTopic,
+                "the job \(job) has positions, but its state \(StateLogs.topic(of: stage)) has been created again; start again "
+                    + "with log.reset(job), or to go on with an empty state, reset the job's name in each input"
+            )
+        case _ where isOfStep:
+            EventLogError(
+                .offsetOutOfRange,
+                "the job \(job) has lost re-keyed records in \(places.listed); start again with log.reset(job)"
+            )
+        case .deleted: EventLogError(deletedUnreadIn: places, by: stage, of: job)
+        case .diverged:
+            EventLogError(
+                .offsetOutOfRange,
+                "the job \(job) cannot find its place in \(places.listed), which has lost records or was "
+                    + "restored from another moment than the job's state; start again with log.reset(job), "
+                    + "or keep the state and name the first new record with log.reset(job, in:, to:)"
+            )
+        }
+    }
+}

@@ -1,0 +1,117 @@
+internal import ApusPrimitives
+internal import LogCore
+
+/// Keeps track of how much a stage's outputs have, so that a later load notices if they are from
+/// another moment than the state. It only warns, because an output may be replaced on purpose.
+///
+/// Bound: it follows `topicLimit` topics.
+struct OutputWatch {
+    enum Finding {
+        case older, mayBeNewer
+
+        func message(job: String, topic: String) -> String {
+            switch self {
+            case .older:
+                "\(topic) lacks results that the job \(job) has written, because it has lost records, "
+                    + "or was restored or created again; to write all results again, call log.reset(job)"
+            case .mayBeNewer:
+                "the state of the job \(job) has been restored, so the job repeats any results that "
+                    + "it has written to \(topic) since that backup"
+            }
+        }
+    }
+
+    private static let topicLimit = 8
+    /// A search for the last result gives up after so many records of a partition.
+    private static let searchLimit: Int64 = 100_000
+    /// On a cluster, the stage only counts its own records for this long after it has asked for the ends.
+    private static let measureMilliseconds: Int64 = 1000
+    /// A request that has failed may have held up a commit for long, so the next one waits this long.
+    private static let retryMilliseconds: Int64 = 600_000
+
+    private let backend: any EventBackend
+    /// Topic names are ASCII.
+    private(set) var outputs: [String: OutputProgress] = [:]
+    /// Topic names are ASCII.
+    private var nextMeasure: [String: MonotonicTime] = [:]
+
+    init(_ backend: any EventBackend) { self.backend = backend }
+
+    /// Holds what the state has stored against the topic, and from then on expects what the topic has.
+    mutating func check(_ topic: String, against stored: OutputProgress) async -> Finding? {
+        guard hasRoom(for: topic), let (id, ends) = try? await measure(topic) else { return nil }
+        let size = ends.reduce(0, &+)
+        var finding: Finding?
+        if id == stored.topicID {
+            // The last commit has added a marker.
+            finding = size < stored.size ? .older : size - 1 > stored.size ? .mayBeNewer : nil
+        } else if let last = stored.last {
+            finding =
+                (try? await lacks(last, in: topic, before: ends)) == true ? .older : .mayBeNewer
+        }
+        let isReplaced = id != stored.topicID || finding == .older
+        outputs[topic] = OutputProgress(
+            topicID: id, size: isReplaced ? size : stored.size,
+            last: finding == .older ? nil : stored.last)
+        return finding
+    }
+
+    /// Counts records that are about to be committed.
+    mutating func add(_ parts: [EventOutput.Part]) async {
+        for (topic, parts) in Dictionary(grouping: parts, by: \.topic).sorted(by: {
+            $0.key < $1.key
+        })
+        where hasRoom(for: topic) {
+            await refresh(topic)
+            outputs[topic]?.size &+= Int64(parts.reduce(0) { $0 + $1.records.count })
+            // Compaction removes a tombstone, even if it is the last record of its key.
+            guard let last = parts.last?.records.last else { continue }
+            let fingerprint = RecordFingerprint(
+                offset: 0, timestamp: last.timestamp ?? 0,
+                checksum: RecordFingerprint.checksum(key: last.key, value: last.value))
+            outputs[topic]?.last = last.value == nil ? nil : fingerprint
+        }
+    }
+
+    private func hasRoom(for topic: String) -> Bool {
+        outputs[topic] != nil || outputs.count < Self.topicLimit
+    }
+
+    private mutating func refresh(_ topic: String) async {
+        let now = backend.runtime.now
+        guard nextMeasure[topic] ?? now <= now else { return }
+        guard let (id, ends) = try? await measure(topic) else {
+            nextMeasure[topic] = now.adding(milliseconds: Self.retryMilliseconds)
+            return
+        }
+        outputs[topic] = OutputProgress(topicID: id, size: ends.reduce(0, &+))
+        if backend.store == nil {
+            nextMeasure[topic] = now.adding(milliseconds: Self.measureMilliseconds)
+        }
+    }
+
+    private func measure(_ topic: String) async throws -> (id: String, ends: [Int64]) {
+        let facts = try await backend.describe(topic)
+        return (
+            facts.id,
+            try await backend.ends(of: topic, partitions: facts.partitions, includingOpen: true)
+        )
+    }
+
+    /// Whether the topic is known not to have the record.
+    private func lacks(_ last: RecordFingerprint, in topic: String, before ends: [Int64])
+        async throws -> Bool
+    {
+        let starts = try await backend.offsets(of: topic, at: .time(last.timestamp))
+        for (number, (start, end)) in zip(starts, ends).enumerated() where start < end {
+            if end - start > Self.searchLimit { return false }
+            var isFound = false
+            let isRead = try await backend.scan(start..<end, of: Place(topic, number)) { record in
+                isFound = RecordFingerprint(record).checksum == last.checksum
+                return !isFound
+            }
+            if isFound || !isRead { return false }
+        }
+        return true
+    }
+}

@@ -1,0 +1,59 @@
+internal import ApusPrimitives
+internal import LogCore
+
+/// What one partition of a state says about its progress.
+struct StoredProgress: Sendable {
+    private(set) var progress = StageProgress()
+    /// By input. Topic names are ASCII.
+    private(set) var resets: [String: InputReset] = [:]
+    /// Whether the job has never committed to the partition.
+    let isEmpty: Bool
+    /// Whether the partition has only a part of a commit.
+    let isTorn: Bool
+
+    /// Blocks.
+    init(in log: LogPartition, inputs: [String]) throws {
+        func value(_ kind: StateKey.Kind, _ topic: String = "") throws -> Bytes? {
+            do { return try log.newestValue(forKey: Self.key(kind, topic))?.bytes } catch {
+                throw EventLogError.wrapping(error)
+            }
+        }
+        if let stored = try value(.progress) { progress = try StageProgress(stored: stored) }
+        isTorn = try value(.commitStart) ?? Bytes(numbers: 0) != Bytes(numbers: progress.commit)
+        for topic in inputs {
+            resets[topic] = try value(.reset, topic).map(InputReset.init)
+            // If the two differ, an earlier release has committed last.
+            if let position = try value(.position, topic),
+                position != progress.inputs[topic]?.storedPosition
+            {
+                progress.inputs[topic] = try InputProgress(storedPosition: position)
+            }
+        }
+        let hasBirth = try value(.birth) != nil
+        isEmpty = !hasBirth && progress.inputs.isEmpty
+    }
+
+    static func key(_ kind: StateKey.Kind, _ topic: String = "") -> RecordBytes {
+        RecordBytes(StateKey.job(kind, nil, Bytes(topic)))
+    }
+
+    /// Moves on to the next commit. Returns the records that go before and after its other changes.
+    mutating func advance(to next: StageProgress, at time: Int64) -> (
+        first: NewRecord, last: [NewRecord]
+    ) {
+        var last = resets.keys.sorted().map { NewRecord(nil, key: Self.key(.reset, $0)) }
+        for (topic, input) in next.inputs.sorted(by: { $0.key < $1.key })
+        where input != progress.inputs[topic] {
+            last.append(
+                NewRecord(RecordBytes(input.storedPosition), key: Self.key(.position, topic)))
+        }
+        let commit = progress.commit &+ 1
+        progress = next
+        progress.commit = commit
+        resets = [:]
+        // A local copy is recognised by its last record, so the job has to know that one's time.
+        last.append(
+            NewRecord(RecordBytes(progress.stored), key: Self.key(.progress), timestamp: time))
+        return (NewRecord(RecordBytes(Bytes(numbers: commit)), key: Self.key(.commitStart)), last)
+    }
+}

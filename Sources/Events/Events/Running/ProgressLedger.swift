@@ -1,0 +1,192 @@
+internal import ApusPrimitives
+internal import LogCore
+
+/// Keeps the `StageProgress` of the partitions of one assignment. It checks them at the load, and adds
+/// them to each commit. After a commit that has failed it is dropped, with the assignment.
+final class ProgressLedger {
+    private let stage: JobStage
+    private let run: JobRun
+    private let logs: StateLogs
+    private let inbox: Inbox
+    private var evidence: [Place: InputEvidence] = [:]
+    /// By partition number.
+    private var stored: [Int: StoredProgress] = [:]
+    private var resumed: [Place: InputProgress] = [:]
+    private var watch: OutputWatch
+    /// Whether the next commit stores the progress of all partitions, because an output has changed.
+    private var rewritesAll = false
+
+    private var backend: any EventBackend { run.log.backend }
+
+    /// Reads the logs' starts and then the positions. The state is loaded next, and the ends come last.
+    /// In that order they agree, even if another instance has taken the partitions over meanwhile.
+    nonisolated(nonsending) init(
+        _ stage: JobStage, of run: JobRun, _ logs: StateLogs, _ inbox: Inbox
+    ) async throws {
+        self.stage = stage
+        self.run = run
+        self.logs = logs
+        self.inbox = inbox
+        watch = OutputWatch(run.log.backend)
+        for input in stage.job.inputs where !inbox.queues.isEmpty {
+            let starts = try await backend.offsets(of: input.topic, at: .earliest)
+            let positions = try await backend.committedPositions(
+                of: stage.job.name, in: input.topic)
+            for place in places(of: input.topic) {
+                evidence[place] = InputEvidence(
+                    committed: positions[place.partition],
+                    topicID: stage.facts[input.topic]?.id ?? "",
+                    start: starts.dropFirst(place.partition).first ?? 0, end: .max,
+                    firstWanted: stage.firstOffset(in: place), isOfStep: input.isOfStep)
+            }
+        }
+    }
+
+    private func places(of topic: String) -> [Place] {
+        inbox.queues.map(\.place).filter { $0.topic == topic }
+    }
+
+    // MARK: At the load
+
+    /// Returns the offsets at which the inputs resume, or throws if the results would be wrong.
+    nonisolated(nonsending) func reconcile(_ stored: [Int: StoredProgress], _ feed: any WorkFeed)
+        async throws -> [Place: Int64]
+    {
+        self.stored = stored
+        if stored.isEmpty { return [:] }
+        #if APUS_SABOTAGE || DEBUG
+        if run.runtime.ignoresProgress { return trustPositions() }
+        #endif
+        if let number = stored.filter(\.value.isTorn).keys.min() {
+            throw EventLogError(
+                .offsetOutOfRange,
+                "partition \(number) of \(logs.topic), the state of the job \(run.job.name), has only "
+                    + "a part of a transaction; restore another backup, or start again with log.reset(job)"
+            )
+        }
+        let isRestored = stored.values.contains {
+            $0.progress.commit > 0 && $0.progress.stateTopicID != logs.topicID
+        }
+        let ends = try await feed.ends(of: inbox.queues.map(\.place), includingOpen: true)
+        for place in inbox.queues.map(\.place) {
+            guard var one = evidence[place], let state = stored[place.partition] else { continue }
+            one.stored = state.progress.inputs[place.topic]
+            one.reset = state.resets[place.topic]
+            one.isStateEmpty = state.isEmpty
+            one.isStateRestored = isRestored
+            one.end = ends[place] ?? .max
+            try await one.readLog(at: place, backend)
+            evidence[place] = one
+        }
+        let warnings = try stage.job.inputs.flatMap { try judge($0.topic, isOfStep: $0.isOfStep) }
+        for message in warnings + (await checkOutputs(isStateRestored: isRestored)) {
+            run.warnings.warn(.progress(message), run.log.rewording(message))
+        }
+        return resumed.mapValues(\.next)
+    }
+
+    /// Returns the warnings.
+    private func judge(_ topic: String, isOfStep: Bool) throws -> [String] {
+        var warnings: [String] = []
+        for place in places(of: topic) {
+            switch evidence[place]?.verdict {
+            case .resume(let progress, let warning):
+                resumed[place] = progress
+                if let warning { warnings.append(warning.message(job: run.job.name, topic: topic)) }
+            case .refuse(let refusal):
+                let all = places(of: topic).filter { evidence[$0]?.verdict == .refuse(refusal) }
+                throw refusal.error(
+                    job: run.job.name, stage: stage.job.name, places: all, isOfStep: isOfStep)
+            case nil: continue
+            }
+        }
+        return warnings
+    }
+
+    /// Returns the warnings.
+    private nonisolated(nonsending) func checkOutputs(isStateRestored: Bool) async -> [String] {
+        let all = stored.sorted { $0.key < $1.key }.flatMap {
+            $0.value.progress.outputs.map { ($0.key, $0.value) }
+        }
+        let newest = Dictionary(all) { $0.size < $1.size ? $1 : $0 }
+        var warnings: [String] = []
+        for (topic, output) in newest.sorted(by: { $0.key < $1.key }) {
+            let finding = await watch.check(topic, against: output)
+            if watch.outputs[topic] != output { rewritesAll = true }
+            guard let finding, finding == .older || isStateRestored else { continue }
+            warnings.append(finding.message(job: run.job.name, topic: topic))
+        }
+        return warnings
+    }
+
+    #if APUS_SABOTAGE || DEBUG
+    /// Goes on at the later of the two positions, and checks nothing.
+    private func trustPositions() -> [Place: Int64] {
+        for (place, one) in evidence {
+            let own = stored[place.partition]?.progress.inputs[place.topic]
+            let known = own?.topicID == one.topicID ? own?.next : nil
+            let next = max(one.committed?.offset ?? one.start, known ?? 0, one.firstWanted)
+            resumed[place] = InputProgress(topicID: one.topicID, next: next)
+        }
+        return resumed.mapValues(\.next)
+    }
+    #endif
+
+    /// The ends that the partitions of compacted tables had at the load, if they have a backlog.
+    nonisolated(nonsending) func compactedBacklogs() async throws -> [Place: Int64] {
+        var ends: [Place: Int64] = [:]
+        for input in stage.job.inputs where input.isTable && !input.isOfStep {
+            let behind = places(of: input.topic).filter { resumed[$0]?.next != evidence[$0]?.end }
+            guard !behind.isEmpty, try await backend.isCompacted(input.topic) == true else {
+                continue
+            }
+            for place in behind { ends[place] = evidence[place]?.end }
+        }
+        return ends
+    }
+
+    // MARK: At a commit
+
+    /// Adds the progress of each partition that has changed to the output of a round.
+    nonisolated(nonsending) func seal(_ output: inout EventOutput) async {
+        await watch.add(output.parts.filter { !run.ownTopics.contains($0.topic) })
+        let changed = Set(output.parts.filter { $0.topic == logs.topic }.compactMap(\.partition))
+        let queues = Dictionary(grouping: inbox.queues, by: \.place.partition)
+        for number in stored.keys.sorted() {
+            guard var state = stored[number] else { continue }
+            var next = state.progress
+            for queue in queues[number] ?? []
+            where queue.position > 0 || next.inputs[queue.place.topic] != nil {
+                next.inputs[queue.place.topic] = progress(of: queue)
+            }
+            let isOutdated = next.commit > 0 && (rewritesAll || next.stateTopicID != logs.topicID)
+            guard
+                changed.contains(number) || next != state.progress || isOutdated
+                    || !state.resets.isEmpty
+            else { continue }
+            next.stateTopicID = logs.topicID
+            next.outputs = watch.outputs
+            let records = state.advance(to: next, at: run.runtime.wallTime)
+            output.enclose(Place(logs.topic, number), between: records.first, and: records.last)
+            stored[number] = state
+        }
+        rewritesAll = false
+    }
+
+    /// The stamps for the positions that are committed with the output that was sealed last.
+    var stamps: [Place: String] {
+        inbox.queues.map(\.place).reduce(into: [:]) { stamps, place in
+            stamps[place] = InputProgress.stamp(
+                of: stored[place.partition]?.progress.inputs[place.topic])
+        }
+    }
+
+    private func progress(of queue: Inbox.InputQueue) -> InputProgress? {
+        guard var progress = resumed[queue.place] else { return nil }
+        progress.next = queue.position
+        guard let last = queue.lastRemoved else { return progress }
+        progress.first = progress.first ?? queue.firstArrived
+        progress.last = last
+        return progress
+    }
+}

@@ -1,0 +1,235 @@
+import ApusEventsNode
+import ApusPrimitives
+import ApusTestSupport
+import Testing
+
+@testable import ApusEvents
+
+extension Rig {
+    /// Creates the topic again with these records, as a restore does: with a new id, and without gaps.
+    fileprivate func restore(_ topic: Numbers, from records: some Sequence<LogRecord>) async throws
+    {
+        let partitions = try await log.backend.describe(topic.name).partitions
+        try await log.backend.delete(topic.name)
+        try await log.ensure(
+            topic, partitions: partitions,
+            keeping: topic.name.hasSuffix("-state") ? .newestPerKey : .forever)
+        try await log.append { output in
+            for record in records {
+                let copy = NewRecord(record.value, key: record.key, timestamp: record.timestamp)
+                output.append(copy, to: topic.name, partition: record.partition)
+            }
+        }
+    }
+}
+
+extension Deployment {
+    /// Runs the job on two batches, and then puts these topics back to how they were after the first.
+    fileprivate func runAndPutBack(_ names: [String], of job: StreamJob) async throws {
+        try await feed(1)
+        try await rig.log.run(job, until: .end)
+        var saved: [[LogRecord]] = []
+        for name in names { saved.append(try await rig.log.records(of: rig.name(name))) }
+        try await feed(2)
+        try await rig.log.run(job, until: .end)
+        for (name, records) in zip(names, saved) {
+            try await rig.restore(topic(name), from: records)
+        }
+    }
+
+    fileprivate func finish(
+        _ job: StreamJob, with wanted: String, at location: SourceLocation = #_sourceLocation
+    ) async throws {
+        try await feed(3)
+        try await rig.log.run(job, until: .end)
+        let found = try await results()
+        #expect(found == [wanted], sourceLocation: location)
+    }
+
+    fileprivate func expectRefusal(
+        of job: StreamJob, naming remedy: String, at location: SourceLocation = #_sourceLocation
+    ) async {
+        let error = await expect(.offsetOutOfRange, at: location) {
+            try await rig.log.run(job, until: .end)
+        }
+        #expect(error?.message.contains(remedy) == true, sourceLocation: location)
+    }
+}
+
+extension LogTests {
+    @Test(
+        "an older state goes on from its own position, unless the job is reset",
+        arguments: [Backend.store, .client], [false, true])
+    func restoredState(backend: Backend, isReset: Bool) async throws {
+        let site = try await Deployment(backend)
+        let job = site.job(.input("a"))
+        try await site.runAndPutBack(["job-state"], of: job)
+        if isReset { try await site.rig.log.reset(site.name, in: site.topic("a"), to: .latest) }
+        try await site.finish(job, with: isReset ? "sum 1 3 5" : "sum 1 3 3 7")
+    }
+
+    @Test(
+        "an older state whose input is gone is refused until that is skipped",
+        arguments: [Backend.store, .client])
+    func restoredStateWithoutInput(backend: Backend) async throws {
+        let site = try await Deployment(backend)
+        let job = site.job(.input("a"))
+        let input = site.topic("a")
+        try await site.runAndPutBack(["job-state"], of: job)
+        for (number, end) in try await site.rig.log.backend.positions(of: site.name, in: input.name)
+        {
+            try await site.rig.log.backend.trim(before: [Place(input.name, number): end])
+        }
+        await site.expectRefusal(of: job, naming: "skipDeletedRecords")
+        try await site.rig.log.skipDeletedRecords(for: site.name, in: input)
+        try await site.finish(job, with: "sum 1 3 5")
+    }
+
+    @Test(
+        "the states of a step and its reader are right together, and refused apart",
+        arguments: [Backend.store, .client],
+        [["job-state"], ["job-rekey-x-state"], ["job-state", "job-rekey-x-state"]])
+    func restoredStep(backend: Backend, names: [String]) async throws {
+        let site = try await Deployment(backend)
+        let job = site.job(.step("x", of: "a"))
+        try await site.runAndPutBack(names, of: job)
+        if names.count == 2 { return try await site.finish(job, with: "x 1 3 3 7") }
+        try await site.feed(3)
+        await site.expectRefusal(of: job, naming: "log.reset(job)")
+    }
+
+    @Test(
+        "an older input is refused, and a reset reaches the step that reads it",
+        arguments: [Backend.store, .client])
+    func restoredInput(backend: Backend) async throws {
+        let site = try await Deployment(backend)
+        let job = site.job(.step("x", of: "a"))
+        try await site.runAndPutBack(["a"], of: job)
+        await site.expectRefusal(of: job, naming: "log.reset(job, in:, to:)")
+        try await site.rig.log.reset(site.name, in: site.topic("a"), to: .latest)
+        try await site.finish(job, with: "x 1 3 7")
+    }
+
+    @Test(
+        "a restored input is not counted twice, and a new one is read whole",
+        arguments: [Backend.store, .client], [false, true])
+    func restoredOrNewInput(backend: Backend, isNew: Bool) async throws {
+        let site = try await Deployment(backend)
+        let job = site.job(.input("a"))
+        try await site.runAndPutBack([], of: job)
+        let records = try await site.rig.log.records(of: site.topic("a").name)
+        try await site.rig.restore(
+            site.topic("a"), from: records.filter { !isNew && $0.offset > 0 })
+        try await site.finish(job, with: "sum 1 3 7")
+    }
+
+    @Test(
+        "a job that has never run can be moved in the input of a step",
+        arguments: [Backend.store, .client])
+    func resetBeforeFirstRun(backend: Backend) async throws {
+        let site = try await Deployment(backend)
+        let job = site.job(.step("x", of: "a"))
+        try await site.feed(1)
+        try await site.rig.log.reset(job, in: site.topic("a"), to: .latest)
+        try await site.finish(job, with: "x 4")
+    }
+
+    @Test(
+        "skipping deleted records moves only the partitions that have lost some",
+        arguments: [Backend.store, .client])
+    func skippingDeleted(backend: Backend) async throws {
+        let rig = try Rig(backend)
+        let log = rig.log
+        let topic = try await rig.topic("a", partitions: 2)
+        let name = rig.name("c")
+        try await log.append(values: 0..<20, to: topic)
+        _ = try await log.rest(of: topic, as: name)
+        try await log.append(values: 20..<40, to: topic)
+        let ends = try await log.backend.offsets(of: topic.name, at: .latest)
+        try await log.backend.trim(before: [Place(topic.name, 1): ends[1] - 1])
+        let errors = [
+            await expect(.offsetOutOfRange) { _ = try await log.rest(of: topic, as: name) },
+            await expect(.offsetOutOfRange) {
+                try await log.transform(topic, as: name, until: .end) { _, _ in }
+            },
+        ]
+        #expect(
+            errors.allSatisfy {
+                $0?.message.contains("partition 1 of \(topic.name); to go on") == true
+            })
+        try await log.skipDeletedRecords(for: name, in: topic)
+        let rest = try await log.rest(of: topic, as: name)
+        #expect(rest.min() ?? 0 >= 20)
+    }
+}
+
+@Suite("A job after a restore", .timeLimit(.minutes(5))) struct RestoredJobTests {
+    private let bench: JobBench
+    private let site: Deployment
+    private let job: StreamJob
+
+    init() async throws {
+        bench = try JobBench()
+        site = try await Deployment(bench.rig)
+        job = site.job(.input("a"))
+    }
+
+    @Test(
+        "it warns once of output that it repeats or that is missing",
+        arguments: [("job-state", "repeats the output"), ("out", "lacks")])
+    func warnings(name: String, words: String) async throws {
+        try await site.runAndPutBack([name], of: job)
+        #expect(bench.warnings(with: "the job") == [])
+        for _ in 0..<2 { try await bench.log.run(job, until: .end) }
+        #expect(bench.warnings(with: words).count == 1)
+    }
+
+    @Test("a state with a part of a transaction is refused")
+    func torn() async throws {
+        try await site.runAndPutBack([], of: job)
+        let records = try await bench.log.records(of: site.state.name)
+        try await bench.rig.restore(site.state, from: records.dropLast(3))
+        await site.expectRefusal(of: job, naming: "a part of a transaction")
+    }
+
+    @Test("a position that an earlier release has stored since is believed")
+    func earlierRelease() async throws {
+        try await site.runAndPutBack([], of: job)
+        let own = [StoredProgress.key(.progress), StoredProgress.key(.commitStart)]
+        let first = try await bench.log.records(of: site.state.name).filter {
+            own.contains($0.key ?? "")
+        }
+        try await bench.log.append { output in
+            for record in first.reversed() {
+                output.append(
+                    NewRecord(record.value, key: record.key), to: site.state.name,
+                    partition: record.partition)
+            }
+        }
+        try await bench.log.reset(site.name, in: site.topic("a"), to: .earliest)
+        try await site.finish(job, with: "sum 1 3 7")
+    }
+
+    @Test("a replay warns if compaction has removed a value of its time", arguments: [15, 35])
+    func compactedTable(time: Int64) async throws {
+        let prices = numbers("prices")
+        var settings = TopicSettings.compacted
+        settings.segmentBytes = 1024
+        settings.compaction.dirtyRatio = 0
+        let store = try #require(bench.rig.store)
+        _ = try await store.openTopic(prices.name, settings: settings)
+        try await bench.log.append(
+            [Row("a", 1, at: 5), Row("k", 1, at: 10), Row("k", 2, at: 20)], to: prices)
+        // These close the segment.
+        for value in 20..<50 as Range<Int64> {
+            try await bench.log.append(values: [value], to: prices)
+        }
+        try await store.runHousekeeping()
+        let orders = try await bench.rig.topic("orders")
+        var job = StreamJob("replay")
+        let table = job.table(prices)
+        job.on(orders) { key, _, context in _ = try context.get(key, from: table) }
+        try await bench.run(job, on: [Row("k", 1, at: time)], in: orders)
+        #expect(bench.warnings(with: "lacks the older values").count == (time < 20 ? 1 : 0))
+    }
+}
