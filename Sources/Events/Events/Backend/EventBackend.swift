@@ -19,6 +19,8 @@ package protocol EventBackend: Sendable {
     func describe(_ topic: String) async throws -> TopicFacts
     /// Describes several topics with one request. Throws `unknownTopic` if one is missing.
     func describe(_ topics: [String]) async throws -> [TopicFacts]
+    /// The names of all topics, in any order. Internal ones may be among them.
+    func topicNames() async throws -> [String]
     /// Adds partitions, unless the topic has that many.
     func grow(_ topic: String, to partitions: Int) async throws
     /// Deletes the records before these offsets.
@@ -174,6 +176,8 @@ package struct WorkRequest: Sendable {
     /// For a stage of a job: the job's name, and those of `topics` that no step writes.
     var job: (name: String, inputs: [String])?
     /// nil without state. With it, the feed delivers no records of an assignment before `begin`.
+    package var stateDirectory: String?
+    /// nil without state.
     package var claim: StateClaim?
     /// The records before these offsets need not be delivered.
     package var firstOffsets: [Place: Int64] = [:]
