@@ -10,7 +10,9 @@ extension EventLog {
     ///
     /// After a crash or a rebalance `body` may see a record again, so anything else that it does can
     /// happen twice. A batch has about as many records as `body` has handled in a second, or more if that
-    /// hardly makes the call slower. For state, several inputs or windows, run a `StreamJob`.
+    /// hardly makes the call slower. It has fewer if its output would exceed about 4 MiB. If a store refuses
+    /// the output as too large, `body` gets the records again in smaller batches. For state, several inputs
+    /// or windows, run a `StreamJob`.
     ///
     /// - Throws: the error of `body`, or an `EventLogError`. A later call goes on without losing or
     ///   repeating output.
@@ -23,29 +25,70 @@ extension EventLog {
         try topic.codecs.requireReadable()
         _ = try await backend.describe(topic.name)
         let preparations = topic.codecs.preparation.map { [(topic: topic.name, step: $0)] } ?? []
-        try await backend.work(
-            WorkRequest(topics: [topic.name], name: try Self.checked(name), instance: instance),
-            preparing: preparations
-        ) { feed in
-            let (batches, runtime) = (PacedBatches(), backend.runtime)
-            var pace = Pace(allowsFixedCost: true)
-            var loop = WorkLoop(feed, batches, until: stop, runtime)
-            try await loop.run { inbox in
-                var output = EventOutput()
-                let records = batches.take(pace.limit ?? .max, from: inbox)
-                if records.isEmpty { return output }
-                pace.begin(at: runtime.now)
-                try await body(EventBatch(records: records, codecs: topic.codecs), &output)
-                pace.didFinish(records.count, at: runtime.now)
-                return output
+        let request = WorkRequest(
+            topics: [topic.name], name: try Self.checked(name), instance: instance,
+            stateDirectory: stateDirectory)
+        let runtime = backend.runtime
+        var budget = OutputBudget(bytes: runtime.limits.roundBytes)
+        while true {
+            do {
+                return try await backend.work(request, preparing: preparations) { feed in
+                    let batches = PacedBatches()
+                    var pace = Pace(allowsFixedCost: true)
+                    var loop = WorkLoop(feed, batches, until: stop, runtime)
+                    try await loop.run { inbox in
+                        var output = EventOutput()
+                        let records = batches.take(
+                            min(pace.limit ?? .max, budget.beginBatch()), from: inbox)
+                        if records.isEmpty { return output }
+                        pace.begin(at: runtime.now)
+                        try await body(EventBatch(records: records, codecs: topic.codecs), &output)
+                        pace.didFinish(records.count, at: runtime.now)
+                        budget.didFinish(records.count, outputBytes: output.bytes)
+                        return output
+                    }
+                }
+            } catch let error as EventLogError {
+                // A cluster refuses only single records, for which a smaller batch would not help.
+                guard case .appendTooLarge? = error.cause as? LogStoreError, budget.shrink() else {
+                    throw error
+                }
             }
         }
     }
 }
 
+/// How many records a batch may have, so that its output fits a transaction.
+private struct OutputBudget {
+    private var bytes: Int
+    private var limit = Int.max
+    /// It is nil while a batch is being handled, so that an error of the handler is never retried.
+    private var finished: (count: Int, outputBytes: Int)?
+
+    init(bytes: Int) { self.bytes = bytes }
+
+    /// Returns the most records for the batch.
+    mutating func beginBatch() -> Int {
+        finished = nil
+        return limit
+    }
+
+    mutating func didFinish(_ count: Int, outputBytes: Int) {
+        finished = (count, outputBytes)
+        limit = max(bytes / max(outputBytes / count, 1), 1)
+    }
+
+    /// Notes that the last batch's output was refused. Returns false if no batch can be smaller.
+    mutating func shrink() -> Bool {
+        guard let refused = finished.take(), refused.count > 1 else { return false }
+        bytes = min(bytes, refused.outputBytes / 2)
+        return true
+    }
+}
+
 /// Cuts what has arrived into batches. The partitions take turns at being first.
 private final class PacedBatches: Worker {
-    /// A store takes only so much output in one transaction.
+    /// Large records tend to have large results, before an `OutputBudget` has seen any.
     private static let batchBytes = 1 << 20
 
     let drainsFeed = false
