@@ -232,7 +232,7 @@ struct GroupFeed: WorkFeed {
                 let fresh = try await TransactionID(for: name, instance: instance, session)
                 id.retire()
                 id.release()
-                state.update { $0.id = fresh }
+                state.update { $0.id = fresh.replacing(id) }
             }
         }
         records.consumer.seekToCommitted()

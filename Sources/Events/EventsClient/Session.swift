@@ -43,8 +43,14 @@ struct Session: Sendable {
         return settings
     }
 
+    /// Waits for a broker that is still starting. The client's administration would fail at once.
+    nonisolated(nonsending) func awaitStart() async throws {
+        try await translating { try await kafka.cluster.awaitStart() }
+    }
+
     func describe(_ topic: String) async throws -> TopicFacts {
         if let error = EventLogError(checking: topic) { throw error }
+        try await awaitStart()
         let wasKnown = memory.value.existing.contains(topic)
         var attemptsLeft = wasKnown ? 10 : 1
         while true {
@@ -112,6 +118,7 @@ struct Session: Sendable {
         and more: @escaping @Sendable (KafkaTransaction) async throws -> Void
     ) async throws -> [Place: Int64] {
         try Task.checkCancellation()
+        try await kafka.cluster.awaitStart()
         let writing = runtime.task { try await write(output, as: id, and: more) }
         let limit = Watched<Task<Void, any Error>?>(nil)
         defer { limit.value?.cancel() }
@@ -156,6 +163,8 @@ struct TransactionID: Sendable {
     static let limit = 16
 
     let text: String
+    /// The file that names this id for a successor, if there is one.
+    var file: MemberFile?
     private let memory: Watched<Session.Memory>
 
     init(for name: String, instance: String?, _ session: Session) async throws {
@@ -171,6 +180,14 @@ struct TransactionID: Sendable {
             memory.idsInUse.insert(id)
             return id
         }
+    }
+
+    /// Returns this id, which takes the place of `old` in its file.
+    func replacing(_ old: TransactionID) -> TransactionID {
+        var new = self
+        new.file = old.file
+        new.file?.update { $0.transactionalID = text }
+        return new
     }
 
     func release() { memory.update { _ = $0.idsInUse.remove(text) } }

@@ -24,7 +24,7 @@ extension Node {
     ///
     /// It is a client of the node's first listener. If that needs TLS or a login, set them in the node's
     /// `Options.client`; otherwise each call throws `denied`. The client's warnings go to
-    /// `Options.onMessage`.
+    /// `Options.onMessage`. Without that hook, those of jobs go to standard error.
     public var log: EventLog {
         let client = companion(Result<Kafka, EventLogError>.self) {
             do throws(EventLogError) {

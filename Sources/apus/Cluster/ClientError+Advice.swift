@@ -19,7 +19,7 @@ extension ClientError {
     /// Why servers that were never reached are not reached now.
     private var firstContactFailures: [String] {
         switch self {
-        case .noServer(let reasons, wasReached: false): return reasons
+        case .noServer(let reasons, wasReached: false, _): return reasons
         case .unreachable(_, _, let reason, wasReached: false): return [reason]
         default: return []
         }

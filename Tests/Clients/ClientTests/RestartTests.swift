@@ -122,7 +122,7 @@ struct RestartTests {
                 }
                 Issue.record("nobody can have answered")
             } catch let error as ClientError {
-                guard case .noServer(let reasons, wasReached: true) = error else {
+                guard case .noServer(let reasons, wasReached: true, _) = error else {
                     Issue.record("\(error)")
                     return
                 }

@@ -119,6 +119,7 @@ extension Kafka {
     ) async throws -> ConsumerMachine {
         let settings = try completed(given)
         try TopicSubscription.topics([name]).validate()
+        try await cluster.awaitStart(within: settings.outageTimeout)
         let all: [Int32]
         do { all = try await cluster.topic(name).partitions.map(\.index.rawValue) } catch {
             throw KafkaError.wrapping(error)

@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusWireProtocol
 internal import Synchronization
 
 // What the package's stream jobs need to know and change in their groups, beyond the public API.
@@ -17,6 +18,16 @@ extension Kafka {
     /// Removes static members from a group. An instance that is not a member is ignored.
     package func remove(instances: [String], from group: String) async throws {
         try await administering { try await $0.remove(instances: instances, from: group) }
+    }
+
+    /// Removes a member by its member id, unless it is gone already.
+    package func remove(member: String, from group: String) async throws {
+        try await administering { try await $0.send(LeaveGroupRequest(group, member: member)) }
+    }
+
+    /// The cluster's id. It is empty if the cluster is too old to have one.
+    package func clusterID() async throws -> String {
+        try await administering { _ in try await cluster.identifier() }
     }
 
     /// The text beside each of a group's committed offsets.

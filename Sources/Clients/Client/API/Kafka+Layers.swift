@@ -27,6 +27,7 @@ extension Kafka {
 
     /// Describes the topics with one request. Throws `unknownTopic` if one is missing.
     package func describe(topics: [String]) async throws -> [KafkaAdmin.TopicInfo] {
+        try await cluster.awaitStart()
         do {
             let known = try await cluster.describe(topics: topics)
             return try topics.map { KafkaAdmin.TopicInfo(try known.topic($0)) }
@@ -65,9 +66,13 @@ extension Kafka {
             + (cluster.configuration.tls == nil ? "PLAINTEXT" : "SSL")
     }
 
+    /// Posts an event. A stall or a loss that nobody would receive goes to `unheardReports`.
     package func report(
         _ kind: KafkaEvent.Kind, _ message: String, level: KafkaEvent.Level = .warning
     ) {
+        if kind == .stalled || kind == .dataLost, !cluster.events.hasListeners {
+            unheardReports(level == .error ? .error : .warn, "apus: \(message)")
+        }
         cluster.events.post(kind, level, message)
     }
 }

@@ -9,7 +9,9 @@ extension Kafka {
     ///
     /// - Throws: a `KafkaError` for invalid settings.
     public convenience init(_ settings: KafkaSettings) throws {
-        try self.init(settings, world: .posix(log: NoLog()))
+        try self.init(
+            settings, world: .posix(log: NoLog()), waitsForStart: true,
+            unheardReports: StandardErrorLog(minimum: .warn))
     }
 
     /// Waits until its task is cancelled. It then sends the records that are still waiting, and closes

@@ -28,7 +28,7 @@ public func withKafka<Result>(
     _ settings: KafkaSettings, isolation: isolated (any Actor)? = #isolation,
     _ body: (Kafka) async throws -> Result
 ) async throws -> Result {
-    try await Kafka(settings, world: .posix(log: NoLog())).run(body)
+    try await Kafka(settings).run(body)
 }
 
 /// A client of one Kafka cluster, from `withKafka`. Any number of tasks may share it.
@@ -39,6 +39,8 @@ public final class Kafka: Sendable {
     /// The settings that the client was started with.
     public let settings: KafkaSettings
     package let cluster: Cluster
+    /// Gets what an `EventLog` reports while nobody has a stream of `events`.
+    let unheardReports: any LogSink
 
     private struct State {
         /// In the order of their creation.
@@ -50,25 +52,33 @@ public final class Kafka: Sendable {
     /// One of the parts. It is needed for each record, so it is also kept where it needs no search.
     let cachedProducer = Mutex<Producer?>(nil)
 
-    package convenience init(_ settings: KafkaSettings, world: World, host: Cluster.Host? = nil)
-        throws
-    {
+    /// - Parameter waitsForStart: whether producers and consumers wait for a first broker to respond.
+    package convenience init(
+        _ settings: KafkaSettings, world: World, host: Cluster.Host? = nil,
+        waitsForStart: Bool = false, unheardReports: any LogSink = NoLog()
+    ) throws {
         do {
-            let configuration = try settings.clusterConfiguration(files: world.files)
-            self.init(try Cluster(configuration, world: world, host: host), settings: settings)
+            var configuration = try settings.clusterConfiguration(files: world.files)
+            configuration.waitsForStart = waitsForStart
+            self.init(
+                try Cluster(configuration, world: world, host: host), settings: settings,
+                unheardReports: unheardReports)
         } catch {
             throw KafkaError(.invalidSettings, "\(error)")
         }
     }
 
     /// A client over an existing cluster, whose own configuration decides how to connect.
-    package init(_ cluster: Cluster, settings: KafkaSettings) {
+    package init(_ cluster: Cluster, settings: KafkaSettings, unheardReports: any LogSink = NoLog())
+    {
         self.cluster = cluster
+        self.unheardReports = unheardReports
         self.settings = settings
     }
 
     /// What the client has to report, from now until it closes. Each access starts a new stream.
-    /// A stream that is not read keeps the newest 1,024 events.
+    /// A stream that is not read keeps the newest 1,024 events. While there is no stream, the warnings
+    /// of this client's `EventLog` and its jobs go to standard error.
     public var events: AsyncStream<KafkaEvent> { cluster.events.subscribe() }
 
     /// The client's metrics at this moment.

@@ -73,7 +73,13 @@ extension Admin {
             identity.groupInstanceId = instance
             return identity
         }
-        try await askCoordinator(of: group) { [request] connection, deadline in
+        try await send(request)
+    }
+
+    /// Removes the members that the request names, unless they are gone already.
+    func send(_ request: LeaveGroupRequest) async throws {
+        let group = request.groupId
+        try await askCoordinator(of: group) { connection, deadline in
             let response = try await connection.call(request, by: deadline)
             for code in [response.errorCode] + response.members.map(\.errorCode)
             where code != ErrorCode.unknownMemberId.rawValue {

@@ -73,6 +73,7 @@ extension Cluster {
         let age = Int(clock.monotonic().milliseconds(since: startTime) / 30_000)
         let endpoints = brokers.candidates(turn: turn + age, now: clock.monotonic())
         var reasons: [String] = []
+        var mayBeStarting = false
         var refusedLogin: ClientError?
         for (number, endpoint) in endpoints.enumerated() {
             let now = clock.monotonic()
@@ -89,6 +90,7 @@ extension Cluster {
                 if Self.endsAttempts(error) { throw error }
                 demote(endpoint.description)
                 reasons.append("\(error)")
+                if Self.isExpectedOfStartingBroker(error) { mayBeStarting = true }
             }
         }
         // A rebootstrap would not help, and would close the connections that are logged in.
@@ -97,6 +99,8 @@ extension Cluster {
         if !brokers.isEmpty, clock.monotonic() < deadline {
             rebootstrap(because: "no known broker is reachable")
         }
-        throw ClientError.noServer(reasons, wasReached: brokers.wasAnyReached)
+        throw ClientError.noServer(
+            reasons, wasReached: brokers.wasAnyReached,
+            mayBeStarting: mayBeStarting && configuration.waitsForStart && !brokers.wasAnyReached)
     }
 }

@@ -5,8 +5,8 @@ internal import ApusWireProtocol
 /// A Kafka cluster as a client sees it: opens a connection to a broker when it is first needed and
 /// again after it was lost, finds leaders and coordinators, and retries what may succeed.
 ///
-/// A cluster that has never responded fails at once. One that has is waited for until the time
-/// limit of the operation, because its brokers restart now and then.
+/// A request to a cluster that has never responded fails at once. One that has responded is waited for
+/// until the time limit of the operation, because its brokers restart now and then.
 ///
 /// Nothing here blocks a thread: sockets belong to the cluster's own event loop. Every wait ends
 /// when its task is cancelled or the cluster is closed.

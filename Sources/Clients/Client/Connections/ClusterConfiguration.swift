@@ -21,6 +21,8 @@ package struct ClusterConfiguration: Sendable {
     /// Whether a broker that was never reached is waited for like any other. A command gives up
     /// early instead, because the address is probably wrong.
     var waitsForUnreachedBrokers = false
+    /// Whether producers and consumers wait for a cluster that has never responded.
+    var waitsForStart = false
     /// The first and the longest pause between attempts (`retry.backoff.ms`, `retry.backoff.max.ms`).
     var backoffMilliseconds: ClosedRange<Int64> = 50...1000
     /// How often the metadata of topics in use is refreshed (`metadata.max.age.ms`).

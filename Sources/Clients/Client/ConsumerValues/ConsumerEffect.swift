@@ -77,6 +77,7 @@ extension RetryPauses {
         _ error: ClientError, from api: APIKey?, at now: MonotonicTime, _ settings: ConsumerSettings
     ) -> Bool {
         failed(at: now, settings.retryDelays, because: error)
+        if error.mayBeStarting { return !hasLasted(settings.startLimit, at: now) }
         return error.reaction(to: api).retries && !hasLasted(settings.outageLimit, at: now)
     }
 }

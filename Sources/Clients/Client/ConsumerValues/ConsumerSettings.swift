@@ -51,7 +51,8 @@ public struct ConsumerSettings: Sendable {
     /// The consumer's rack, so that it can fetch from the closest replica (`client.rack`).
     public var rack: String?
     /// The loop throws when a partition, the coordinator or a codec's schema registry has been
-    /// unavailable for this long. nil waits for ever.
+    /// unavailable for this long. nil waits for ever, or for `operationTimeout` if no broker has
+    /// ever responded.
     public var outageTimeout: Duration?
 
     // MARK: Offsets
@@ -111,6 +112,8 @@ public struct ConsumerSettings: Sendable {
     public init() {}
 
     var outageLimit: Int64 { outageTimeout?.milliseconds ?? .max }
+    /// The wait for a first response always ends, because the address may be wrong.
+    var startLimit: Int64 { (outageTimeout ?? commitTimeout).milliseconds }
 
     mutating func read(_ reader: inout PropertyReader) throws {
         try reader.read(

@@ -1,5 +1,6 @@
 internal import ApusCodecs
 internal import ApusPrimitives
+internal import ApusWireProtocol
 internal import Synchronization
 
 /// Runs a `ConsumerMachine` against a cluster: a task for each request and each hook, and one for the
@@ -161,7 +162,13 @@ final class ConsumerDriver: Sendable {
         case .findCoordinator:
             let group = state.withLock { $0.machine.group?.id ?? "" }
             tasks.start { [self] in handle(await requests.findCoordinator(of: group)) }
-        case .call(let call): tasks.start { [self] in handle(await requests.send(call)) }
+        case .call(let call):
+            if let willJoin = hooks.willJoin, let join = call.request as? JoinGroupRequest,
+                !join.memberId.isEmpty
+            {
+                willJoin(join.memberId)
+            }
+            tasks.start { [self] in handle(await requests.send(call)) }
         case .runHook(let step, let partitions): runHook(step, partitions)
         case .commitEnded(let number, let failure):
             state.withLock { $0.commits.removeValue(forKey: number) }?.finish(.success(failure))

@@ -20,6 +20,8 @@ public struct ConsumerHooks: Sendable {
     public var dataLost: (@Sendable (DataLoss) -> Void)?
     /// Called when a commit fails for which nobody is waiting. It must return quickly.
     public var commitFailed: (@Sendable (KafkaError) -> Void)?
+    /// Called with a classic member's id before each JoinGroup, and so before the group waits for it.
+    package var willJoin: (@Sendable (String) -> Void)?
 
     /// Creates hooks. All are optional.
     public init(

@@ -23,6 +23,9 @@ struct ConsumerService: Sendable {
         guard plan.targets.isEmpty || kafka.settings.producer.acks != .none else {
             throw KafkaError(.invalidSettings, "retry topics and dead letters need acks=1 or all")
         }
+        if !plan.targets.isEmpty {
+            try await kafka.cluster.awaitStart(within: settings.outageTimeout)
+        }
         try await copies.createTopics()
         let hooks = ConsumerHooks(assigned: { change in
             do { try await rewindRetryTopics(of: change) } catch { processor.fail(error) }

@@ -38,6 +38,7 @@ extension Kafka {
             .manual, true, true
         )
         var loop = TransformLoop(try transactionalProducer(transactionalID), cluster, settings)
+        try await cluster.awaitStart(within: settings.outageTimeout)
         try await loop.settle()
         let interval = settings.commitInterval
         try await consume(topic, group: group, until: end, settings: settings, hooks: hooks) {

@@ -34,6 +34,13 @@ extension Kafka {
         try await transactionalProducer(id).run(fences: true, body)
     }
 
+    /// Fences the producer that has this id, which ends its open transaction.
+    package func fence(transactionalID id: String) async throws {
+        let channel = TransactionChannel(
+            cluster, transactionalID: id, timeout: settings.producer.transactionTimeout)
+        _ = try await channel.begin(avoiding: nil)
+    }
+
     func transactionalProducer(_ id: String) throws -> TransactionalProducer {
         try part(TransactionalProducers.self) { TransactionalProducers() }.producer(
             for: id, of: self)

@@ -145,7 +145,8 @@ struct TransactionMachine: Sendable {
         switch reply {
         case .accepted(let new, let version2): return accept(call, new, usesVersion2: version2)
         case .notSent(let cause):
-            (error, isRetriable) = (cause, cause.reaction(to: .findCoordinator).retries)
+            error = cause
+            isRetriable = cause.reaction(to: .findCoordinator).retries || cause.mayBeStarting
         case .unanswered(let cause):
             (error, isRetriable) = (cause, cause.isRetriable)
             if !call.usesVersion2, call.identity == identity { spent = identity }

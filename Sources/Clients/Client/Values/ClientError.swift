@@ -5,8 +5,9 @@ internal import ApusWireProtocol
 /// what to do about it where that is not plain.
 package enum ClientError: Error, Sendable, CustomStringConvertible {
     /// None of the servers can be reached; a reason for each. One that was reached before comes
-    /// back as a rule; where none was, the addresses are wrong as a rule.
-    case noServer([String], wasReached: Bool)
+    /// back as a rule; where none was, the addresses are wrong as a rule. With `mayBeStarting`,
+    /// producers and consumers wait for it all the same.
+    case noServer([String], wasReached: Bool, mayBeStarting: Bool = false)
     /// A broker that the cluster named cannot be reached under the address it advertises. One that
     /// was reached there before comes back as a rule.
     case unreachable(BrokerID, address: String, reason: String, wasReached: Bool)
@@ -89,13 +90,16 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
     var isRetriable: Bool {
         switch self {
         case .connectionLost, .timedOut, .noTimeLeft, .unreachable, .unlisted: true
-        case .noServer(_, let wasReached): wasReached
+        case .noServer(_, let wasReached, _): wasReached
         case .refused(let refusal): ErrorTable.reaction(to: refusal.code, from: nil).retries
         case .loginFailed(_, _, let mayPass): mayPass
         case .unsupported, .malformed, .missing, .invalid, .wrongCluster, .codecLibrary, .closed:
             false
         }
     }
+
+    /// Whether no broker has responded yet, and one may do so soon. Administration does not retry then.
+    var mayBeStarting: Bool { if case .noServer(_, _, true) = self { true } else { false } }
 
     /// Whether nobody could be asked.
     package var isUnreachable: Bool {
@@ -131,10 +135,10 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
 
     package var description: String {
         switch self {
-        case .noServer(let reasons, wasReached: false):
+        case .noServer(let reasons, wasReached: false, _):
             "no broker is reachable: \(reasons.joined(separator: "; ")); "
                 + "is the broker running, and is this its address?"
-        case .noServer(let reasons, wasReached: true):
+        case .noServer(let reasons, wasReached: true, _):
             "no broker is reachable any more: \(reasons.joined(separator: "; ")); retries timed "
                 + "out: is the broker restarting?"
         case .unreachable(let broker, let address, let reason, wasReached: false):

@@ -59,6 +59,8 @@ final class EventHub: Sendable {
 
     private let state = Mutex(State())
 
+    var hasListeners: Bool { state.withLock { !$0.streams.isEmpty } }
+
     /// The message is not built when nobody listens.
     func post(
         _ kind: KafkaEvent.Kind, _ level: KafkaEvent.Level, _ message: @autoclosure () -> String

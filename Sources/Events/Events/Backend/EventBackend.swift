@@ -173,11 +173,10 @@ package struct WorkRequest: Sendable {
     package let topics: [String]
     package let name: String
     package let instance: String?
+    package var stateDirectory: String?
     /// For a stage of a job: the job's name, and those of `topics` that no step writes.
     var job: (name: String, inputs: [String])?
     /// nil without state. With it, the feed delivers no records of an assignment before `begin`.
-    package var stateDirectory: String?
-    /// nil without state.
     package var claim: StateClaim?
     /// The records before these offsets need not be delivered.
     package var firstOffsets: [Place: Int64] = [:]

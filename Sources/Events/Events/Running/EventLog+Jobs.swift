@@ -166,6 +166,7 @@ final class JobRun: Sendable {
         var request = WorkRequest(
             topics: stage.inputs.map(\.topic), name: stage.name, instance: log.instance)
         request.job = (job.name, runner.stage.ordinaryInputs)
+        request.stateDirectory = log.stateDirectory
         for (topic, start) in stage.starts {
             for place in start.offsets.indices.map({ Place(topic, $0) }) {
                 request.firstOffsets[place] = runner.stage.firstOffset(in: place)

@@ -129,7 +129,7 @@ extension ProducerMachine {
         _ topic: TopicQueue, _ error: ClientError, now: MonotonicTime
     ) {
         topic.lastError = error
-        var isFinal = !error.reaction(to: .metadata).retries
+        var isFinal = !error.reaction(to: .metadata).retries && !error.mayBeStarting
         if case .missing = error {
             let since = topic.missingSince ?? now
             topic.missingSince = since
