@@ -58,6 +58,42 @@ struct BackupSafetyTests {
         #expect(try LogStore.open(backup).topic("t").values.count == 200)
     }
 
+    private func flip(_ path: String, at position: Int) throws {
+        let file = try files.open(path, .readWrite)
+        try file.write(Bytes([file.read(count: 1, at: position)[0] ^ 1]), at: position)
+    }
+
+    @Test(
+        "the next backup replaces a file that has a damaged byte",
+        arguments: [("log", 7), ("log", 15), ("log", 69), ("index", 3), ("timeindex", 7)],
+        [10_000, 1 << 20])
+    func damagedBackup(place: (kind: String, position: Int), segmentBytes: Int) throws {
+        try fill(segmentBytes: segmentBytes)
+        try store.close()
+        let reopened = try LogStore.open(scene.path, world: scene.world)
+        try reopened.backup(to: backup)
+        let path = backup + segment.dropLast(3) + place.kind
+        let sound = try files.readAll(path, limit: 1 << 20)
+        try flip(path, at: place.position)
+        try reopened.backup(to: backup)
+        let isHealed = try files.readAll(path, limit: 1 << 20) == sound
+        #expect(isHealed)
+    }
+
+    @Test("backups go on past old damage in the store, unless their copy is damaged too")
+    func oldDamage() throws {
+        scene.directory.expectDamage()
+        try fill()
+        try store.backup(to: backup)
+        try flip(scene.path + segment, at: 69)
+        try store.topic("t").append("more", timestamp: 1)
+        try store.backup(to: backup)
+        verifySound(backup)
+        #expect(scene.lines.contains("the backup keeps its sound copy"))
+        try flip(backup + segment, at: 70)
+        #expect(isDamage { try store.backup(to: backup) })
+    }
+
     @Test(
         "a restored store does not replace a newer backup, however far it has come since",
         arguments: [0, 1, 5], [true, false])

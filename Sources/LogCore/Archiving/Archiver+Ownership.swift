@@ -77,7 +77,11 @@ extension Archiver {
         }
         if mayHaveMore { try setAside(newestOf: listed) }
         let (writer, fresh) = (world.random.next(), UUID128.random(world.random))
-        progress.withLock { ($0.published, $0.ends, $0.isCheckDue) = (nil, [:], true) }
+        progress.withLock { progress in
+            progress.published = nil
+            progress.coverage.ends = [:]
+            progress.isCheckDue = true
+        }
         archive.update { ledger in
             let number = max(ledger.attempted.number, listed.objects.last?.name.number ?? 0)
             ledger = ArchiveLedger(

@@ -10,20 +10,18 @@ internal import ApusRecordFormat
 /// |---|---|
 /// | 1. take a snapshot, and sync it | the logs still have all that the archive may get |
 /// | 2. check the archive's identity, and that no other store has written a catalog | |
-/// | 3. upload pieces and manifests | they are garbage, or the ledger's heads go on from them |
+/// | 3. upload pieces and manifests, and check all heads if the last catalog is gone | they are garbage, or the ledger's heads go on from them |
 /// | 4. save the ledger with the next catalog's name | that catalog counts as this store's, whenever it lands |
 /// | 5. upload the catalog, and then its copy | a restore gives the snapshot |
 /// | 6. delete the older catalogs, except the base of the next sweep | the next pass does it |
 ///
-/// A pass that finds nothing new makes no request, unless it evicts or a check is due.
+/// A pass that finds nothing new makes no request, unless it evicts, a check is due, or the program has asked
+/// for it.
 final class Archiver: Sendable {
     struct Progress {
         /// The newest catalog, if this process has uploaded it and the ledger's heads are its heads.
         var published: (name: CatalogName, catalog: StoreCatalog)?
-        /// Where a restore would end.
-        var ends: [TopicPartition: (topicID: TopicID, end: Offset)]
-        /// Nothing that was appended before this is missing from the archive.
-        var currentAt: MonotonicTime
+        var coverage: ArchiveCoverage
         var problem: String?
         /// What the last check of each archive has found and could not repair.
         var losses: [UUID128: (faults: [ArchiveLoss], records: [LostRecords])] = [:]
@@ -48,8 +46,18 @@ final class Archiver: Sendable {
         self.reserve = reserve
         self.world = world
         uploads = ArchiveUploads(archive.connection.reader)
-        let ends = archive.ledger.entries.mapValues { ($0.topicID, $0.head.nextOffset) }
-        progress = Guarded(Progress(ends: ends, currentAt: world.clock.monotonic()))
+        progress = Guarded(Progress(coverage: ArchiveCoverage(of: archive, world.clock)))
+        saveCoverage()
+    }
+
+    /// Ends all use of the archive, and waits for a pass that is under way.
+    func close() {
+        archive.close()
+        pass.withLock { _ in saveCoverage() }
+    }
+
+    private func saveCoverage() {
+        progress.withLock { $0.coverage }.save(for: archive, world.clock)
     }
 
     /// Runs `body` while no other pass does. Its error is the archive's problem until a pass succeeds.
@@ -57,6 +65,8 @@ final class Archiver: Sendable {
         try pass.withLock { (_) throws(LogStoreError) in
             do throws(LogStoreError) { try body() } catch {
                 if error != .closed { note(error.description) }
+                // An object store that has failed may come back with less than it had.
+                progress.withLock { $0.isCheckDue = true }
                 throw error
             }
         }
@@ -70,18 +80,12 @@ final class Archiver: Sendable {
     }
 
     func status(of logs: [Log]) -> ArchiveStatus {
-        let (ends, since, problem) = progress.withLock { ($0.ends, $0.currentAt, $0.problem) }
-        var pending: Int64 = 0
-        for log in logs where log.topicPartition.topic != PartitionDirectoryName.metadataTopic {
-            guard let extent = try? log.extent else { continue }
-            let known = ends[log.topicPartition].flatMap {
-                $0.topicID == log.topicID ? $0.end : nil
-            }
-            let count = extent.endOffset.distance(from: max(known ?? .zero, extent.startOffset))
-            pending += min(max(count, 0), .max - pending)
-        }
+        let known = progress.withLock { $0 }
+        let pending = known.coverage.pendingRecords(in: logs)
+        let since = known.coverage.currentAt
         let lag = pending == 0 ? 0 : world.clock.monotonic().milliseconds(since: since)
-        return ArchiveStatus(pendingRecords: pending, lag: .milliseconds(lag), problem: problem)
+        return ArchiveStatus(
+            pendingRecords: pending, lag: .milliseconds(lag), problem: known.problem)
     }
 
     func saveLedger() throws(LogStoreError) {
@@ -122,7 +126,7 @@ final class Archiver: Sendable {
         if let last = progress.withLock({ $0.published?.catalog }),
             upload.catalogIfArchived(time: time)?.matches(last) == true
         {
-            progress.withLock { $0.currentAt = began }
+            progress.withLock { $0.coverage.currentAt = began }
             return true
         }
         do throws(LogStoreError) {
@@ -138,26 +142,39 @@ final class Archiver: Sendable {
         case .complete(let uploaded): catalog = uploaded
         case .outdated: return false
         case .broken(let error):
-            let heads = archive.ledger.entries.mapValues(\.head)
-            for log in snapshot.partitions.map(\.core.log) {
-                // An upload goes on from the last piece.
-                let end = heads[log.topicPartition]?.end ?? .zero
-                try repair(log, reading: end.advanced(by: -1)..<end)
-            }
-            if archive.ledger.entries.mapValues(\.head) != heads { return false }
+            if try repairHeads(of: snapshot, readsLastPiece: true) { return false }
             throw connection.translate(error)
         }
+        // A place that lacks the last catalog may have been put back, and then lacks other objects too.
+        let isDoubtful = ledger.attempted.number > 0 && !listed.names.contains(ledger.attempted)
+        if isDoubtful, try repairHeads(of: snapshot, readsLastPiece: false) { return false }
         let name = try publish(catalog, after: listed)
         let ends = snapshot.partitions.map {
             ($0.core.log.topicPartition, ($0.core.log.topicID, $0.listing.end))
         }
         progress.withLock { progress in
-            (progress.published, progress.currentAt) = ((name, catalog), began)
-            progress.ends = Dictionary(ends) { first, _ in first }
+            progress.published = (name, catalog)
+            progress.coverage.currentAt = began
+            progress.coverage.ends = Dictionary(ends) { first, _ in first }
         }
+        saveCoverage()
         // The next pass, or the sweep, tries again.
         try? deleteCatalogs(listed, except: name)
         return true
+    }
+
+    /// Checks that the objects of all heads are there. Returns whether a repair has changed a head.
+    ///
+    /// - Parameter readsLastPiece: also finds damage in the piece that an upload goes on from.
+    private func repairHeads(of snapshot: StoreSnapshot, readsLastPiece: Bool)
+        throws(LogStoreError) -> Bool
+    {
+        let heads = archive.ledger.entries.mapValues(\.head)
+        for log in snapshot.partitions.map(\.core.log) {
+            let end = heads[log.topicPartition]?.end ?? .zero
+            try repair(log, reading: readsLastPiece ? end.advanced(by: -1)..<end : nil)
+        }
+        return archive.ledger.entries.mapValues(\.head) != heads
     }
 
     private func publish(_ catalog: StoreCatalog, after listed: CatalogListing)

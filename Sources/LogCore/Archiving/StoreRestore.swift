@@ -7,9 +7,6 @@ internal import ApusRecordFormat
 ///
 /// It first checks that all objects are there. A lost manifest or page is rebuilt in memory, and lost records
 /// fail the restore unless the caller accepts that.
-///
-/// The ledger says `restoring` from before the first file until all are on disk. Until then nothing opens
-/// the directory, and another restore starts afresh in it.
 struct StoreRestore {
     private let path: String
     private let settings: ArchiveSettings
@@ -18,9 +15,6 @@ struct StoreRestore {
     private let connection: ArchiveConnection
 
     private static let attempts = 6
-    private static let harmless = [
-        LogDirectory.lockName, ArchiveLedger.fileName + ".tmp", "lost+found",
-    ]
 
     init(to path: String, from settings: ArchiveSettings, _ options: RestoreOptions, world: World) {
         self.options = options
@@ -31,20 +25,29 @@ struct StoreRestore {
     }
 
     func run() throws(LogStoreError) -> RestoreSummary {
-        let files = world.files
-        // Checked before the lock too, which would leave a file in somebody else's directory.
-        try engine { () throws(LogError) in _ = try Self.leftovers(in: path, files) }
-        let (name, catalog, isNewest) = try chosenCatalog()
-        let unsound = try checkPlan(catalog)
+        let target = try engine { () throws(LogError) in try RestoreDirectory(path, world.files) }
+        let choice = try chosenCatalog()
+        let unsound = try checkPlan(choice.catalog)
+        do throws(LogStoreError) {
+            return try fill(target, from: choice, unsound: unsound)
+        } catch {
+            // If this fails too, the next restore removes the files.
+            try? target.undo()
+            throw error
+        }
+    }
+
+    private func fill(_ target: RestoreDirectory, from choice: Choice, unsound: Set<TopicPartition>)
+        throws(LogStoreError) -> RestoreSummary
+    {
+        let (name, catalog, isNewest) = choice
         var ledger = ArchiveLedger(
             phase: .restoring,
             identity: try retrying(connection.soundIdentity) ?? .random(world.random),
             writer: world.random.next())
         let finished = Guarded(ledger)
         var hooks = LogDirectory.Hooks()
-        hooks.didLock = { [ledger] (path, files) throws(LogError) in
-            try Self.begin(in: path, ledger, files)
-        }
+        hooks.didLock = { [ledger] (_, _) throws(LogError) in try target.begin(ledger) }
         hooks.willMarkClean = { (context, _) throws(LogError) in
             try context.writing { () throws(FileError) in
                 try finished.withLock { $0 }.write(in: context.path, context.files)
@@ -79,7 +82,7 @@ struct StoreRestore {
         }
         ledger.phase = .active
         finished.withLock { [ledger] in $0 = ledger }
-        try catalog.topics.write(in: path, files)
+        try catalog.topics.write(in: path, world.files)
         try engine { () throws(LogError) in try directory.close() }
         return RestoreSummary(time: catalog.time.rawValue, copiedBytes: copied, losses: losses)
     }
@@ -160,48 +163,6 @@ struct StoreRestore {
         throw isDamaged
             ? .damaged(file: connection.location, position: 0, reason: reason)
             : connection.refusal(reason)
-    }
-
-    // MARK: The directory
-
-    /// What an earlier restore has left.
-    ///
-    /// - Throws: for a directory that holds anything else.
-    private static func leftovers(in path: String, _ files: any FileSystem) throws(LogError)
-        -> [String]
-    {
-        let names: [String]
-        do throws(FileError) {
-            guard try files.attributes(path) != nil else { return [] }
-            names = try files.list(path).filter { !harmless.contains($0) }
-        } catch {
-            throw .io(error)
-        }
-        if names.isEmpty { return [] }
-        guard try ArchiveLedger.read(in: path, files)?.phase == .restoring else {
-            throw .unusableDirectory(
-                path, reason: "a restore needs a directory that is missing or empty")
-        }
-        return names.filter { $0 != ArchiveLedger.fileName }
-    }
-
-    private static func begin(in path: String, _ ledger: ArchiveLedger, _ files: any FileSystem)
-        throws(LogError)
-    {
-        let names = try leftovers(in: path, files)
-        do throws(FileError) {
-            for item in names.map({ path + "/" + $0 }) {
-                guard try files.attributes(item)?.kind == .directory else {
-                    try files.remove(item)
-                    continue
-                }
-                for name in try files.list(item) { try files.remove(item + "/" + name) }
-                try files.removeDirectory(item)
-            }
-            try ledger.write(in: path, files)
-        } catch {
-            throw .io(error)
-        }
     }
 
     // MARK: Records

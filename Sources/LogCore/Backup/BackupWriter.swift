@@ -5,7 +5,7 @@ internal import ApusRecordFormat
 /// Writes a `StoreSnapshot` beside the last backup, without harming it: step 1 of `BackupDirectory`.
 ///
 /// Each file is kept if the last backup has it, extended if the last backup has its beginning, and
-/// staged otherwise. Every file that changes is synced.
+/// staged otherwise. What is kept is compared with the store's bytes. Every file that changes is synced.
 struct BackupWriter {
     private let source: String
     private let target: String
@@ -122,8 +122,14 @@ struct BackupWriter {
         }
         let (log, offsets) = (name(.log), base..<max(base, partition.listing.end))
         let file = try files.open(source + "/" + log, .read)
-        let kept = try reusableBytes(of: log, in: file, size: size)
-        if kept == nil, previous[log] != nil { try Self.verify(file, size: size, offsets: offsets) }
+        let check = SegmentCheck(original: file, offsets: offsets, partition: partition.core)
+        var kept = try reusableBytes(of: log, in: file, size: size)
+        if let count = kept, try !check.mayKeep(files.open(target + "/" + log, .read), size: count)
+        {
+            kept = nil
+        }
+        // The last backup's segment may be the only good copy.
+        if kept == nil, previous[log] != nil { try check.verify(file, size: size) }
         if kept == size {
             keep(log)
         } else if kept == nil, isFinal,
@@ -136,11 +142,7 @@ struct BackupWriter {
         }
         for kind in [LogFileName.Kind.index, .timeindex, .txnindex] {
             let index = name(kind)
-            guard let found = try files.attributes(source + "/" + index) else { continue }
-            if kept == size, successor != nil, previous[index]?.size == found.size {
-                keep(index)
-                continue
-            }
+            guard try files.attributes(source + "/" + index) != nil else { continue }
             let bytes = try files.readAll(source + "/" + index, limit: Self.sizeLimit)
             try put(
                 successor == nil
@@ -172,33 +174,6 @@ struct BackupWriter {
             original.pass(header)
         }
         return old.size
-    }
-
-    /// Checks a segment that is about to replace the last backup's, which may be the only good copy.
-    ///
-    /// - Throws: `damaged`; `FileError`.
-    private static func verify(_ file: any File, size: Int, offsets: Range<Offset>) throws {
-        var scanner = BatchScanner(file: file, from: 0, to: size)
-        var next = offsets.lowerBound
-        let buffer = ByteStorage(capacity: min(size, chunkBytes))
-        func damage(_ reason: String) -> LogStoreError {
-            .damaged(file: file.path, position: scanner.position, reason: reason)
-        }
-        while true {
-            switch try scanner.peek() {
-            case .end: return
-            case .damage(let reason): throw damage(reason)
-            case .batch(let header):
-                guard header.baseOffset >= next, header.baseOffset < offsets.upperBound else {
-                    throw damage("a batch at offset \(header.baseOffset), \(next) expected")
-                }
-                let reason = try BatchScanner.verify(
-                    header, in: file, at: scanner.position, buffer: buffer)
-                if let reason { throw damage(reason) }
-                next = header.nextOffset
-                scanner.pass(header)
-            }
-        }
     }
 
     /// - Parameter kept: bytes that the last backup has already; nil to stage a new file.

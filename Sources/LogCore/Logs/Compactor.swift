@@ -24,13 +24,15 @@ final class Compactor: Sendable {
     ///
     /// A log that is written to without a pause is due again as soon as it is compacted. What is
     /// appended during a pass waits for the next one, so that each log has its turn and this returns.
-    func run() {
+    ///
+    /// - Parameter time: decides what is old enough; nil for the present.
+    func run(asOf time: Timestamp? = nil) {
         pass.withLock { _ in
             if isStopped { return }
             var resources = CleaningResources()
             resources.mapBytes = memoryBytes
             resources.isCancelled = { [self] in isStopped }
-            let now = ClusterTime(soleClock: clock.wall())
+            let now = ClusterTime(soleClock: time ?? clock.wall())
             var ends: [TopicPartition: Offset] = [:]
             var finished: Set<TopicPartition> = []
             while let report = directory.cleanFilthiest(now: now, resources, except: finished) {

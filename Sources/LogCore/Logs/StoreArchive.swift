@@ -10,10 +10,12 @@ internal import ApusRecordFormat
 final class StoreArchive: Sendable {
     let settings: ArchiveSettings
     let connection: ArchiveConnection
+    let directory: LogDirectory
 
-    private static let lossAdvice = "; verifyArchive repairs what it can, and names the rest"
+    private static let lossAdvice =
+        "; put the objects back and call verifyArchive, or call the store's skipLostRecords, which "
+        + "repairs what it can and lets every cursor, consumer and job pass the rest"
 
-    private let directory: LogDirectory
     private let disk: DiskQueue
     private let current: Guarded<ArchiveLedger>
     /// What the file holds, and whether the directory is about to be closed. Held while the file is written.

@@ -9,14 +9,21 @@ internal import Synchronization
 final class StoreLog: Sendable {
     /// Bytes of batches that readers take at a time, unless one batch is larger.
     static let chunkBytes = 256 << 10
+    /// How long one `prepareToWrite` counts for.
+    private static var preparationMilliseconds: Int64 { 100 }
 
     let log: Log
     let archive: StoreArchive?
     let followers = Followers()
+    private let backlog: HousekeepingBacklog?
+    private let claim: DirectoryClaim?
+    private let preparedAt = Atomic(Int64.min)
     private let end = Guarded<LogStoreError?>(nil)
     private let isReplica = Atomic<Bool>(false)
 
-    init(_ log: Log, _ archive: StoreArchive? = nil) {
+    init(_ log: Log, _ archive: StoreArchive?, _ backlog: HousekeepingBacklog?) {
+        self.backlog = backlog
+        claim = log.context.world.directoryClaim
         self.log = log
         self.archive = archive
     }
@@ -100,12 +107,32 @@ final class StoreLog: Sendable {
     func write(
         _ batches: Bytes, expected: Int64?, isYielding: Bool
     ) throws(LogError) -> Range<Int64> {
+        let now = log.context.world.clock.wall()
+        let age = now.rawValue &- preparedAt.load(ordering: .relaxed)
+        if age < 0 || age >= Self.preparationMilliseconds { try prepareToWrite(at: now) }
         let result = try log.append(
-            batches, leaderEpoch: .zero, now: log.context.world.clock.wall(),
+            batches, leaderEpoch: .zero, now: now,
             expectedEnd: expected.map { Offset($0) }, yieldingTo: isYielding ? .embeddedStore : nil,
             keepsLatestEpoch: true)
         followers.wake()
         return result.firstOffset.rawValue..<result.lastOffset.rawValue + 1
+    }
+
+    /// This takes more system calls than an append, so appends that follow closely skip it.
+    @inline(never)
+    private func prepareToWrite(at now: Timestamp) throws(LogError) {
+        try claim?.confirm(in: log.context)
+        backlog?.noteChange()
+        preparedAt.store(now.rawValue, ordering: .relaxed)
+    }
+
+    /// Call it after a sync, which succeeds even if the files have been removed.
+    ///
+    /// - Throws: `offline` if the store's directory was removed or replaced.
+    func confirmDirectory() throws(LogStoreError) {
+        try calling { () throws(LogError) -> Void in
+            try claim?.confirm(in: log.context)
+        }
     }
 
     /// Appends the marker that ends the store's transaction here, if one is open.

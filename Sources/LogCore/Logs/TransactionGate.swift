@@ -21,6 +21,8 @@ final class TransactionGate: Sendable {
     let reserve: StoreReserve
     /// The store's too; nil without one.
     let archive: StoreArchive?
+    /// It is nil unless the store runs its housekeeping by itself.
+    let backlog: HousekeepingBacklog?
     private let progress = Guarded(Progress(), rank: .transactions)
     /// Held while markers are written.
     private let ends = Guarded((), rank: .markers)
@@ -28,7 +30,11 @@ final class TransactionGate: Sendable {
     /// Markers of a committed transaction are owed. Set under both locks.
     private let owesCommit = Atomic<Bool>(false)
 
-    init(_ reserve: StoreReserve = .none, _ archive: StoreArchive? = nil) {
+    init(
+        _ reserve: StoreReserve = .none, _ archive: StoreArchive? = nil,
+        _ backlog: HousekeepingBacklog? = nil
+    ) {
+        self.backlog = backlog
         self.reserve = reserve
         self.archive = archive
     }

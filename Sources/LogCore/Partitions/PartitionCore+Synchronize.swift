@@ -12,6 +12,7 @@ extension PartitionCore {
         try transactions.reserve.spend(.half) { () throws(LogStoreError) in
             try calling { () throws(LogError) in try log.commit(upTo: Offset(offset)) }
         }
+        try storeLog.confirmDirectory()
     }
 
     /// Returns when all targets, which are of one store, are on the disk.
@@ -24,6 +25,7 @@ extension PartitionCore {
                 if let error { throw target.partition.translate(error) }
             }
         }
+        try first.partition.storeLog.confirmDirectory()
     }
 
     /// As the form that blocks; for a single target no thread waits.
@@ -33,7 +35,7 @@ extension PartitionCore {
         if targets.count == 1 {
             let (partition, offset) = targets[0]
             switch await partition.commit(upTo: offset) {
-            case nil: return
+            case nil: return try partition.storeLog.confirmDirectory()
             // Too much waits in the background: then a thread of ours waits.
             case .syncRefused: break
             // That thread can also use the reserve.

@@ -26,7 +26,7 @@ final class PartitionCore: Sendable {
 
     init(_ log: Log, clock: any Clock, _ transactions: TransactionGate) {
         self.log = log
-        storeLog = StoreLog(log, transactions.archive)
+        storeLog = StoreLog(log, transactions.archive, transactions.backlog)
         self.clock = clock
         self.transactions = transactions
         topic = log.topicPartition.topic
@@ -174,6 +174,7 @@ final class PartitionCore: Sendable {
 
     func deleteRecords(before offset: Int64) throws(LogStoreError) {
         try calling { () throws(LogError) in try log.advanceLogStart(to: Offset(offset)) }
+        transactions.backlog?.noteChange()
         storeLog.archive?.update(log) { $0.deletedBelow = max($0.deletedBelow, Offset(offset)) }
     }
 }

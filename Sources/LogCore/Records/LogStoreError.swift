@@ -74,7 +74,8 @@ public enum LogStoreError: Error, Sendable, Hashable {
     /// Bytes on the disk are not what was written. Nothing was cut; other partitions go on.
     case damaged(file: String, position: Int, reason: String)
     /// An earlier write or sync failed, so nobody knows what is on the disk: nothing is accepted
-    /// any more. Close the store, repair the disk, open again.
+    /// any more. Close the store, repair the disk, open again. It is also thrown once the store's
+    /// directory has been removed or replaced.
     case offline(path: String, reason: String)
     /// Another call to the file system failed. A change to a topic or its settings may be on disk all the
     /// same: the next opening shows it.

@@ -8,7 +8,9 @@ internal import Dispatch
 /// Retention and checkpoints have one thread, and compaction and key indexes have another, so that a table
 /// which takes long to compact holds up nothing else. Both are serial queues; `DiskQueue` says why.
 enum Housekeeper {
+    /// First runs the pass that the last opening owes, if it owes one.
     static func start(_ store: LogStore, every interval: Duration) {
+        if let time = store.transactions.backlog?.missedPass { catchUp(store, asOf: time) }
         let milliseconds = Int(min(max(interval.milliseconds, 1), Int64(Int32.max)))
         schedule(store, on: queue("retention"), every: .milliseconds(milliseconds)) { store in
             applyRetention(store)
@@ -25,10 +27,26 @@ enum Housekeeper {
         }
     }
 
+    /// Runs a pass that `HousekeepingBacklog` says is owed. Blocks, and only logs a failure.
+    static func catchUp(_ store: LogStore, asOf time: Timestamp) {
+        // This comes first, so that a program which is killed during a long pass can start the next time.
+        store.transactions.backlog?.restart(at: time)
+        guard applyRetention(store, asOf: time) else { return }
+        store.compactor.run(asOf: time)
+        store.maintainKeyIndexes()
+        // The store may not be open when their delay is over.
+        store.reserve.owned?.removeDeletedFiles()
+    }
+
     /// Uploads and sweeps have a thread each. A failure is in the store's `archiveStatus`, and is logged.
     static func startArchiving(_ store: LogStore, every interval: Duration) {
         let milliseconds = Int(min(max(interval.milliseconds, 1), Int64(Int32.max)))
-        schedule(store, on: queue("archive"), every: .milliseconds(milliseconds)) { store in
+        let uploads = queue("archive")
+        // A program that never closes its store may not run for a whole interval.
+        if !store.recovery.wasClosedCleanly, store.archiveStatus?.lag ?? .zero >= interval {
+            uploads.async { [weak store] in try? store?.uploadToArchive() }
+        }
+        schedule(store, on: uploads, every: .milliseconds(milliseconds)) { store in
             try? store.runArchivePass()
             return !store.compactor.isStopped
         }
@@ -59,9 +77,9 @@ enum Housekeeper {
     }
 
     /// Returns false when the store is closed.
-    private static func applyRetention(_ store: LogStore) -> Bool {
+    private static func applyRetention(_ store: LogStore, asOf time: Timestamp? = nil) -> Bool {
         do throws(LogStoreError) {
-            try store.applyRetention()
+            try store.applyRetention(asOf: time)
         } catch {
             if error == .closed { return false }
             store.world.log(.warn, "housekeeping of \(store.path): \(error)")

@@ -12,7 +12,8 @@ extension LogStore {
     }
 
     /// Uploads what is new, and returns when a restore would have every append, transaction and cursor commit
-    /// that had returned before the call. Writers go on meanwhile.
+    /// that had returned before the call. Writers go on meanwhile. If the archive was put back to an older copy,
+    /// it uploads again what is missing. `archiveStatus.problem` names evicted records that are lost.
     ///
     /// It then evicts, applies retention to evicted records, and deletes objects that are no longer needed.
     /// All of it runs by itself at `ArchiveSettings.interval`.
@@ -20,7 +21,7 @@ extension LogStore {
     /// - Throws: `io` if the object store fails or holds another store's archive; `invalidSettings` without
     ///   `Options.archive`; `damaged`, `storageFull`, `closed`, `offline`.
     public func archiveNow() throws {
-        try runArchivePass()
+        try runArchivePass(isConfirming: true)
         try archiver?.sweep()
     }
 
@@ -118,9 +119,12 @@ extension LogStore {
     }
 
     /// `archiveNow` without the sweep.
-    func runArchivePass() throws(LogStoreError) {
+    ///
+    /// - Parameter isConfirming: checks that the last upload is still there, even if nothing is new.
+    func runArchivePass(isConfirming: Bool = false) throws(LogStoreError) {
         let archiver = try requireArchiver()
         try archiver.exclusively { () throws(LogStoreError) in
+            if isConfirming, archiver.isPublished { try archiver.confirmCatalog() }
             try upload(archiver)
             try archiver.checkIfDue(directory.logs)
             for topic in try withState({ $0.topics.values.sorted { $0.name < $1.name } }) {
@@ -131,7 +135,6 @@ extension LogStore {
                         try expireEvicted(partition, archiver.archive)
                     } catch {
                         if case .unknownTopic = error { continue }
-                        archiver.progress.withLock { $0.isCheckDue = true }
                         throw error
                     }
                 }
@@ -141,6 +144,12 @@ extension LogStore {
         }
     }
 
+    /// A pass that neither evicts nor applies retention.
+    func uploadToArchive() throws(LogStoreError) {
+        let archiver = try requireArchiver()
+        try archiver.exclusively { () throws(LogStoreError) in try upload(archiver) }
+    }
+
     private func upload(_ archiver: Archiver) throws(LogStoreError) {
         let snapshots: Archiver.Snapshots = { () throws(LogStoreError) in
             try self.changes.withLock { (_) throws(LogStoreError) in try self.snapshot() }
@@ -148,8 +157,9 @@ extension LogStore {
         try archiver.upload(snapshots, compactor)
     }
 
-    /// Uploads the last records if the object store lets it in time, and ends all use of the archive.
-    func closeArchive() {
+    /// Uploads the last records if the object store lets it in time. All waits for the archive end after
+    /// `closeTimeout`.
+    func finishArchiving(isEvicting: Bool) {
         guard let archiver, !archiver.archive.connection.isStopped else { return }
         let archive = archiver.archive
         let limit = min(max(archive.settings.closeTimeout.milliseconds, 0), Int64(Int32.max))
@@ -158,18 +168,15 @@ extension LogStore {
         ) {
             [weak connection = archive.connection] in connection?.stop()
         }
-        compactor.stop()
         do throws(LogStoreError) {
-            try archiver.exclusively { () throws(LogStoreError) in try upload(archiver) }
-            // A program that runs only briefly would never sweep otherwise.
+            try uploadToArchive()
+            // A program that runs only briefly would never do these otherwise.
             try? archiver.sweep()
+            if isEvicting { try? runArchivePass() }
         } catch {
             let reason = error == .closed ? "closeTimeout is over" : error.description
             world.log(.warn, "the store is closed before all of it is archived: \(reason)")
         }
-        archive.close()
-        // Waits for a pass that has begun meanwhile.
-        try? archiver.exclusively { () throws(LogStoreError) in }
     }
 
     // MARK: Eviction

@@ -23,7 +23,8 @@ extension LogStore {
     ///
     /// Another backup to the same directory replaces this one, and copies only what is new. If it fails,
     /// or the process or the machine dies, one of the two is there whole. On the store's own file system
-    /// closed segments are hard-linked instead of copied.
+    /// closed segments are hard-linked instead of copied. What the last backup has is compared with the store,
+    /// and copied again if it is damaged.
     ///
     /// Retention and compaction wait while a backup runs, and a backup waits for a compaction that is
     /// under way.
@@ -88,6 +89,7 @@ extension LogStore {
     /// - Precondition: `changes` is held.
     func snapshot() throws(LogStoreError) -> StoreSnapshot {
         let state = try withState { $0 }
+        try confirmDirectory()
         return try StoreSnapshot(of: Array(state.topics.values), state.catalog, transactions)
     }
 

@@ -126,6 +126,7 @@ extension LogStore {
         try requireWritable()
         try catalog.write(in: path, world.files)
         try withState { $0.catalog = catalog }
+        transactions.backlog?.noteChange()
     }
 
     // MARK: Housekeeping and closing
@@ -142,18 +143,31 @@ extension LogStore {
     }
 
     /// Housekeeping without compaction.
-    func applyRetention() throws(LogStoreError) {
+    ///
+    /// - Parameter time: that of a pass which is owed; nil for a regular pass.
+    func applyRetention(asOf time: Timestamp? = nil) throws(LogStoreError) {
         try retention.withLock { (_) throws(LogStoreError) in
             if isClusterMember { return try withState { _ in } }
+            if time == nil { transactions.backlog?.notePass() }
+            try confirmDirectory()
             try deletePassedRecords()
             _ = directory.housekeeping(
-                now: ClusterTime(soleClock: world.clock.wall()), expiresByAge: expiresByAge,
+                now: ClusterTime(soleClock: time ?? world.clock.wall()), expiresByAge: expiresByAge,
                 willDelete: willDelete)
             reserve.reclaimSpace()
             try checkpoint()
             try finishingChange { () throws(LogStoreError) in
                 try changes.withLock { (_) throws(LogStoreError) in try finishDeletions() }
             }
+        }
+    }
+
+    /// Takes the store offline if its directory was removed or replaced.
+    func confirmDirectory() throws(LogStoreError) {
+        do throws(LogError) {
+            try world.directoryClaim?.confirm(in: directory.context)
+        } catch {
+            throw LogStoreError(error)
         }
     }
 
@@ -192,10 +206,18 @@ extension LogStore {
     /// A store with an archive first uploads what is new, within `ArchiveSettings.closeTimeout`. If that fails,
     /// it only warns: the next opening goes on with it.
     ///
+    /// If the program has changed the store, but has not had it open for long enough to get housekeeping, this
+    /// runs it, at most once in each `Options.housekeepingInterval`.
+    ///
     /// - Throws: `offline`; `incomplete` on a full disk. The store is closed all the same, and the next
     ///   opening checks it.
     public func close() throws {
-        closeArchive()
+        let isPassOwed = transactions.backlog?.isPassOwed == true
+        // The last upload must not wait for a compaction.
+        if !isPassOwed { compactor.stop() }
+        finishArchiving(isEvicting: isPassOwed)
+        if isPassOwed { Housekeeper.catchUp(self, asOf: world.clock.wall()) }
+        archiver?.close()
         guard let topics = endState() else { return }
         for topic in topics { topic.finish(.closed) }
         compactor.stop()

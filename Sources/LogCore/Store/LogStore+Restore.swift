@@ -8,7 +8,8 @@ extension LogStore {
     ///     try LogStore.restore(from: archive, to: "/var/lib/shop")
     ///
     /// It only reads the archive, so it may run beside the store that writes to it. With `localBytes` set,
-    /// topics that can be evicted stay in the archive, and the new store needs it to be opened.
+    /// topics that can be evicted stay in the archive, and the new store needs it to be opened. If it throws,
+    /// it removes what it has written.
     ///
     /// - Parameter path: a directory that is missing, is empty, or holds a restore that did not finish.
     /// - Throws: `io` for any other directory, without an archive, or if the object store keeps failing;

@@ -134,6 +134,7 @@ public final class LogStore: Sendable {
         _ path: String, options: Options, world: World, reserveBytes: Int,
         progress: @escaping @Sendable (RecoveryProgress) -> Void
     ) throws(LogStoreError) -> LogStore {
+        let world = world.claiming(path)
         let directory: LogDirectory
         do throws(LogError) {
             directory = try LogDirectory.open(
@@ -151,8 +152,11 @@ public final class LogStore: Sendable {
             if isMember { throw refusingArchive(of: directory) }
             archive = try StoreArchive(settings, in: directory, disk)
         }
+        let backlog = options.housekeepingInterval.flatMap {
+            isMember ? nil : HousekeepingBacklog(in: directory, interval: $0)
+        }
         let transactions = TransactionGate(
-            StoreReserve(in: directory, baseBytes: isMember ? 0 : reserveBytes), archive)
+            StoreReserve(in: directory, baseBytes: isMember ? 0 : reserveBytes), archive, backlog)
         let state = try StoreOpening(
             directory: directory, world: world, transactions, isClusterMember: isMember
         ).run()

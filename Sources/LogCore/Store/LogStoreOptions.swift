@@ -5,7 +5,8 @@ extension LogStore {
     /// How a store runs. The defaults suit nearly everyone.
     public struct Options: Sendable {
         /// How often retention, compaction and checkpoints run by themselves; nil for never, where
-        /// the program calls `runHousekeeping()` when it likes.
+        /// the program calls `runHousekeeping()` when it likes. A program that changes the store and
+        /// ends sooner gets them at `close()`, or else at the next opening.
         public var housekeepingInterval: Duration? = .seconds(60)
 
         /// Memory for compacting a partition, which needs 24 bytes for each key that was written
@@ -21,6 +22,9 @@ extension LogStore {
         /// Gets a line when something happens that an operator might want to know: what recovery
         /// cut, segments deleted, the directory going offline. Called on any thread, also with the
         /// store's locks held: it must return soon, and not call the store.
+        ///
+        /// It also gets the warnings of jobs and of the store's `EventLog`. If it is nil, those go to
+        /// standard error.
         public var onMessage: (@Sendable (MessageLevel, String) -> Void)?
 
         /// The defaults.
@@ -127,6 +131,8 @@ package struct MessageLog: LogSink {
     package init(handler: (@Sendable (LogStore.MessageLevel, String) -> Void)?) {
         self.handler = handler
     }
+
+    var hasListener: Bool { handler != nil }
 
     package var minimum: LogLevel { .info }
 

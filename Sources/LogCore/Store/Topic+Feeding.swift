@@ -39,8 +39,12 @@ extension LogPartition {
 }
 
 extension LogStore {
-    /// Hands a reader's warning to `Options.onMessage`.
-    package func warn(_ message: String) { world.log(.warn, message) }
+    /// Hands a reader's warning to `Options.onMessage`, or else writes it to standard error.
+    package func warn(_ message: String) {
+        let isUnheard = (world.log as? MessageLog)?.hasListener == false
+        guard isUnheard else { return world.log(.warn, message) }
+        StandardErrorLog(minimum: .warn).write(.warn, message)
+    }
 
     /// Makes the async calls do their work on the caller's thread, so that a simulation decides its order.
     package func runAsyncCallsInline() {

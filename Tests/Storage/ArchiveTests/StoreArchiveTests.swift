@@ -49,7 +49,7 @@ struct StoreArchiveTests {
         let partition = try fill(store)
         try store.archiveNow()
         _ = scene.objects.takeCalls()
-        try store.archiveNow()
+        try store.runArchivePass()
         #expect(scene.objects.takeCalls() == [] && store.archiveStatus?.lag == .zero)
 
         scene.objects.fail { _ in true }
@@ -275,8 +275,14 @@ struct StoreArchiveTests {
         _ = try fill(store)
         try store.close()
         #expect(failure { try restore("/store") }.contains("missing or empty"))
-        scene.objects.fail { $0.contains(".piece 0..<") }
+        // The files are moved aside, so that they stay as a kill would leave them.
+        scene.objects.fail { [files = scene.world.files] call in
+            guard call.contains(".piece 0..<") else { return false }
+            try? files.rename("/new", to: "/killed")
+            return true
+        }
         #expect(failure { try restore("/new") } == "the bucket is away")
+        try scene.world.files.rename("/killed", to: "/new")
         #expect(failure { _ = try scene.open("/new", nil) }.contains("has not finished"))
         #expect(
             failure { _ = try ReadOnlyStore.open("/new", files: scene.world.files) }.contains(

@@ -293,6 +293,7 @@ struct StoreRecoveryTests {
         try passDelays(store)
         #expect(store.archiveStatus?.problem?.hasPrefix("t-0 lacks offsets 0 to") == true)
         #expect(failure { _ = try offsets(store) }.contains("verifyArchive"))
+        #expect(failure { _ = try offsets(store) }.contains("skipLostRecords"))
         for path in pieces { try files.rename(path + ".away", to: path) }
         #expect(try store.verifyArchive() == [] && store.archiveStatus?.problem == nil)
 
