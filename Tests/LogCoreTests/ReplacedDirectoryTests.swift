@@ -4,7 +4,7 @@ import Testing
 
 @Suite("A store whose directory is removed or replaced while it is open")
 struct ReplacedDirectoryTests {
-    enum Replacement: CaseIterable { case nothing, backup, openedBackup, exactCopy }
+    enum Replacement: CaseIterable { case nothing, backup, openedBackup, exactCopy, contents }
 
     private let directory: TemporaryDirectory
     private let clock = ManualClock()
@@ -35,6 +35,15 @@ struct ReplacedDirectoryTests {
             try files.setModified(copy + "/.lock", to: lock.modified)
         } else {
             try store.backup(to: copy)
+        }
+        if replacement == .contents {
+            for name in try files.list(store.path) where !name.hasPrefix(".") {
+                files.removeEntry(store.path + "/" + name)
+            }
+            for name in try files.list(copy) where !name.hasPrefix(".") {
+                try files.rename(copy + "/" + name, to: store.path + "/" + name)
+            }
+            return nil
         }
         try files.rename(store.path, to: directory.path + "/old")
         try files.rename(copy, to: store.path)

@@ -146,8 +146,15 @@ final class Archiver: Sendable {
             throw connection.translate(error)
         }
         // A place that lacks the last catalog may have been put back, and then lacks other objects too.
-        let isDoubtful = ledger.attempted.number > 0 && !listed.names.contains(ledger.attempted)
-        if isDoubtful, try repairHeads(of: snapshot, readsLastPiece: false) { return false }
+        let lacksCatalog = ledger.attempted.number > 0 && !listed.names.contains(ledger.attempted)
+        // Pieces that no catalog names yet may be gone even if the last catalog is there.
+        let covered = progress.withLock { $0.coverage.ends }
+        let hasUnpublished = ledger.entries.contains {
+            $0.value.head.nextOffset > covered[$0.key]?.end ?? .zero
+        }
+        if lacksCatalog || hasUnpublished, try repairHeads(of: snapshot, readsLastPiece: false) {
+            return false
+        }
         let name = try publish(catalog, after: listed)
         let ends = snapshot.partitions.map {
             ($0.core.log.topicPartition, ($0.core.log.topicID, $0.listing.end))

@@ -211,7 +211,10 @@ struct BackupDirectory {
     private func removeIfLeftOver(_ name: String, _ manifest: BackupManifest) throws(FileError) {
         let item = path + "/" + name
         guard try files.attributes(item)?.kind == .directory else {
-            if Self.isStaged(name) || name == LogDirectory.markerName { try removeIfFile(item) }
+            let ofOpening = [
+                LogDirectory.markerName, HousekeepingBacklog.fileName, DirectoryClaim.witnessName,
+            ]
+            if Self.isStaged(name) || ofOpening.contains(name) { try removeIfFile(item) }
             return
         }
         switch PartitionDirectoryName(name) {

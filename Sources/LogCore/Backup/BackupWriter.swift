@@ -124,7 +124,9 @@ struct BackupWriter {
         let file = try files.open(source + "/" + log, .read)
         let check = SegmentCheck(original: file, offsets: offsets, partition: partition.core)
         var kept = try reusableBytes(of: log, in: file, size: size)
-        if let count = kept, try !check.mayKeep(files.open(target + "/" + log, .read), size: count)
+        // A linked segment would be compared with itself.
+        if let count = kept, previous[log]?.isLinked != true,
+            try !check.mayKeep(files.open(target + "/" + log, .read), size: count)
         {
             kept = nil
         }
@@ -225,7 +227,7 @@ struct BackupWriter {
     private mutating func put(_ bytes: Bytes, at name: String) throws(FileError) {
         var kept: Int?
         if let size = previous[name]?.size, size <= bytes.count,
-            try files.readAll(target + "/" + name, limit: size) == bytes.slice(0..<size)
+            (try? files.readAll(target + "/" + name, limit: size)) == bytes.slice(0..<size)
         {
             if size == bytes.count { return keep(name) }
             kept = size

@@ -56,9 +56,12 @@ final class Compactor: Sendable {
         try pass.withLock { (_) throws(Failure) in try body() }
     }
 
-    /// Ends the pass under way, lets no other begin, and returns when no pass runs any more.
+    /// Ends the pass under way, and lets no other begin.
+    func cancel() { stopped.store(true, ordering: .releasing) }
+
+    /// Likewise, and returns when neither a pass nor a `whilePaused` runs any more.
     func stop() {
-        stopped.store(true, ordering: .releasing)
+        cancel()
         pass.withLock { _ in }
     }
 }

@@ -6,7 +6,8 @@ internal import Synchronization
 ///
 /// Open files go on taking writes after their directory is removed or replaced, and files that are opened
 /// later are those of the replacement. So the store keeps its lock file open, and compares it with the one at
-/// the path. A claim that is lost stays lost. Any thread may call it.
+/// the path. `rm -r directory/*` spares that file, whose name begins with a dot, so an open store also has an
+/// empty file as a witness. A claim that is lost stays lost. Any thread may call it.
 final class DirectoryClaim: Sendable {
     private struct HeldLock {
         let lock: any FileLock
@@ -19,20 +20,27 @@ final class DirectoryClaim: Sendable {
     private final class Lease: FileLock {
         private let claim: DirectoryClaim
         init(_ claim: DirectoryClaim) { self.claim = claim }
-        deinit { claim.held.withLock { $0 = nil } }
+        deinit { claim.end() }
     }
 
     /// This is ENOENT on Linux and on macOS.
     private static let missingFileCode: CInt = 2
 
+    static let witnessName = "apus-open"
+
     let lockPath: String
+    private let witnessPath: String
+    private let hasWitness = Atomic(false)
     private let files = PosixFileSystem()
     /// It has the last rank, because a file may be opened under any other lock.
     private let held = Guarded<HeldLock?>(nil, rank: .pooledFile)
     private let isLost = Atomic(false)
     private let confirmedAt = Atomic(Int64.min)
 
-    init(of directory: String) { lockPath = directory + "/" + LogDirectory.lockName }
+    init(of directory: String) {
+        lockPath = directory + "/" + LogDirectory.lockName
+        witnessPath = directory + "/" + Self.witnessName
+    }
 
     /// Locks the directory. Returns nil if it has another owner.
     func lock() throws(FileError) -> (any FileLock)? {
@@ -42,6 +50,17 @@ final class DirectoryClaim: Sendable {
         let lease = Lease(self)
         try check()
         return lease
+    }
+
+    /// Creates the witness, once the directory is known to be a store's. A full disk does without it.
+    func addWitness() {
+        hasWitness.store((try? files.open(witnessPath, .create)) != nil, ordering: .relaxed)
+    }
+
+    private func end() {
+        let isOwn = (try? check()) != nil
+        if hasWitness.exchange(false, ordering: .relaxed), isOwn { try? files.remove(witnessPath) }
+        held.withLock { $0 = nil }
     }
 
     /// Takes the directory offline if the claim is lost. Calls in the same millisecond share one check.
@@ -55,11 +74,15 @@ final class DirectoryClaim: Sendable {
 
     /// Throws if the claim is lost.
     func check() throws(FileError) {
-        if !isLost.load(ordering: .relaxed), isUnchanged || isSameFile() { return }
+        if !isLost.load(ordering: .relaxed), !isEmptied, isUnchanged || isSameFile() { return }
         isLost.store(true, ordering: .relaxed)
         throw FileError(
             operation: "find the store's lock, because its directory was removed or replaced",
             path: lockPath, code: Self.missingFileCode)
+    }
+
+    private var isEmptied: Bool {
+        hasWitness.load(ordering: .relaxed) && (try? files.attributes(witnessPath) == nil) == true
     }
 
     /// A copy of the lock file may have its time, but not its lock.

@@ -16,6 +16,8 @@ final class HousekeepingBacklog: Sendable {
         var change: Int64
     }
 
+    static let fileName = "apus-housekeeping"
+
     private let directory: LogDirectory
     private let file: HintFile
     private let intervalMilliseconds: Int64
@@ -29,7 +31,7 @@ final class HousekeepingBacklog: Sendable {
         self.directory = directory
         intervalMilliseconds = max(interval.milliseconds, 1)
         file = HintFile(
-            path: directory.path + "/apus-housekeeping", files: directory.context.world.files)
+            path: directory.path + "/" + Self.fileName, files: directory.context.world.files)
         let stored = file.read { Times(start: try $0.readInt64(), change: try $0.readInt64()) }
         times = Guarded(stored, rank: .branch)
     }

@@ -149,6 +149,7 @@ extension LogStore {
         try retention.withLock { (_) throws(LogStoreError) in
             if isClusterMember { return try withState { _ in } }
             if time == nil { transactions.backlog?.notePass() }
+            try withState { _ in }
             try confirmDirectory()
             try deletePassedRecords()
             _ = directory.housekeeping(
@@ -212,9 +213,11 @@ extension LogStore {
     /// - Throws: `offline`; `incomplete` on a full disk. The store is closed all the same, and the next
     ///   opening checks it.
     public func close() throws {
-        let isPassOwed = transactions.backlog?.isPassOwed == true
+        var isPassOwed = false
+        // A backup holds this lock, and must not hold up the close. The next opening then runs the pass.
+        retention.withLockIfAvailable { _ in isPassOwed = transactions.backlog?.isPassOwed == true }
         // The last upload must not wait for a compaction.
-        if !isPassOwed { compactor.stop() }
+        if !isPassOwed { compactor.cancel() }
         finishArchiving(isEvicting: isPassOwed)
         if isPassOwed { Housekeeper.catchUp(self, asOf: world.clock.wall()) }
         archiver?.close()

@@ -160,6 +160,7 @@ public final class LogStore: Sendable {
         let state = try StoreOpening(
             directory: directory, world: world, transactions, isClusterMember: isMember
         ).run()
+        if !isMember { world.directoryClaim?.addWitness() }
         let store = LogStore(
             directory: directory, world: world, disk: disk, options, transactions, state,
             isClusterMember: isMember)

@@ -59,8 +59,10 @@ struct StoreLifetimeTests {
         #expect(try counts(in: scene.restored()) == expected)
     }
 
-    @Test("pieces of a failed upload are not relied on after the bucket was put back")
-    func putBackAfterFailure() throws {
+    @Test(
+        "pieces of a failed upload are not relied on after the bucket was put back",
+        arguments: [false, true])
+    func putBackAfterFailure(closes: Bool) throws {
         let store = try scene.open("/store", scene.settings())
         try append(1, in: store)
         try store.archiveNow()
@@ -73,7 +75,7 @@ struct StoreLifetimeTests {
         #expect(failure(store.archiveNow) == "the bucket is away")
         scene.objects.fail { _ in false }
         try putBack()
-        try store.archiveNow()
+        if closes { try store.close() } else { try store.archiveNow() }
         #expect(try counts(in: scene.restored()) == [21, 1])
     }
 
