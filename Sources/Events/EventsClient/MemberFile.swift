@@ -90,6 +90,12 @@ extension MemberFile.Folder {
         else { return nil }
         defer { withExtendedLifetime(lock) {} }
         let file = try files.open(path, .read)
+        // The name may have led to another file when its owner was checked.
+        if let descriptor = file.descriptor,
+            PosixProcess.ownerOtherThanRoot(of: "/dev/fd/\(descriptor)") != nil
+        {
+            return nil
+        }
         let content = try file.read(count: min(try file.size(), 16 << 10), at: 0)
         try files.remove(path)
         let lines = String(decoding: content.array, as: UTF8.self)
@@ -98,13 +104,15 @@ extension MemberFile.Folder {
         return MemberFile.Owner(group: lines[1], transactionalID: lines[2], memberID: lines[3])
     }
 
-    /// The machine's boot, its host name, the directory, and the inode if the system shows it.
+    /// The machine's boot, its host name, the directory, and the inode.
     fileprivate func origin(of file: any File) -> String {
         let files = runtime.world.files
         var parts = [files.machineLife, directory]
         if let descriptor = file.descriptor {
             let facts = files.systemFile("/proc/self/fdinfo/\(descriptor)")?.split(separator: "\n")
             let inode = facts?.first { $0.hasPrefix("ino:") }.map(String.init)
+            // Without the inode a copy cannot be told from the file, so no origin may match.
+            if inode == nil { return "\(UUID128.random(runtime.world.random))" }
             parts = [files.machineLife, PosixProcess.hostName(), RealPath.of(directory), inode]
         }
         return parts.map { $0 ?? "-" }.joined(separator: " ").printable

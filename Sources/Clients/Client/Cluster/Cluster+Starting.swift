@@ -31,10 +31,11 @@ extension Cluster {
     }
 
     /// Whether a failure to connect may end when a broker has started. A proxy in front of that broker
-    /// takes the connection and hangs up, but no amount of waiting mends a certificate.
+    /// takes the connection and hangs up, but no amount of waiting mends a refusal by TLS.
     static func isExpectedOfStartingBroker(_ error: any Error) -> Bool {
         guard let error = error as? ClientError else { return error is NetworkError }
         guard case .connectionLost(_, let reason) = error else { return error.isRetriable }
-        return !reason.split(whereSeparator: { !$0.isLetter }).contains("certificate")
+        let words = reason.split(whereSeparator: { !$0.isLetter })
+        return !words.contains { ["certificate", "alert", "version"].contains($0) }
     }
 }
