@@ -64,14 +64,14 @@ import Testing
 
     @Test(
         "a job's own records keep their order if one has a later time", arguments: [1, Int.max])
-    func orderInOwnTopic(roundSteps: Int) async throws {
+    func orderInOwnTopic(roundCalls: Int) async throws {
         try await log.append([Row("k", 8, at: 6), Row("k", 9, at: 200)], to: input)
         var job = StreamJob("job")
         job.on(input) { [own] in
             try $2.append($1, key: $0, to: own, timestamp: $1 == 7 ? 100 : nil)
         }
         job.addUp(own, into: output)
-        try await bench.rig.log { $0.roundSteps = roundSteps }.run(job, until: .end)
+        try await bench.rig.log { $0.roundCalls = roundCalls }.run(job, until: .end)
         #expect(try await log.rowsInOrder(output).map(\.value) == [7, 15, 24])
     }
 

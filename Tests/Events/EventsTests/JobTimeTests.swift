@@ -79,8 +79,8 @@ import Testing
     }
 
     @Test("a timer can set its next one, in any size of rounds", arguments: [1, Int.max])
-    func repeatingTimer(roundSteps: Int) async throws {
-        let log = try bench.rig.log { $0.roundSteps = roundSteps }
+    func repeatingTimer(roundCalls: Int) async throws {
+        let log = try bench.rig.log { $0.roundCalls = roundCalls }
         var job = StreamJob("job")
         let ticks: JobTimers<String> = job.timers("ticks", key: .utf8) { key, ticks, context in
             try context.append(0, key: key, to: output)

@@ -154,7 +154,7 @@ extension LogTests {
 
     @Test("small rounds, caches and parcels give the same results", arguments: [true, false])
     func smallLimits(usesStep: Bool) async throws {
-        let bench = try JobBench { ($0.roundSteps, $0.cacheBytes, $0.parcelBytes) = (7, 0, 100) }
+        let bench = try JobBench { ($0.roundCalls, $0.cacheBytes, $0.parcelBytes) = (7, 0, 100) }
         try await ProductJob(bench.rig, usesStep: usesStep).check(on: bench.log)
     }
 

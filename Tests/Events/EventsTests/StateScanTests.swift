@@ -66,7 +66,7 @@ import Testing
         arguments: [(Int.max, 1 << 20, 1 << 20), (7, 0, 0), (40, 2000, 500)], [nil, 60] as [Int?])
     func equalsModel(limits: (steps: Int, cache: Int, scan: Int), timeToLive: Int?) async throws {
         var runtime = EventRuntime.system
-        (runtime.limits.roundSteps, runtime.limits.cacheBytes, runtime.limits.scanBytes) = limits
+        (runtime.limits.roundCalls, runtime.limits.cacheBytes, runtime.limits.scanBytes) = limits
         let log = try LogStore.inMemory().log(in: runtime)
         let (input, output) = (Self.texts("in"), Self.texts("out"))
         for topic in [input, output] { try await log.ensure(topic, keeping: .forever) }

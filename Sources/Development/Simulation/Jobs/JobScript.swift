@@ -69,7 +69,7 @@ extension JobScript {
             if case .deploy(_, 0..<1) = events[$0] { isShared } else { false }
         }
         // Each round of a step sends a parcel to every partition, so tiny rounds cost much.
-        let hasTinyRounds = settings.limits.roundSteps < 10 || settings.limits.roundBytes < 1000
+        let hasTinyRounds = settings.limits.roundCalls < 10 || settings.limits.roundBytes < 1000
         let count = 30 + random.below(hasTinyRounds ? 10 : nodes == 0 ? 120 : 40)
         while true {
             let plan = JobPlanner.plan(
@@ -97,7 +97,7 @@ extension JobScript {
         var limits = EventRuntime.JobLimits()
         limits.trimMilliseconds = [1, 200, 1000][random.below(3)]
         if random.chance(3) { return limits }
-        shrink(&limits.roundSteps, to: 1, 3, 10, 30)
+        shrink(&limits.roundCalls, to: 1, 3, 10, 30)
         shrink(&limits.roundBytes, to: 1, 1000, 5000)
         shrink(&limits.cacheBytes, to: 1, 2000)
         shrink(&limits.scanBytes, to: 1, 200)

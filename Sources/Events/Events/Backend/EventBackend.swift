@@ -86,6 +86,11 @@ package protocol EventBackend: Sendable {
 }
 
 extension EventBackend {
+    /// Throws at once if no broker can be reached. `describe` would wait for one that is starting.
+    func requireReachable(for name: String) async throws {
+        if store == nil { _ = try await placesWithState(of: name) }
+    }
+
     /// Moves the name in all partitions.
     package func setPositions(of name: String, in topic: String, to offsets: [Int64]) async throws {
         try await setPositions(of: name, in: topic, to: Dictionary(zip(0..., offsets)) { $1 })

@@ -6,7 +6,7 @@ package struct EventRuntime: Sendable {
     /// How much a job does at once. Its results do not depend on these, which seeds check by varying them.
     package struct JobLimits: Sendable {
         /// The records and timers of one round.
-        package var roundSteps = Int.max
+        package var roundCalls = Int.max
         /// A round's output and changes to the state.
         package var roundBytes = 4 << 20
         package var roundMilliseconds: Int64 = 200

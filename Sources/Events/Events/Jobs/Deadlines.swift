@@ -86,7 +86,7 @@ extension JobContext {
     /// - Parameter time: milliseconds since 1970; nil cancels the timer. One whose time has passed
     ///   fires after this record.
     public func setTimer<Key>(at time: Int64?, for key: Key, in timers: JobTimers<Key>) throws {
-        let state = try share(of: timers.stage).state
+        let state = try partition(of: timers.stage).state
         let stateKey = timers.keys(.deadline, nil, try timers.codecs.required(key: key))
         guard let time else { return try state.set(stateKey, to: nil) }
         try setDeadline(time, nil, at: stateKey, of: timers.codecs.topic)

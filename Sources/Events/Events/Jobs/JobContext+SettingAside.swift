@@ -102,10 +102,10 @@ extension JobContext {
     /// If `body` fails and the job skips failed records, undoes it and makes the record a dead letter.
     @inline(__always) func skippingFailure(_ body: () throws -> Void) throws {
         guard job.skipsFailedRecords else { return try body() }
-        let before = effects.savepoint(in: share)
+        let before = effects.savepoint(in: owned)
         do { try body() } catch {
             guard refusal == nil, Self.isOfRecord(error) else { throw error }
-            effects.undo(to: before, in: share)
+            effects.undo(to: before, in: owned)
             copiedTo = []
             guard makeDeadLetter(because: error) else { throw error }
         }

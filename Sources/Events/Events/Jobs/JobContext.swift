@@ -19,7 +19,7 @@ public final class JobContext {
     let effects = RoundEffects()
     let warnings: JobWarnings
     /// nil for a job without state.
-    @safe @exclusivity(unchecked) var share: JobShare?
+    @safe @exclusivity(unchecked) var owned: OwnedPartition?
     /// nil if all keys meet anyway.
     @safe @exclusivity(unchecked) var placement: PlacementCheck?
     /// Ends the round without a commit, whatever a handler catches.
@@ -70,7 +70,7 @@ public final class JobContext {
 
     /// The key's value; nil if it has none.
     public func get<Key, Value>(_ key: Key, from state: JobState<Key, Value>) throws -> Value? {
-        let own = try share(of: state.stage).state
+        let own = try partition(of: state.stage).state
         let stateKey = try own.temporaryKey(state.keys, state.layout.kind, nil, key, state.codecs)
         var stored = try own.get(stateKey)
         if case .table(let input) = state.layout {
@@ -91,15 +91,15 @@ public final class JobContext {
     public func set<Key, Value>(_ value: Value?, for key: Key, in state: JobState<Key, Value>)
         throws
     {
-        let share = try share(of: state.stage)
-        let key = try share.state.temporaryKey(
+        let owned = try partition(of: state.stage)
+        let key = try owned.state.temporaryKey(
             state.keys, state.layout.kind, nil, key, state.codecs)
         var bytes: Bytes?
         if let value { bytes = try state.codecs.stored(value) }
         guard case .expiring(let timeToLive) = state.layout, bytes != nil else {
-            return try share.state.set(key, to: bytes)
+            return try owned.state.set(key, to: bytes)
         }
-        let due = max(timestamp, share.clock.reachedTime) + timeToLive
+        let due = max(timestamp, owned.clock.reachedTime) + timeToLive
         try setDeadline(due, bytes, at: key, of: state.codecs.topic)
     }
 
@@ -141,7 +141,7 @@ public final class JobContext {
         _ body: (LogRecord) throws -> Void
     ) throws {
         let record = LogRecord(
-            partition: share?.number ?? 0, offset: -1, timestamp: time, key: RecordBytes(key),
+            partition: owned?.number ?? 0, offset: -1, timestamp: time, key: RecordBytes(key),
             value: value.map { RecordBytes($0) })
         begin(record, of: nil, at: time)
         owner = name
@@ -162,9 +162,9 @@ public final class JobContext {
 
     /// Appends to this step's topic.
     package func rekey(_ record: NewRecord) throws {
-        guard let share else { throw undeclared("a re-key step") }
+        guard let owned else { throw undeclared("a re-key step") }
         try requireRoom(for: record, in: job.name)
-        effects.append(RekeyedRecord(upstream: share.number, turn: share.turn, record: record))
+        effects.append(RekeyedRecord(upstream: owned.number, turn: owned.turn, record: record))
     }
 
     func hasRoom(for record: NewRecord, in topic: String) -> Bool {
@@ -181,19 +181,19 @@ public final class JobContext {
     }
 
     func state() throws -> PartitionState {
-        guard let share else { throw undeclared("a state") }
-        return share.state
+        guard let owned else { throw undeclared("a state") }
+        return owned.state
     }
 
     /// - Parameter stage: the job or the step that has declared what is to be used.
-    func share(of stage: String) throws -> JobShare {
+    func partition(of stage: String) throws -> OwnedPartition {
         if isStaged, stage != job.name { throw undeclared("a state of \(stage)") }
-        guard let share else { throw undeclared("a state") }
-        return share
+        guard let owned else { throw undeclared("a state") }
+        return owned
     }
 
     func schedule(of name: String) throws -> Schedule {
-        guard let schedule = share?.clock.schedules.first(where: { $0.name == name }) else {
+        guard let schedule = owned?.clock.schedules.first(where: { $0.name == name }) else {
             throw undeclared(name)
         }
         return schedule

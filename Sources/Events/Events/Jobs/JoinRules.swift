@@ -59,9 +59,9 @@ final class JoinRules: Sendable {
         matched: (Bytes?) throws -> Void
     ) throws {
         let schedule = try context.schedule(of: name)
-        guard let share = context.share, let blocks = schedule.blocks else { return }
+        guard let owned = context.owned, let blocks = schedule.blocks else { return }
         let time = own.time
-        share.clock.give(time, to: schedule)
+        owned.clock.give(time, to: schedule)
         let isLenient = context.job.hasKafkasGrace
         if time < schedule.now - grace - (isLenient ? times.within : 0) {
             try context.setAside(in: late, by: schedule)
@@ -69,16 +69,16 @@ final class JoinRules: Sendable {
         }
         let hash = own.key.tableHash
         var hasMatched = false
-        try forEachPartner(of: own, hash: hash, schedule, blocks, share.state) { otherTime, value in
+        try forEachPartner(of: own, hash: hash, schedule, blocks, owned.state) { otherTime, value in
             hasMatched = true
             context.timestamp = max(time, otherTime)
             try matched(value)
         }
         context.checkPlacement(of: own.key, in: input, for: nil, wasFound: hasMatched)
-        try records.requireRoom(for: own, in: share.state)
+        try records.requireRoom(for: own, in: owned.state)
         if hasMatched { own.isUnmatched = false }
         blocks.append(own, hash: hash)
-        share.clock.didAdd(to: schedule)
+        owned.clock.didAdd(to: schedule)
     }
 
     @inline(__always) private func forEachPartner(

@@ -78,18 +78,18 @@ final class PlacementCheck {
         summaries = job.inputs.map { _ in Summary() }
     }
 
-    func load(_ share: JobShare) throws {
-        samples[share.number] = try job.inputs.map {
-            try PlacementSample(stored: try share.state.get(Self.key(of: $0)))
+    func load(_ owned: OwnedPartition) throws {
+        samples[owned.number] = try job.inputs.map {
+            try PlacementSample(stored: try owned.state.get(Self.key(of: $0)))
         }
         for input in job.inputs.indices { summarize(input) }
     }
 
-    func save(_ share: JobShare) throws {
-        for input in job.inputs.indices where samples[share.number][input].isChanged {
-            samples[share.number][input].isChanged = false
-            try share.state.set(
-                Self.key(of: job.inputs[input]), to: samples[share.number][input].stored)
+    func save(_ owned: OwnedPartition) throws {
+        for input in job.inputs.indices where samples[owned.number][input].isChanged {
+            samples[owned.number][input].isChanged = false
+            try owned.state.set(
+                Self.key(of: job.inputs[input]), to: samples[owned.number][input].stored)
         }
     }
 
@@ -204,14 +204,14 @@ final class PlacementCheck {
 
 extension JobContext {
     func samplePlacement(of key: Bytes, encodedAs ownKey: Bytes, in input: Int) {
-        guard let placement, let share else { return }
-        placement.sample(key, encodedAs: ownKey, of: input, in: share.number)
+        guard let placement, let owned else { return }
+        placement.sample(key, encodedAs: ownKey, of: input, in: owned.number)
     }
 
     func checkPlacement(of key: Bytes, in input: Int, for reader: Int?, wasFound: Bool) {
-        guard let placement, let share, refusal == nil else { return }
+        guard let placement, let owned, refusal == nil else { return }
         refusal = placement.check(
-            key, in: input, for: reader, partition: share.number, wasFound: wasFound,
+            key, in: input, for: reader, partition: owned.number, wasFound: wasFound,
             mayRefuse: self.input.map(placement.followsPartitioner) ?? false)
     }
 }

@@ -26,9 +26,9 @@ final class RoundEffects {
 
     var bytes: Int { output.bytes + rekeyedBytes }
 
-    @inline(__always) func savepoint(in share: JobShare?) -> Savepoint {
+    @inline(__always) func savepoint(in owned: OwnedPartition?) -> Savepoint {
         Savepoint(
-            changes: share?.state.savepoint ?? 0, appended: appended.count, rekeyed: rekeyed.count,
+            changes: owned?.state.savepoint ?? 0, appended: appended.count, rekeyed: rekeyed.count,
             timers: newTimers.count, counts: counts)
     }
 
@@ -46,9 +46,9 @@ final class RoundEffects {
         newTimers.append((schedule, key, time))
     }
 
-    func undo(to point: Savepoint, in share: JobShare?) {
-        share?.state.undo(to: point.changes)
-        share?.clock.undoCall()
+    func undo(to point: Savepoint, in owned: OwnedPartition?) {
+        owned?.state.undo(to: point.changes)
+        owned?.clock.undoCall()
         while appended.count > point.appended { output.removeLast(of: appended.removeLast().part) }
         rekeyed.removeLast(rekeyed.count - point.rekeyed)
         newTimers.removeLast(newTimers.count - point.timers)
@@ -56,16 +56,16 @@ final class RoundEffects {
     }
 
     /// Ends a call.
-    func settle(in share: JobShare?) throws {
+    func settle(in owned: OwnedPartition?) throws {
         while !appended.isEmpty { appended.removeLast() }
-        guard let share else { return }
-        share.state.endCall()
-        share.clock.endCall()
+        guard let owned else { return }
+        owned.state.endCall()
+        owned.clock.endCall()
         if newTimers.isEmpty { return }
         defer { newTimers.removeAll(keepingCapacity: true) }
         for (schedule, key, time) in newTimers {
             try schedule.timers.add(key, at: time)
-            share.clock.didAdd(to: schedule)
+            owned.clock.didAdd(to: schedule)
         }
     }
 

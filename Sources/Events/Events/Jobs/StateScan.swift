@@ -18,7 +18,7 @@ extension JobContext {
         _ state: JobState<Key, Value>, after: Key? = nil, prefix: RecordBytes = RecordBytes(),
         limit: Int
     ) throws -> [(key: Key, value: Value)] {
-        let (own, keys) = (try share(of: state.stage).state, state.keyPrefix)
+        let (own, keys) = (try partition(of: state.stage).state, state.keyPrefix)
         return try state.scan(after: after, prefix: prefix, limit: limit) { position, wanted in
             guard let key = try own.firstKey(of: keys, from: position, beginningWith: wanted) else {
                 return nil

@@ -49,8 +49,8 @@ extension StreamJob {
     ///     }
     ///
     /// The step has its own inputs, states and steps, which only its own handlers can use. It takes
-    /// the job's `deadLetters`, `futureTolerance` and `quietAfter` unless it sets its own, and skips
-    /// failed records if the job does.
+    /// the job's `deadLetters`, `futureTolerance`, `quietAfter` and `threads` unless it sets its own, and
+    /// skips failed records if the job does.
     public mutating func rekey<Key, Value>(
         _ name: String, key: RecordCodec<Key>, value: RecordCodec<Value>,
         _ declare: (_ step: inout StreamJob, _ output: EventTopic<Key, Value>) -> Void
@@ -74,6 +74,8 @@ extension StreamJob {
             step.skipsFailedRecords = step.skipsFailedRecords || skipsFailedRecords
             step.futureTolerance = step.futureTolerance ?? futureTolerance
             step.quietAfter = step.quietAfter ?? quietAfter
+            step.closesWindowsAtEnd = closesWindowsAtEnd
+            step.threads = step.threads == 1 ? threads : step.threads
             step.timeReaders.merge(timeReaders) { own, _ in own }
             step.board = board
             return step

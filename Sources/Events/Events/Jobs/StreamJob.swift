@@ -17,8 +17,8 @@ public import LogCore
 /// have left. So use the record's key as the state's key. To group by something else, give the
 /// records that key with `rekey`.
 ///
-/// Handlers run one at a time, on a thread of the job. They may run again for a record after a crash, so
-/// their only effects should be those through the context.
+/// Handlers run one at a time, on a thread of the job, unless it has more `threads`. They may run again for
+/// a record after a crash, so their only effects should be those through the context.
 public struct StreamJob: Sendable {
     package typealias Handler = @Sendable (LogRecord, JobContext) throws -> Void
     /// nil for a record that keeps its timestamp.
@@ -80,6 +80,19 @@ public struct StreamJob: Sendable {
     /// Without a limit, such a record closes all windows and fires all timers, and the job warns. Timers
     /// recover with the next record. Windows and joins recover once the job has a limit.
     public var futureTolerance: Duration?
+
+    /// Whether a run with `until: .end` closes all windows, and gives the unmatched records of outer joins
+    /// their results, once it has read its input. That includes those of its re-key steps. Timers do not fire.
+    ///
+    /// Use it for input that is complete: a later record for one of those windows is late. On a cluster, such
+    /// a run returns only when the instances that share the job have closed their steps' windows too.
+    public var closesWindowsAtEnd = false
+
+    /// How many threads run the handlers, from 1 to 256. Each re-key step has as many.
+    ///
+    /// Each thread has its own partition numbers, as if it were another instance, and they commit together.
+    /// So handlers of different partitions run at the same time, and their output is not in the order of time.
+    public var threads = 1
 
     private(set) var inputs: [Input] = []
     private(set) var preparations: [(topic: String, step: RecordPreparation)] = []

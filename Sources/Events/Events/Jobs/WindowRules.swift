@@ -40,7 +40,7 @@ final class WindowRules<Key, Value>: Sendable {
     /// Moves the stream time to the event. Returns false if that is from the future, and has been set aside.
     @inline(__always) func admit(to schedule: Schedule, _ context: JobContext) throws -> Bool {
         if try context.setAsideIfFromFuture(in: late) { return false }
-        context.share?.clock.give(context.timestamp, to: schedule)
+        context.owned?.clock.give(context.timestamp, to: schedule)
         return true
     }
 
@@ -53,7 +53,7 @@ final class WindowRules<Key, Value>: Sendable {
         for key: Key, _ context: JobContext, first: () throws -> Value,
         next: (Value) throws -> Value
     ) throws {
-        let state = try context.share(of: stage).state
+        let state = try context.partition(of: stage).state
         let schedule = try context.schedule(of: name)
         guard let advance = shape.advance else {
             return try addToSession(of: key, schedule, context, first: first, next: next)

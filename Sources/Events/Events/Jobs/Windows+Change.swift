@@ -12,7 +12,7 @@ extension JobContext {
         throws
     {
         let (rules, time) = (windows.base, timestamp)
-        let state = try share(of: rules.stage).state
+        let state = try partition(of: rules.stage).state
         let schedule = try schedule(of: rules.name)
         guard try rules.admit(to: schedule, self) else { return }
         guard let advance = rules.shape.advance else {

@@ -27,7 +27,7 @@ final class Channel {
     private(set) var watermark = Int64.min
     /// The offsets upstream below which all input has had its effect in the finished parcels.
     private(set) var progress: [Origin: Int64] = [:]
-    /// The offset of the last finished parcel, or -1 if that was in an earlier epoch.
+    /// The offset of the last finished parcel, or -1 if that was in an earlier assignment.
     private(set) var finishedOffset: Int64 = -1
 
     init(of step: String, upstream: Int, partition: Int, in state: PartitionState) throws {

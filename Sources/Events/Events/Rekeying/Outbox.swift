@@ -11,7 +11,7 @@ final class Outbox {
     private var numbers: [Int64]
     /// The turn of the last record that the partition had handled when it was loaded.
     let storedTurn: Int64
-    /// What the last parcels of this epoch said.
+    /// What the last parcels of this assignment said.
     private var sent: (watermark: Int64, progress: Bytes?) = (.min, nil)
 
     /// - Parameter partitions: those of the step's topic.

@@ -7,6 +7,9 @@ struct Origin: Hashable, Comparable, Sendable {
     let topic: UInt32
     let partition: Int32
 
+    /// Stands for no partition. With `closesWindowsAtEnd` its offset is 1 while no window is open upstream.
+    static let closedWindows = Origin(Place("", -1), topicID: "")
+
     init(_ place: Place, topicID: String) {
         topic = Bytes("\(place.topic) \(topicID)").murmur2
         partition = Int32(clamping: place.partition)

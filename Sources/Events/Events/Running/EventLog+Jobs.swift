@@ -19,7 +19,7 @@ extension EventLog {
         do {
             try job.validate()
             try await JobRun(job, in: self, until: stop, post: post).run()
-        } catch let failure as StepFailure {
+        } catch let failure as CallFailure {
             var reason =
                 "the job \(job.name) stops at \(failure.subject): \("\(failure.error)".printable)"
             if job.deadLetters == nil, (failure.error as? EventLogError)?.kind == .decodingFailed {
@@ -36,6 +36,7 @@ extension EventLog {
 
     /// How many offsets a job and its re-key steps have not committed yet, in all their inputs.
     public func lag(of job: StreamJob) async throws -> Int64 {
+        try await backend.requireReachable(for: job.name)
         var sum: Int64 = 0
         for stage in job.stages {
             for input in stage.inputs {
@@ -136,7 +137,7 @@ final class JobRun: Sendable {
             }
             try await run(runners, start)
         } catch {
-            let cause = (error as? StepFailure)?.error ?? error
+            let cause = (error as? CallFailure)?.error ?? error
             for runner in runners { await runner.logs?.close(after: cause) }
             throw error
         }

@@ -33,6 +33,7 @@ extension EventLog {
         guard job.status.phase == .stopped else {
             throw EventLogError(.invalidArgument, "\(job.name) is running; stop it first")
         }
+        try await backend.requireReachable(for: job.name)
         let owned = try await JobBelongings(job, backend)
         let (last, steps, stages) = (owned.stages[0], owned.stages.dropFirst(), owned.stages)
         let requireStopped: @Sendable () async throws -> Void = {

@@ -34,7 +34,7 @@ final class InputMerge {
     final class Input {
         let queue: Inbox.InputQueue
         let number: Int
-        let share: JobShare?
+        let owned: OwnedPartition?
         fileprivate let timeReader: StreamJob.TimeReader?
         /// The job does not want the records before this offset.
         private let firstWanted: Int64
@@ -49,11 +49,11 @@ final class InputMerge {
         fileprivate var channels: Range<Int>?
 
         fileprivate init(
-            _ queue: Inbox.InputQueue, number: Int, _ share: JobShare?, _ stage: JobStage
+            _ queue: Inbox.InputQueue, number: Int, _ owned: OwnedPartition?, _ stage: JobStage
         ) {
             self.queue = queue
             self.number = number
-            self.share = share
+            self.owned = owned
             timeReader = stage.job.timeReaders[queue.place.topic]
             firstWanted = stage.firstOffset(in: queue.place)
         }
@@ -61,7 +61,7 @@ final class InputMerge {
         /// The queue's next record that is new to the job.
         var first: LogRecord? {
             while let record = queue.first {
-                let isEarly = share?.hasHandledEarly(record, of: queue.place.topic) == true
+                let isEarly = owned?.hasHandledEarly(record, of: queue.place.topic) == true
                 guard record.offset < firstWanted || isEarly else { return record }
                 remove(record)
             }
@@ -93,6 +93,10 @@ final class InputMerge {
         fileprivate func hasPassed(_ offsets: [Place: Int64]) -> Bool {
             origins.allSatisfy { channel?.progress[$0.origin] ?? 0 >= offsets[$0.place] ?? 0 }
         }
+
+        fileprivate var hasOpenWindows: Bool {
+            channel.map { $0.progress[.closedWindows] != 1 } ?? false
+        }
     }
 
     /// Tables first, and then in the job's order: that decides among equal turns.
@@ -115,9 +119,11 @@ final class InputMerge {
     /// The source that it has stopped to wait for.
     private var blocker: Source?
 
-    init(_ stage: JobStage, _ queues: [Inbox.InputQueue], shares: [Int: JobShare]) throws {
+    init(_ stage: JobStage, _ queues: [Inbox.InputQueue], partitions: [Int: OwnedPartition]) throws
+    {
         let all = stage.job.inputs
-        (self.stage, hasMeetingSources) = (stage, all.count > 1 || !stage.steps.isEmpty)
+        self.stage = stage
+        hasMeetingSources = all.count > 1 || !stage.steps.isEmpty
         waits = hasMeetingSources || (!stage.isStep && queues.count > 1)
         for number in all.indices.filter({ all[$0].isTable })
             + all.indices.filter({ !all[$0].isTable })
@@ -127,7 +133,8 @@ final class InputMerge {
                 (step?.origins(of: upstream) ?? []).map { (stage.origin($0), $0) }
             }
             for queue in queues where queue.place.topic == all[number].topic {
-                try add(Input(queue, number: number, shares[queue.place.partition], stage), origins)
+                try add(
+                    Input(queue, number: number, partitions[queue.place.partition], stage), origins)
             }
         }
     }
@@ -135,14 +142,14 @@ final class InputMerge {
     /// - Parameter origins: by upstream partition; none for an ordinary input.
     private func add(_ input: Input, _ origins: [[(Origin, Place)]]) throws {
         inputs.append(input)
-        guard let share = input.share, !origins.isEmpty else {
+        guard let owned = input.owned, !origins.isEmpty else {
             return sources.append(Source(input, nil, []))
         }
         input.channels = sources.count..<sources.count + origins.count
         for upstream in origins.indices {
             let channel = try Channel(
-                of: input.queue.place.topic, upstream: upstream, partition: share.number,
-                in: share.state)
+                of: input.queue.place.topic, upstream: upstream, partition: owned.number,
+                in: owned.state)
             sources.append(Source(input, channel, origins[upstream]))
         }
     }
@@ -191,7 +198,7 @@ final class InputMerge {
         for table in inputs {
             guard let end = ends[table.queue.place] else { continue }
             let streams = inputs.filter {
-                $0.share === table.share && !stage.job.inputs[$0.number].isTable
+                $0.owned === table.owned && !stage.job.inputs[$0.number].isTable
             }
             table.backlog = (TableGaps(from: table.queue.position, to: end), streams)
         }
@@ -263,18 +270,28 @@ final class InputMerge {
     }
 
     /// Whether the partition has handled all that there was at the last `setEnds`, and has got no more.
-    func isDrained(_ share: JobShare) throws -> Bool {
+    func isDrained(_ owned: OwnedPartition) throws -> Bool {
         try sources.allSatisfy {
-            try $0.input.share !== share || (head(of: $0) == nil && isDrained($0))
+            try $0.input.owned !== owned || (head(of: $0) == nil && isDrained($0))
+        }
+    }
+
+    /// Whether the partition has handled its origins up to these offsets, and no window is open upstream.
+    func hasEnded(_ owned: OwnedPartition, at offsets: [Place: Int64]) -> Bool {
+        sources.allSatisfy { source in
+            let queue = source.input.queue
+            if source.input.owned !== owned { return true }
+            if source.channel == nil { return queue.position >= offsets[queue.place] ?? 0 }
+            return source.hasPassed(offsets) && !source.hasOpenWindows
         }
     }
 
     /// How far a partition has come: a turn that none of its later records is before, and the offsets
     /// in its origins below which it has handled everything.
-    func progress(of share: JobShare) throws -> (watermark: Int64, offsets: [Origin: Int64]) {
+    func progress(of owned: OwnedPartition) throws -> (watermark: Int64, offsets: [Origin: Int64]) {
         var (bounds, offsets) = ([(turn: Int64, isVouched: Bool)](), [Origin: Int64]())
         var hasDrained = false
-        for source in sources where source.input.share === share {
+        for source in sources where source.input.owned === owned {
             let (input, head) = (source.input, try head(of: source))
             if head == nil, waits, isDrained(source) {
                 hasDrained = true
@@ -289,8 +306,14 @@ final class InputMerge {
                 } ?? [(stage.origin(input.queue.place), input.queue.position)]
             offsets.merge(own, uniquingKeysWith: min)
         }
+        if stage.job.closesWindowsAtEnd {
+            let isOpen =
+                owned.clock.hasOpenWindows
+                || sources.contains { $0.input.owned === owned && $0.hasOpenWindows }
+            offsets[.closedWindows] = isOpen ? 0 : 1
+        }
         let earliest = bounds.map { !hasDrained || $0.isVouched ? $0.turn : .min }.min()
-        return (max(share.turn, earliest ?? .min).asEventTime, offsets)
+        return (max(owned.turn, earliest ?? .min).asEventTime, offsets)
     }
 
     private func head(of source: Source) throws -> Head? {
@@ -332,7 +355,10 @@ final class InputMerge {
                 && source.origins.contains {
                     channel.progress[$0.origin] ?? 0 > targets[$0.place] ?? .max
                 }
-            source.target = (!isStale && source.hasPassed(targets), channel.finishedOffset)
+            let isOpen = stage.job.closesWindowsAtEnd && source.hasOpenWindows
+            source.target = (
+                !isStale && !isOpen && source.hasPassed(targets), channel.finishedOffset
+            )
         }
         return source.target.isReached
     }

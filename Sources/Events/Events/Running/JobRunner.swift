@@ -3,9 +3,9 @@ internal import LogCore
 internal import Synchronization
 
 /// The `Worker` of one stage of a job. It fulfils the needs of a `StageMachine` with the backend, and runs
-/// the `StageRounds` on the stage's thread.
+/// the `StageRounds` on the stage's threads.
 ///
-/// It is safe to send: one task uses it, and waits while it works on the stage's thread.
+/// It is safe to send: one task uses it, and waits while the threads work, each on its own rounds.
 final class JobRunner: Worker, @unchecked Sendable {
     let drainsFeed = true
     let stage: JobStage
@@ -14,14 +14,12 @@ final class JobRunner: Worker, @unchecked Sendable {
     private(set) var uncommitted: EventOutput?
     private let run: JobRun
     private let start: Watched<JobRun.Start>
-    /// One real thread, which a queue of Dispatch is not. Each thread has its own arena in malloc, and
-    /// each arena would keep the memory of a whole cache. nil in a simulation.
-    private let thread: BackgroundThreads?
+    private let threads: StageThreads
     private let isCancelled = Atomic(false)
     private var post = 0
     private var machine: StageMachine
     /// nil until the assignment's partitions are loaded.
-    private var rounds: StageRounds?
+    private var rounds: AssignedRounds?
     /// nil without state.
     private var ledger: ProgressLedger?
     private var needsRound = false
@@ -31,10 +29,11 @@ final class JobRunner: Worker, @unchecked Sendable {
         self.run = run
         self.logs = logs
         self.start = start
-        thread = run.runtime.executor == nil ? BackgroundThreads() : nil
+        threads = StageThreads(for: stage, run.runtime)
         machine = StageMachine(
             hasState: logs != nil,
-            needsTargets: run.stop.isAtEnd && !stage.isStep && !stage.steps.isEmpty,
+            needsTargets: run.stop.isAtEnd
+                && (stage.isStep ? stage.job.closesWindowsAtEnd : !stage.steps.isEmpty),
             trimMilliseconds: run.runtime.limits.trimMilliseconds)
     }
 
@@ -50,16 +49,7 @@ final class JobRunner: Worker, @unchecked Sendable {
         if !machine.untrimmed.isEmpty { try await trim(before: machine.untrimmed) }
     }
 
-    private var summary: RoundsSummary {
-        guard let rounds else { return RoundsSummary() }
-        let merge = rounds.merge
-        return RoundsSummary(
-            hasFailure: rounds.failure != nil,
-            isUnfinished: rounds.isUnfinished || rounds.shares.contains { $0.mayBeDue },
-            hasRecords: merge.hasRecords, ordersInputs: merge.waits, needsEnds: merge.needsEnds,
-            isAtTargets: merge.isAtTargets, awaited: merge.awaited,
-            wakeUpTime: rounds.shares.compactMap(rounds.wakeUpTime).min())
-    }
+    private var summary: RoundsSummary { rounds?.summary ?? RoundsSummary() }
 
     // MARK: Worker
 
@@ -96,10 +86,7 @@ final class JobRunner: Worker, @unchecked Sendable {
                 machine.didCheckTopics()
             case .load: guard try await load(inbox, feed) else { return false }
             case .receive: return false
-            case .fetchTargets:
-                let targets = try await feed.ends(of: stage.upstreamPlaces, includingOpen: false)
-                rounds?.merge.setTargets(targets)
-                machine.didFetchTargets()
+            case .fetchTargets: try await fetchTargets(from: feed)
             case .fetchEnds: try await fetchEnds(from: feed)
             case .trim(let offsets): try await trim(before: offsets)
             case .run, .wait: return true
@@ -111,27 +98,28 @@ final class JobRunner: Worker, @unchecked Sendable {
     {
         uncommitted = nil
         guard let rounds else { return }
-        var counts = exchange(&rounds.context.effects.counts, with: JobBoard.Counts())
+        var counts = rounds.takeCounts()
         counts.commits = 1
+        let partitions = rounds.partitions
         stage.job.board.update(post, adding: counts) { post in
-            if rounds.shares.isEmpty { return }
-            post.partitions = rounds.shares.map { ($0.number, $0.turn > 0 ? $0.turn : nil) }
+            if partitions.isEmpty { return }
+            post.partitions = partitions.map { ($0.number, $0.turn > 0 ? $0.turn : nil) }
         }
         if !start.value.hasCommitted { start.update { $0.hasCommitted = true } }
-        let ofSteps = rounds.merge.inputs.filter { stage.job.inputs[$0.number].isOfStep }
+        let ofSteps = rounds.inputs.filter { stage.job.inputs[$0.number].isOfStep }
         let written = Set(output.parts.map(\.topic))
         let movesEnds = !written.isDisjoint(with: stage.ordinaryInputs)
         machine.didCommit(
             parcels: Dictionary(ofSteps.map { ($0.queue.place, $0.queue.position) }) { $1 },
             movesTargets: !written.isDisjoint(with: stage.upstreamInputs), movesEnds: movesEnds)
-        if movesEnds { rounds.merge.forgetEnds() }
+        if movesEnds { for one in rounds.all { one.merge.forgetEnds() } }
         guard let logs else { return }
         for part in output.parts where part.topic == logs.topic {
-            guard let share = rounds.shares.first(where: { $0.number == part.partition }) else {
+            guard let owned = partitions.first(where: { $0.number == part.partition }) else {
                 continue
             }
             try await logs.didCommit(
-                part.records, to: share.log, next: ends[Place(part.topic, share.number)])
+                part.records, to: owned.log, next: ends[Place(part.topic, owned.number)])
         }
     }
 
@@ -139,9 +127,9 @@ final class JobRunner: Worker, @unchecked Sendable {
 
     /// Prepares a codec that was not prepared, which a handler cannot wait for. Throws any other failure.
     private nonisolated(nonsending) func resolveFailure() async throws {
-        guard let failure = rounds?.failure else { return }
+        guard let failed = rounds?.failed, let failure = failed.failure else { return }
         guard let remedy = (failure.error as? EventLogError)?.codecRemedy else {
-            throw StepFailure(error: translating(failure.error), subject: failure.subject)
+            throw CallFailure(error: translated(failure.error), subject: failure.subject)
         }
         try await backend.persist {
             do { try await remedy() } catch {
@@ -151,7 +139,7 @@ final class JobRunner: Worker, @unchecked Sendable {
             return true
         }
         publish(.running)
-        rounds?.failure = nil
+        failed.failure = nil
     }
 
     /// Returns false if the instance has some of a partition number's inputs and not the others, or has
@@ -171,16 +159,20 @@ final class JobRunner: Worker, @unchecked Sendable {
         }
         let former = stage.isStep || loaded.isEmpty ? nil : try await loader.formerShape()
         let built = Unsent(inbox)
-        let made = try await onThread { [loaded] runner in
-            Unsent(try runner.makeRounds(loaded, built.value, loader, former))
+        let made = try await translating {
+            try await threads.run { [loaded] in
+                Unsent(try self.makeRounds(loaded, built.value, loader, former))
+            }
         }.value
         if let ledger {
-            let stored = try await onThread { [loaded] _ in try loader.progress(in: loaded) }
+            let stored = try await translating {
+                try await threads.run { [loaded] in try loader.progress(in: loaded) }
+            }
             let offsets = try await ledger.reconcile(stored, feed)
             let backlogs = try await ledger.compactedBacklogs()
             guard try await feed.begin(inbox.assignment, at: offsets) else { return false }
             inbox.add(Arrival(assignment: inbox.assignment, positions: offsets, records: []))
-            made.merge.watchTables(upTo: backlogs)
+            for one in made.all { one.merge.watchTables(upTo: backlogs) }
         }
         rounds = made
         if let count = machine.didLoad() { warnOfLoads(count) }
@@ -217,27 +209,46 @@ final class JobRunner: Worker, @unchecked Sendable {
     private func makeRounds(
         _ logs: [(number: Int, log: LogPartition)], _ inbox: Inbox, _ loader: StageLoader,
         _ former: JobShape?
-    ) throws -> StageRounds {
-        let context = JobContext(stage.job, isStaged: stage.isStaged, run.warnings)
-        context.recordLimits = run.recordLimits(for: stage)
-        if !logs.isEmpty, stage.partitions > 1, stage.job.inputs.count > 1 {
-            context.placement = PlacementCheck(
-                stage.job, partitions: stage.partitions, run.warnings)
+    ) throws -> AssignedRounds {
+        let numbers = Set(inbox.queues.map(\.place.partition)).sorted()
+        let count = max(min(stage.job.threads, numbers.count), 1)
+        let all = try (0..<count).map { thread in
+            let own = Set(stride(from: thread, to: numbers.count, by: count).map { numbers[$0] })
+            let context = JobContext(stage.job, isStaged: stage.isStaged, run.warnings)
+            context.recordLimits = run.recordLimits(for: stage)
+            if !logs.isEmpty, stage.partitions > 1, stage.job.inputs.count > 1 {
+                context.placement = PlacementCheck(
+                    stage.job, partitions: stage.partitions, run.warnings)
+            }
+            let partitions = try logs.filter { own.contains($0.number) }.map {
+                try loader.partition($0.number, in: $0.log, for: context)
+            }
+            if let former {
+                for owned in partitions { try loader.adoptShape(in: owned, former: former) }
+            }
+            let queues = inbox.queues.filter { own.contains($0.place.partition) }
+            return try StageRounds(stage, of: run, context, partitions, queues, among: count)
         }
-        let shares = try logs.map { try loader.share($0.number, in: $0.log, for: context) }
-        if let former { for share in shares { try loader.adoptShape(in: share, former: former) } }
-        return try StageRounds(stage, of: run, context, shares, inbox)
+        return AssignedRounds(all: all)
+    }
+
+    private nonisolated(nonsending) func fetchTargets(from feed: any WorkFeed) async throws {
+        let places = stage.isStep ? rounds?.watchedPlaces ?? [] : stage.upstreamPlaces
+        let targets = try await feed.ends(of: places, includingOpen: false)
+        for one in rounds?.all ?? [] {
+            if stage.isStep { one.closingOffsets = targets } else { one.merge.setTargets(targets) }
+        }
+        machine.didFetchTargets()
     }
 
     private nonisolated(nonsending) func fetchEnds(from feed: any WorkFeed) async throws {
         let began = now
-        if let merge = rounds?.merge {
+        if let rounds {
             // An open transaction holds up other partitions only if it could change their results.
-            let includingOpen = merge.hasMeetingSources || stage.job.quietAfter != nil
-            merge.setEnds(
-                try await feed.ends(of: merge.watchedPlaces, includingOpen: includingOpen))
+            let includingOpen = rounds.all[0].merge.hasMeetingSources || stage.job.quietAfter != nil
+            let ends = try await feed.ends(of: rounds.watchedPlaces, includingOpen: includingOpen)
+            rounds.setEnds(ends, askedAt: began)
         }
-        rounds?.endsTime = began
         machine.didFetchEnds(askedAt: began)
     }
 
@@ -263,20 +274,25 @@ final class JobRunner: Worker, @unchecked Sendable {
 
     private nonisolated(nonsending) func round() async throws -> EventOutput {
         guard let rounds else { return EventOutput() }
-        let handledBefore = rounds.context.effects.counts.handled
-        var output = try await withTaskCancellationHandler {
-            try await onThread { runner in
-                try runner.rounds?.round { runner.isCancelled.load(ordering: .relaxed) }
-                    ?? EventOutput()
+        let handledBefore = rounds.handledCount
+        let all = Unsent(rounds.all)
+        let outputs = try await withTaskCancellationHandler {
+            try await translating {
+                try await threads.runEach(of: all.value.count) { number in
+                    try all.value[number].round { self.isCancelled.load(ordering: .relaxed) }
+                }
             }
         } onCancel: {
             isCancelled.store(true, ordering: .relaxed)
         }
+        var output = outputs.reduce(into: EventOutput()) { $0.append(contentsOf: $1) }
         await ledger?.seal(&output)
         uncommitted = output
         if stage.isStep { run.noteOutputOfStep(output) }
-        for table in rounds.merge.takeIncompleteTables() { warnOfCompaction(in: table) }
-        let hasMoved = rounds.context.effects.counts.handled > handledBefore
+        for table in rounds.all.flatMap({ $0.merge.takeIncompleteTables() }) {
+            warnOfCompaction(in: table)
+        }
+        let hasMoved = rounds.handledCount > handledBefore
         switch machine.didRun(summary, hasMoved: hasMoved, at: now) {
         case .waiting(let awaited): publish(.waiting, "its next record may come from \(awaited)")
         case .running: publish(.running)
@@ -293,33 +309,20 @@ final class JobRunner: Worker, @unchecked Sendable {
         )
     }
 
-    private nonisolated(nonsending) func onThread<Success: Sendable>(
-        _ body: @escaping @Sendable (JobRunner) throws -> Success
+    private nonisolated(nonsending) func translating<Success>(
+        _ body: nonisolated(nonsending) () async throws -> Success
     ) async throws -> Success {
-        do {
-            guard let thread else { return try body(self) }
-            return try await withCheckedThrowingContinuation { caller in
-                // Work of this kind gets one thread, at normal priority.
-                let isTaken = thread.submit(to: .publication) {
-                    caller.resume(with: Result { try body(self) })
-                }
-                if isTaken { return }
-                caller.resume(
-                    throwing: EventLogError(.failed, "\(stage.job.name) cannot start a thread"))
-            }
-        } catch {
-            throw translating(error)
-        }
+        do { return try await body() } catch { throw translated(error) }
     }
 
-    private func translating(_ error: any Error) -> any Error {
+    private func translated(_ error: any Error) -> any Error {
         guard let error = error as? DecodeError else { return error }
         return EventLogError(
             .decodingFailed, "the state of the job \(stage.job.name) is damaged: \(error)")
     }
 }
 
-/// Takes a value to the stage's thread and back. It is safe to send: the task waits meanwhile.
+/// Takes a value to the stage's threads and back. It is safe to send: the task waits meanwhile.
 private struct Unsent<Value>: @unchecked Sendable {
     let value: Value
 

@@ -268,6 +268,10 @@ extension StreamJob {
         if inputs.isEmpty { return "it has no input" }
         if skipsFailedRecords, deadLetters == nil { return "skipsFailedRecords needs deadLetters" }
         if quietAfter ?? .zero < .zero { return "quietAfter is negative" }
+        if !(1...256).contains(threads) { return "threads must be from 1 to 256" }
+        if !closesWindowsAtEnd, steps.contains(where: \.closesWindowsAtEnd) {
+            return "closesWindowsAtEnd must be set on the job, not on one of its steps"
+        }
         return steps.first { step in !inputs.contains { $0.topic == step.name } }
             .map { "nothing reads what the step \($0.name) writes" }
     }

@@ -5,7 +5,7 @@ internal import LogCore
 /// `rekey` do to change a key. Blocks.
 ///
 /// On a backlog such a record would come back long after the other inputs have passed its time. So an
-/// instance that has all partitions handles it *early*, right after the step that has appended it. A
+/// instance that has all partitions handles it *early*, right after the call that has appended it. A
 /// header then tells the job to skip it when it comes back.
 ///
 /// Bound: `queue` has records of the round's output only, and `watchLimit` limits the fingerprints.
@@ -28,7 +28,7 @@ final class OwnInputs {
         let value: UInt32?
     }
 
-    /// Its value is the job's name, or for a record that was handled early, `JobShare.mark(for:)`.
+    /// Its value is the job's name, or for a record that was handled early, `OwnedPartition.mark(for:)`.
     static let header = "apus.job"
     /// How many records of each input are compared. A replay shows among the first.
     private static let watchLimit = 2048
@@ -69,11 +69,11 @@ final class OwnInputs {
     }
 
     /// Notes a record that has come from an input. Throws if the job has appended the same one.
-    func note(_ record: LogRecord, of input: Int, in share: JobShare) throws {
+    func note(_ record: LogRecord, of input: Int, in owned: OwnedPartition) throws {
         guard watched[input] < Self.watchLimit else { return }
         watched[input] += 1
         let writer = record.header(Self.header)
-        guard writer.map({ $0 != RecordBytes(stage.job.name) }) ?? share.isNew else { return }
+        guard writer.map({ $0 != RecordBytes(stage.job.name) }) ?? owned.isNew else { return }
         let print = Fingerprint(
             input: input, timestamp: record.timestamp, key: record.key?.bytes.murmur2,
             value: record.value?.bytes.murmur2)
@@ -81,9 +81,9 @@ final class OwnInputs {
         if own.contains(print) { throw replayError(in: input) }
     }
 
-    /// Marks and queues what the step that has just ended has appended to the job's inputs.
+    /// Marks and queues what the call that has just ended has appended to the job's inputs.
     ///
-    /// - Parameter path: the inputs that have led to the step, its own last. Empty for a timer.
+    /// - Parameter path: the inputs that have led to the call, its own last. Empty for a timer.
     func collect(from context: JobContext, path: @autoclosure () -> [Int]) throws {
         let effects = context.effects
         for (part, index) in effects.appended {
@@ -93,7 +93,7 @@ final class OwnInputs {
             let new = effects.output.parts[part].records[index]
             let writer = LogHeader(Self.header, RecordBytes(stage.job.name))
             effects.output.setHeader(writer, ofRecord: index, in: part)
-            let (path, now) = (path(), max(context.share?.turn ?? 0, context.timestamp))
+            let (path, now) = (path(), max(context.owned?.turn ?? 0, context.timestamp))
             // A record may return unchanged to the input that it came from, as from a topic for retries.
             if !path.contains(input), !isOwn(context.current) { try watch(new, of: input) }
             guard let time = new.timestamp, time <= now, roundEnd == nil, !path.contains(input),
@@ -141,7 +141,7 @@ final class OwnInputs {
         if hasAllPartitions, partition != nil, !notEarly.contains(input) { return partition }
         let reason =
             !hasAllPartitions
-            ? "several instances share the job"
+            ? "several instances or threads share the job"
             : partition == nil
                 ? "keys do not decide its partitions" : "its handler uses context.record"
         warnings.warn(
@@ -170,7 +170,7 @@ final class OwnInputs {
     }
 }
 
-extension JobShare {
+extension OwnedPartition {
     func hasHandledEarly(_ record: LogRecord, of topic: String) -> Bool {
         guard mark != nil, record.hasHeaders, let value = record.header(OwnInputs.header) else {
             return false

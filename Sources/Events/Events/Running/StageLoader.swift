@@ -15,36 +15,38 @@ struct StageLoader: Sendable {
     }
 
     /// Blocks.
-    func share(_ number: Int, in log: LogPartition, for context: JobContext) throws -> JobShare {
+    func partition(_ number: Int, in log: LogPartition, for context: JobContext) throws
+        -> OwnedPartition
+    {
         let limit = context.recordLimits[StateLogs.topic(of: stage.job.name)]
         let memory = PartitionState.Memory(
             cacheBytes: run.runtime.limits.cacheBytes / stage.partitions,
             scanBytes: run.runtime.limits.scanBytes / stage.partitions)
         let state = PartitionState(
             log, limit: limit.map { $0 - 32 } ?? .max, memory)
-        let share = try JobShare(
+        let owned = try OwnedPartition(
             stage.job, number: number, log: log, state: state, run.runtime)
-        if let former = share.partitionsAtBirth, former < stage.partitions, !stage.mayGrow {
+        if let former = owned.partitionsAtBirth, former < stage.partitions, !stage.mayGrow {
             throw EventLogError(
                 .partitionsDiffer,
                 "the state of the job \(stage.job.name) was made for \(former) partitions, and now has "
                     + "\(stage.partitions); \(StateLogs.afterGrowth)")
         }
-        try context.placement?.load(share)
+        try context.placement?.load(owned)
         if stage.isStep {
-            share.outbox = try Outbox(
+            owned.outbox = try Outbox(
                 of: stage.job.name, upstream: number, partitions: stage.outputPartitions, in: state)
-            share.turn = share.outbox?.storedTurn ?? 0
+            owned.turn = owned.outbox?.storedTurn ?? 0
         }
-        return share
+        return owned
     }
 
     /// Throws unless the job's shape may follow the one that the partition has stored, or else `former`.
     /// Blocks.
-    func adoptShape(in share: JobShare, former: JobShape) throws {
-        let stored = try share.state.get(StateKey.job(.shape))
+    func adoptShape(in owned: OwnedPartition, former: JobShape) throws {
+        let stored = try owned.state.get(StateKey.job(.shape))
         let (shape, dropped) = try run.shape.following(try stored.map(JobShape.init) ?? former)
-        if shape.stored != stored { share.unsavedShape = shape.stored }
+        if shape.stored != stored { owned.unsavedShape = shape.stored }
         if dropped.isEmpty { return }
         run.warnings.warn(
             .shape,

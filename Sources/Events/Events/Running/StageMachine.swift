@@ -35,7 +35,7 @@ struct StageMachine {
         case load
         /// Take records from the feed, which has delivered none before the load.
         case receive
-        /// Find out how far the steps have to read before the run may stop.
+        /// Find out how far the steps have to read before the run may stop, or before windows close.
         case fetchTargets
         /// Find out where the inputs end, so that records may pass those that are drained.
         case fetchEnds
@@ -70,7 +70,7 @@ struct StageMachine {
     }
 
     /// Rounds that have waited this long get new ends, and the wait is reported.
-    private static let longWaitMilliseconds: Int64 = 10_000
+    static let longWaitMilliseconds: Int64 = 10_000
     private static let shortestWaitMilliseconds: Int64 = 20
     /// So many loads of the state without a commit are reported.
     private static let wastedLoadLimit = 10
@@ -91,7 +91,8 @@ struct StageMachine {
     /// How far the stage has read its steps' topics, where that is not deleted yet.
     private(set) var untrimmed: [Place: Int64] = [:]
 
-    /// - Parameter needsTargets: whether the stage has steps and a stop point.
+    /// - Parameter needsTargets: whether the run has a stop point, and the stage has steps or is a step that
+    ///   closes its windows there.
     init(hasState: Bool, needsTargets: Bool, trimMilliseconds: Int64) {
         self.hasState = hasState
         self.needsTargets = needsTargets
@@ -136,7 +137,7 @@ struct StageMachine {
     /// Rounds that wait keep their ends. New ones could be ahead again each time that they catch up.
     private func wantsEnds(_ rounds: RoundsSummary, _ loaded: Loaded, at now: MonotonicTime) -> Bool
     {
-        if rounds.awaited != nil {
+        if rounds.awaited != nil, !rounds.needsEnds {
             return now > loaded.endsTime.adding(milliseconds: Self.longWaitMilliseconds)
         }
         let hasNewRecords = rounds.hasRecords && loaded.deliveriesAtEnds != received.deliveries

@@ -2,74 +2,86 @@ internal import ApusPrimitives
 internal import LogCore
 
 /// What a handler or a timer's closure has thrown, and where.
-struct StepFailure: Error {
+struct CallFailure: Error {
     let error: any Error
     let subject: String
 }
 
-/// Runs a stage's handlers and timers, in rounds, for one assignment. Blocks.
+/// Runs a stage's handlers and timers, in rounds, for one thread's part of an assignment. Blocks.
 ///
-/// A round ends when the merge has to wait, when it is large or has taken long, or at a step that fails.
-/// That step is undone, and those before it are committed. Timers that are due fire before the next
+/// A round ends when the merge has to wait, when it is large or has taken long, or at a call that fails.
+/// That call is undone, and those before it are committed. Timers that are due fire before the next
 /// record, in this round or the next, so results do not depend on where rounds end.
 final class StageRounds {
-    /// A step that takes a round past this size is undone, and begins the next. A store's transaction
+    /// A call that takes a round past this size is undone, and begins the next. A store's transaction
     /// takes 16 MiB for one partition.
-    private static let largestRoundBytes = 12 << 20
+    private static let largestCommitBytes = 12 << 20
 
     /// Undoes the early handling of a record whose handler has asked for its offset.
     private struct NeedsOffset: Error {}
 
     let merge: InputMerge
     /// By partition number, in order.
-    let shares: [JobShare]
+    let partitions: [OwnedPartition]
     let context: JobContext
     private let stage: JobStage
     private let run: JobRun
     private let ownInputs: OwnInputs?
+    /// This thread's part of the run's limits.
     private let limits: EventRuntime.JobLimits
+    private let largestRoundBytes: Int
     private let clock: any Clock
-    /// The step at which the last round has ended.
-    var failure: StepFailure?
+    /// The call at which the last round has ended.
+    var failure: CallFailure?
     /// Whether the last round has ended at a limit.
     @safe @exclusivity(unchecked) private(set) var isUnfinished = false
     /// When the ends that the merge has were asked for.
     var endsTime = MonotonicTime(nanoseconds: .min)
+    /// Where the input of a step ends, if it closes its windows there.
+    var closingOffsets: [Place: Int64]?
 
-    /// The shares whose timers may be due.
-    @safe @exclusivity(unchecked) private var due: [JobShare] = []
+    /// The partitions whose timers may be due.
+    @safe @exclusivity(unchecked) private var due: [OwnedPartition] = []
     @safe @exclusivity(unchecked) private var now: MonotonicTime
     @safe @exclusivity(unchecked) private var deadline: MonotonicTime
-    @safe @exclusivity(unchecked) private var steps = 0
+    @safe @exclusivity(unchecked) private var calls = 0
     /// nil if the stage keeps nothing by key, or has one partition.
     @safe @exclusivity(unchecked) private var splitKeys: SplitKeyCheck?
     @safe @exclusivity(unchecked) private var isCancelled: @Sendable () -> Bool = { false }
 
+    /// - Parameter threads: how many `StageRounds` share the assignment.
     init(
-        _ stage: JobStage, of run: JobRun, _ context: JobContext, _ shares: [JobShare],
-        _ inbox: Inbox
-    )
-        throws
-    {
-        (self.stage, self.run, self.context, self.shares) = (stage, run, context, shares)
-        (limits, clock) = (run.runtime.limits, run.runtime.world.clock)
-        (now, deadline) = (run.runtime.now, run.runtime.now)
+        _ stage: JobStage, of run: JobRun, _ context: JobContext, _ partitions: [OwnedPartition],
+        _ queues: [Inbox.InputQueue], among threads: Int
+    ) throws {
+        self.stage = stage
+        self.run = run
+        self.context = context
+        self.partitions = partitions
+        var limits = run.runtime.limits
+        limits.roundBytes /= threads
+        limits.cacheBytes /= threads
+        self.limits = limits
+        largestRoundBytes = Self.largestCommitBytes / threads
+        clock = run.runtime.world.clock
+        now = run.runtime.now
+        deadline = run.runtime.now
         merge = try InputMerge(
-            stage, inbox.queues, shares: Dictionary(shares.map { ($0.number, $0) }) { $1 })
+            stage, queues, partitions: Dictionary(partitions.map { ($0.number, $0) }) { $1 })
         ownInputs =
-            shares.isEmpty
+            partitions.isEmpty
             ? nil
             : OwnInputs(
-                stage, hasAllPartitions: shares.count == stage.partitions, run.log.backend,
+                stage, hasAllPartitions: partitions.count == stage.partitions, run.log.backend,
                 run.warnings)
-        if shares.count > 1, !stage.job.states.isEmpty || !stage.job.clocked.isEmpty {
+        if partitions.count > 1, !stage.job.states.isEmpty || !stage.job.clocked.isEmpty {
             splitKeys = SplitKeyCheck(partitions: stage.partitions)
         }
     }
 
     private var effects: RoundEffects { context.effects }
-    private var cachedBytes: Int { shares.reduce(0) { $0 + $1.state.cachedBytes } }
-    private var roundBytes: Int { effects.bytes + (context.share?.state.changedBytes ?? 0) }
+    private var cachedBytes: Int { partitions.reduce(0) { $0 + $1.state.cachedBytes } }
+    private var roundBytes: Int { effects.bytes + (context.owned?.state.changedBytes ?? 0) }
 
     /// Returns the output with the changes to the state.
     func round(isCancelled: @escaping @Sendable () -> Bool) throws -> EventOutput {
@@ -81,10 +93,10 @@ final class StageRounds {
     }
 
     private func round() throws -> EventOutput {
-        if cachedBytes > limits.cacheBytes { for share in shares { share.state.trim() } }
-        steps = 0
+        if cachedBytes > limits.cacheBytes { for owned in partitions { owned.state.trim() } }
+        calls = 0
         isUnfinished = false
-        due = shares.filter(\.mayBeDue)
+        due = partitions.filter(\.mayBeDue)
         context.beginRound(at: run.runtime.wallTime)
         merge.beginRound(horizon: context.horizon)
         ownInputs?.beginRound()
@@ -93,8 +105,11 @@ final class StageRounds {
         now = clock.monotonic()
         deadline = now.adding(milliseconds: limits.roundMilliseconds)
         do {
-            repeat { try runSteps() } while try !isUnfinished && advanceQuietShares()
-        } catch let failure as StepFailure {
+            repeat {
+                try runCalls()
+            } while try !isUnfinished
+                && (advanceQuietPartitions() || closeEndedPartitions())
+        } catch let failure as CallFailure {
             if failure.error is DecodedValues.EncodingFailed { throw failure.error }
             self.failure = failure
         }
@@ -102,44 +117,44 @@ final class StageRounds {
     }
 
     /// Records that are to be handled early keep the round going, because they need its transaction.
-    private func runSteps() throws {
+    private func runCalls() throws {
         while !isUnfinished || ownInputs?.queue.isEmpty == false {
-            if let share = due.last {
-                if try !handleDue(in: share) { due.removeLast() }
+            if let owned = due.last {
+                if try !handleDue(in: owned) { due.removeLast() }
             } else if let ownInputs, let first = ownInputs.queue.first {
                 try handleEarly(first, ownInputs)
             } else {
                 switch try merge.next() {
                 case .record(let source, let head): try handle(head, from: source)
-                case .progress: try countStep()
+                case .progress: try countCall()
                 case .none: return
                 }
             }
         }
     }
 
-    // MARK: Steps
+    // MARK: Calls
 
     private func handle(_ head: InputMerge.Head, from source: InputMerge.Source) throws {
-        let (share, input) = (source.input.share, source.input.number)
+        let (owned, input) = (source.input.owned, source.input.number)
         if let end = ownInputs?.roundEnd, head.turn > end {
             isUnfinished = true
             return
         }
-        if let share {
+        if let owned {
             let time = head.error == nil ? head.timestamp : nil
-            guard advance(share, to: head.record, of: input, turn: head.turn, time: time) else {
+            guard advance(owned, to: head.record, of: input, turn: head.turn, time: time) else {
                 return
             }
-            try ownInputs?.note(head.record, of: input, in: share)
-            warnIfSplit(head.record, of: input, in: share.number)
-            if let placement = context.placement, placement.wantsKeys(of: input, in: share.number),
+            try ownInputs?.note(head.record, of: input, in: owned)
+            warnIfSplit(head.record, of: input, in: owned.number)
+            if let placement = context.placement, placement.wantsKeys(of: input, in: owned.number),
                 !stage.job.inputs[input].isTable, let key = head.record.key?.bytes
             {
-                placement.sample(key, encodedAs: key, of: input, in: share.number)
+                placement.sample(key, encodedAs: key, of: input, in: owned.number)
             }
         }
-        let isDone = try step(in: share, path: [input]) {
+        let isDone = try call(in: owned, path: [input]) {
             context.begin(head.record, of: input, at: head.timestamp)
             try context.skippingFailure {
                 guard let error = head.error else { return try callHandlers(of: input) }
@@ -150,12 +165,12 @@ final class StageRounds {
         }
         guard isDone else { return }
         merge.remove(head, from: source)
-        if let share { didHandleRecord(in: share) }
+        if let owned { didHandleRecord(in: owned) }
     }
 
-    private func didHandleRecord(in share: JobShare) {
-        share.clock.didHandleRecord()
-        if share.mayBeDue { due.append(share) }
+    private func didHandleRecord(in owned: OwnedPartition) {
+        owned.clock.didHandleRecord()
+        if owned.mayBeDue { due.append(owned) }
     }
 
     private func warnIfSplit(_ record: LogRecord, of input: Int, in partition: Int) {
@@ -182,49 +197,49 @@ final class StageRounds {
 
     /// Moves a partition's time to that of its next record. Returns false if timers have to fire first.
     private func advance(
-        _ share: JobShare, to record: LogRecord, of input: Int, turn: Int64, time: Int64?
+        _ owned: OwnedPartition, to record: LogRecord, of input: Int, turn: Int64, time: Int64?
     ) -> Bool {
         // One record from the future must not give that turn to all records after it.
         let present = context.roundStart + JobContext.clockSkewMilliseconds
-        if turn > share.turn || (share.turn > present && (0...present).contains(turn)) {
-            share.turn = turn.asEventTime
+        if turn > owned.turn || (owned.turn > present && (0...present).contains(turn)) {
+            owned.turn = turn.asEventTime
         }
         guard let time, time <= context.horizon else { return true }
-        if let jump = share.clock.arrive(
+        if let jump = owned.clock.arrive(
             at: time, limit: context.futureLimit, rewindsStreams: context.horizon < .max, now: now)
         {
             context.warn(of: jump, by: record, of: input, at: time)
         }
-        guard share.mayBeDue else { return true }
-        due.append(share)
+        guard owned.mayBeDue else { return true }
+        due.append(owned)
         return false
     }
 
     /// Handles the next thing that is due. Returns false if nothing is.
-    private func handleDue(in share: JobShare) throws -> Bool {
-        guard let number = share.clock.nextDue() else { return false }
-        let schedule = share.clock.schedules[number]
+    private func handleDue(in owned: OwnedPartition) throws -> Bool {
+        guard let number = owned.clock.nextDue() else { return false }
+        let schedule = owned.clock.schedules[number]
         let timerTime = schedule.timers.nextTime ?? .max
         if let blocks = schedule.blocks, let join = stage.job.clocked[number].join {
             if let first = blocks.firstUnmatched, first.time <= schedule.now, first.time < timerTime
             {
                 let record = try blocks.record(first.number)
-                if try step(in: share, path: [], { try join.reportUnmatched(record, context) }) {
+                if try call(in: owned, path: [], { try join.reportUnmatched(record, context) }) {
                     blocks.markAsMatched(first.number)
                 }
                 return true
             }
             if timerTime > schedule.now {
-                context.share = share
-                try join.removeOldestBlock(of: schedule, in: share.state)
-                try effects.settle(in: share)
-                try countStep()
+                context.owned = owned
+                try join.removeOldestBlock(of: schedule, in: owned.state)
+                try effects.settle(in: owned)
+                try countCall()
                 return true
             }
         }
         guard let (time, key) = try schedule.timers.takeFirst() else { return true }
         do {
-            let isDone = try step(in: share, path: []) {
+            let isDone = try call(in: owned, path: []) {
                 try stage.job.clocked[number].expire(key, time, context)
             }
             if !isDone { try schedule.timers.add(key, at: time) }
@@ -237,8 +252,8 @@ final class StageRounds {
 
     /// Whatever goes wrong here goes wrong again when the record comes back, with its offset.
     private func handleEarly(_ first: OwnInputs.Appended, _ ownInputs: OwnInputs) throws {
-        let (share, record) = (shares[first.partition], first.record)
-        let input = merge.inputs.first { $0.number == first.input && $0.share === share }
+        let (owned, record) = (partitions[first.partition], first.record)
+        let input = merge.inputs.first { $0.number == first.input && $0.owned === owned }
         let topic = stage.job.inputs[first.input].topic
         let reader = stage.job.timeReaders[topic]
         // It must not overtake an earlier record in its partition, or one of the job's own.
@@ -248,56 +263,56 @@ final class StageRounds {
         guard let time = try? (reader?(record) ?? record.timestamp).asEventTime
         else { return ownInputs.postpone(needsOffsets: false) }
         let turn = time > context.horizon ? .min : time
-        guard advance(share, to: record, of: first.input, turn: turn, time: time) else { return }
-        try share.ensureMark(of: stage.job.name, run.runtime)
+        guard advance(owned, to: record, of: first.input, turn: turn, time: time) else { return }
+        try owned.ensureMark(of: stage.job.name, run.runtime)
         (context.isEarly, context.hasShownEarlyRecord) = (true, false)
         defer { context.isEarly = false }
         do {
-            let isDone = try step(in: share, path: first.path) {
+            let isDone = try call(in: owned, path: first.path) {
                 context.begin(record, of: first.input, at: time)
                 try callHandlers(of: first.input)
                 if context.hasShownEarlyRecord { throw NeedsOffset() }
                 effects.counts.handled += 1
             }
             guard isDone else { return }
-            ownInputs.markFirst(in: &effects.output, with: share.mark(for: topic))
-            didHandleRecord(in: share)
-        } catch is StepFailure {
+            ownInputs.markFirst(in: &effects.output, with: owned.mark(for: topic))
+            didHandleRecord(in: owned)
+        } catch is CallFailure {
             ownInputs.postpone(needsOffsets: context.hasShownEarlyRecord)
         }
     }
 
-    /// Runs one step, all of it or nothing. Returns false if it has to wait for the next round.
-    @inline(__always) private func step(
-        in share: JobShare?, path: @autoclosure () -> [Int], _ body: () throws -> Void
+    /// Runs one call, all of it or nothing. Returns false if it has to wait for the next round.
+    @inline(__always) private func call(
+        in owned: OwnedPartition?, path: @autoclosure () -> [Int], _ body: () throws -> Void
     )
         throws -> Bool
     {
-        context.share = share
-        let before = effects.savepoint(in: share)
+        context.owned = owned
+        let before = effects.savepoint(in: owned)
         do { try body() } catch {
-            effects.undo(to: before, in: share)
-            throw context.refusal ?? StepFailure(error: error, subject: context.subject)
+            effects.undo(to: before, in: owned)
+            throw context.refusal ?? CallFailure(error: error, subject: context.subject)
         }
         if let refusal = context.refusal { throw refusal }
-        if steps > 0, roundBytes > Self.largestRoundBytes {
-            effects.undo(to: before, in: share)
+        if calls > 0, roundBytes > largestRoundBytes {
+            effects.undo(to: before, in: owned)
             ownInputs?.postpone(needsOffsets: false)
             isUnfinished = true
             return false
         }
         if !effects.appended.isEmpty { try ownInputs?.collect(from: context, path: path()) }
-        try effects.settle(in: share)
-        try countStep()
+        try effects.settle(in: owned)
+        try countCall()
         return true
     }
 
-    private func countStep() throws {
-        steps += 1
+    private func countCall() throws {
+        calls += 1
         now = clock.monotonic()
         if isCancelled() { throw CancellationError() }
-        if steps >= limits.roundSteps || roundBytes >= limits.roundBytes || now > deadline
-            || (steps % 64 == 0 && cachedBytes > limits.cacheBytes)
+        if calls >= limits.roundCalls || roundBytes >= limits.roundBytes || now > deadline
+            || (calls % 64 == 0 && cachedBytes > limits.cacheBytes)
         {
             isUnfinished = true
         }
@@ -305,19 +320,30 @@ final class StageRounds {
 
     // MARK: Quiet partitions
 
-    /// When the clock brings the partition's stream time to its next timer; nil without `quietAfter`.
-    func wakeUpTime(of share: JobShare) -> MonotonicTime? {
-        share.clock.wakeUpTime
+    /// Returns whether a timer has become due.
+    private func advanceQuietPartitions() throws -> Bool {
+        for owned in partitions {
+            guard let time = owned.clock.wakeUpTime, time <= endsTime, try merge.isDrained(owned)
+            else { continue }
+            owned.clock.passQuietTime(until: endsTime)
+            due.append(owned)
+        }
+        return !due.isEmpty
     }
 
-    /// Returns whether a timer has become due.
-    private func advanceQuietShares() throws -> Bool {
-        for share in shares {
-            guard let time = wakeUpTime(of: share), time <= endsTime, try merge.isDrained(share)
-            else { continue }
-            share.clock.passQuietTime(until: endsTime)
-            due.append(share)
+    /// With `closesWindowsAtEnd`, begins to close the windows of the partitions whose input has ended.
+    /// Returns whether there are any.
+    private func closeEndedPartitions() -> Bool {
+        guard stage.job.closesWindowsAtEnd, run.stop.isAtEnd else { return false }
+        // The stage will read what it has just appended to an input, once that is committed.
+        let inputs = stage.ordinaryInputs + stage.upstreamInputs
+        if effects.output.parts.contains(where: { inputs.contains($0.topic) }) { return false }
+        due = partitions.filter { owned in
+            guard owned.clock.hasOpenWindows else { return false }
+            guard stage.isStep else { return merge.isAtTargets }
+            return closingOffsets.map { merge.hasEnded(owned, at: $0) } ?? false
         }
+        for owned in due { owned.clock.closeAll() }
         return !due.isEmpty
     }
 
@@ -329,14 +355,14 @@ final class StageRounds {
         if stage.isStep { try addParcels(to: &output) }
         try merge.save()
         let begun = Set(merge.inputs.filter { $0.queue.position > 0 }.map(\.queue.place.partition))
-        for share in shares {
-            try context.placement?.save(share)
-            try share.clock.save(now: run.runtime.now, wallTime: run.runtime.wallTime)
-            let changes = try share.takeChanges(
-                hasBegun: stage.isStaged || begun.contains(share.number), among: stage.partitions,
+        for owned in partitions {
+            try context.placement?.save(owned)
+            try owned.clock.save(now: run.runtime.now, wallTime: run.runtime.wallTime)
+            let changes = try owned.takeChanges(
+                hasBegun: stage.isStaged || begun.contains(owned.number), among: stage.partitions,
                 at: context.roundStart)
             if changes.isEmpty { continue }
-            output.append(changes, to: Place(StateLogs.topic(of: stage.job.name), share.number))
+            output.append(changes, to: Place(StateLogs.topic(of: stage.job.name), owned.number))
         }
         return output
     }
@@ -344,12 +370,12 @@ final class StageRounds {
     private func addParcels(to output: inout EventOutput) throws {
         let records = Dictionary(grouping: effects.takeRekeyed(), by: \.upstream)
         var parcels = [[NewRecord]](repeating: [], count: stage.outputPartitions)
-        for share in shares {
+        for owned in partitions {
             // Timers that are still due belong to the input that has been handled.
-            let progress = share.mayBeDue ? nil : try merge.progress(of: share)
-            let own = try share.outbox?.parcels(
-                of: records[share.number] ?? [], turn: share.turn,
-                watermark: progress?.watermark ?? share.turn, progress: progress?.offsets,
+            let progress = owned.mayBeDue ? nil : try merge.progress(of: owned)
+            let own = try owned.outbox?.parcels(
+                of: records[owned.number] ?? [], turn: owned.turn,
+                watermark: progress?.watermark ?? owned.turn, progress: progress?.offsets,
                 closingAt: limits.parcelBytes)
             for (partition, some) in (own ?? []).enumerated() { parcels[partition] += some }
         }

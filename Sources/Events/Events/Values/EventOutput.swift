@@ -89,6 +89,11 @@ public struct EventOutput: Sendable {
         parts[index].records += last
     }
 
+    mutating func append(contentsOf other: EventOutput) {
+        parts += other.parts
+        bytes += other.bytes
+    }
+
     mutating func append(_ records: [NewRecord], to place: Place) {
         parts.append(Part(topic: place.topic, partition: place.partition, records: records))
     }

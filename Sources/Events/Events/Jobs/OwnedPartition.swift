@@ -2,7 +2,7 @@ internal import ApusPrimitives
 internal import LogCore
 
 /// What a stage of a job keeps for one partition number. Blocks.
-final class JobShare {
+final class OwnedPartition {
     let number: Int
     let log: LogPartition
     let state: PartitionState
@@ -47,21 +47,6 @@ final class JobShare {
 
     var isBorn: Bool { partitionsAtBirth != nil }
     var mayBeDue: Bool { clock.mayBeDue }
-
-    /// The offset up to which the state has an input's records. It outlasts the group's offsets, which
-    /// expire, so that no record is counted twice.
-    func position(in topic: String, id: String) throws -> Int64 {
-        guard !id.isEmpty, let stored = try state.get(StateKey.job(.position, nil, Bytes(topic)))
-        else { return 0 }
-        var reader = ByteReader(stored)
-        let offset = try reader.readInt64()
-        return try reader.readBytes(count: reader.remaining) == Bytes(id) ? offset : 0
-    }
-
-    func setPosition(in topic: String, id: String, to offset: Int64) throws {
-        try state.set(
-            StateKey.job(.position, nil, Bytes(topic)), to: Bytes(numbers: offset, rest: Bytes(id)))
-    }
 
     /// All changes of the round.
     ///
