@@ -45,7 +45,8 @@ struct BrokerSeedTests {
             .ignoredSuccessor, .epochOutsideLock, .electedDuringTruncation, .verificationLostInMove,
             .releaseAfterReopening, .unfencedAfterLoss, .hangingTransactionsStay,
             .unsyncedCoordinators, .offsetsUsedAgain, .shownBeforeSync, .handoverWithoutHold,
-            .droppedProposal, .lateTopicForShard, .decisionAfterLeadership, .unreadCoordinator:
+            .droppedProposal, .lateTopicForShard, .decisionAfterLeadership, .unreadCoordinator,
+            .ignoredProgress:
             nil
         case .skippedSync: (["is out of range", "was read before"] + changed, 12)
         case .unprovenRecovery: (["CRC", "magic"] + changed, 16)

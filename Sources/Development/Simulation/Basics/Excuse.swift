@@ -50,6 +50,13 @@ package enum Excuse: String, CaseIterable, Sendable {
     case lockInDoubt
     case clientError
 
+    // Stream jobs after a restore
+    case repeatedResult
+    case repeatedByNewJob
+    case lackingResult
+    case resultBeforeRefusal
+    case emptyStateOnStore
+
     /// What was accepted, and why.
     package var explanation: String {
         switch self {
@@ -94,6 +101,11 @@ package enum Excuse: String, CaseIterable, Sendable {
         case .unseenDeliveries: "a record reaches its delivery limit only with lost fetches"
         case .lockInDoubt: "an acknowledgement is refused, and its lock or leader may have ended"
         case .clientError: "a program gets an error that the client's manual allows"
+        case .repeatedResult: "a job repeats a result, and has warned of that"
+        case .repeatedByNewJob: "a job repeats a result, because its restored state is empty"
+        case .lackingResult: "a restored output lacks results, and the job has warned of that"
+        case .resultBeforeRefusal: "a job commits a wrong result before it refuses a restore"
+        case .emptyStateOnStore: "a job on a store only warns that its restored state is empty"
         }
     }
 }

@@ -15,6 +15,16 @@ package enum Milestone: String, CaseIterable, Sendable {
     case timers
     case lateRecords
     case deadLetters
+    case outerJoins
+    case aggregates
+    case severalThreads
+
+    // What moves their time
+    case futureRecords
+    case futureRecordsWithTolerance
+    case quietResults
+    case resultsByTheClock
+    case resultsAtTheEnd
 
     // What happens to them
     case kills
@@ -24,6 +34,15 @@ package enum Milestone: String, CaseIterable, Sendable {
     case rolledInstances
     case waitsForAnotherShape
     case waitsForOpenTransactions
+
+    // Restores
+    case restoredDisks
+    case restoredStates
+    case restoredInputs
+    case restoredOutputs
+    case restoredPositions
+    case continuedAfterRestore
+    case resetsAfterRestore
 
     /// Its name in words.
     package var label: String {

@@ -170,6 +170,10 @@ package enum Sabotage: String, CaseIterable, Sendable {
     /// The end of a share session releases records of the member's next session.
     case releaseAfterReopening
 
+    // Stream jobs, for `JobSeed`
+    /// A job trusts its positions, and does not hold its state against them or against the logs.
+    case ignoredProgress
+
     // Work, see `isOfWork`
     /// All background jobs share two threads.
     case sharedThreads
@@ -238,8 +242,10 @@ package enum Sabotage: String, CaseIterable, Sendable {
     package var isCompiledIn: Bool {
         #if APUS_SABOTAGE
         true
-        #else
+        #elseif DEBUG
         !isRace && !isSwitch && self != .copiedGroups
+        #else
+        !isRace && !isSwitch && self != .copiedGroups && self != .ignoredProgress
         #endif
     }
 

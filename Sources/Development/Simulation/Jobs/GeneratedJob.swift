@@ -17,7 +17,11 @@ struct GeneratedJob {
         let ledger: JobLedger
 
         var name: String { declaration.name }
-        var late: String? { declaration.copiesLateRecords ? JobResult.Topic.late.rawValue : nil }
+        var late: String? {
+            // Without a topic, a spare would make dead letters of records from the future.
+            if declaration.presence == .spare { return JobPlan.spare }
+            return declaration.copiesLateRecords ? JobResult.Topic.late.rawValue : nil
+        }
 
         /// Gives a result that only the ledger reads.
         func report(_ value: Int64, _ label: String, at time: Int64? = nil, _ context: JobContext)
@@ -41,6 +45,20 @@ struct GeneratedJob {
             }
             if declaration.fails(for: value) { throw Failure() }
         }
+
+        func closed(_ window: ClosedWindow<String, Int64>, _ context: JobContext) throws {
+            try give(window.value, window.key, " \(window.start)..<\(window.end)", context)
+        }
+
+        func updated(_ window: WindowUpdate<String, Int64>, _ context: JobContext) throws {
+            let label = "\(window.key) \(window.start)..<\(window.end) now"
+            try report(window.value ?? -1, label, context)
+        }
+
+        func joined(_ key: String, _ left: Int64?, _ right: Int64?, _ context: JobContext) throws {
+            let detail = right == nil ? " alone" : left == nil ? " right alone" : ""
+            try give(JobArithmetic.mix(left ?? 0, right ?? 0), key, detail, context)
+        }
     }
 
     private static let results = topic(JobResult.Topic.results.rawValue)
@@ -53,6 +71,9 @@ struct GeneratedJob {
         var job = StreamJob(JobPlan.name)
         if plan.hasDeadLetters { job.deadLetters = JobResult.Topic.dead.rawValue }
         job.skipsFailedRecords = plan.skipsFailedRecords
+        job.threads = plan.threads
+        if plan.hasFutureTolerance { job.futureTolerance = .seconds(3600) }
+        if plan.hasQuietAfter { job.quietAfter = .milliseconds(JobPlan.quietMilliseconds) }
         declare(plan.root, in: &job, next: Self.topic(JobPlan.loop))
         return job
     }
@@ -78,11 +99,13 @@ struct GeneratedJob {
             case .reminder(let delay, let timeToLive):
                 let state = Self.state(name, timeToLive, in: &job)
                 Self.remind(of: topic, in: state, after: delay, outlet, &job)
+            case .windows(let shape, let grace, let hasUpdates) where declaration.aggregates:
+                Self.aggregate(topic, shape, grace: grace, hasUpdates: hasUpdates, outlet, &job)
             case .windows(let shape, let grace, let hasUpdates):
                 Self.windows(of: topic, shape, grace: grace, hasUpdates: hasUpdates, outlet, &job)
-            case .join(let right, let within, let grace, let isLeft):
+            case .join(let right, let within, let grace, let kind):
                 let right = input(right, of: &job)
-                Self.join(topic, right, (within, grace), isLeft: isLeft, outlet, &job)
+                Self.join(topic, right, (within, grace), kind, outlet, &job)
             case .tally:
                 let counts = states[name] ?? Self.state(name, nil, in: &job)
                 states[name] = counts
@@ -169,28 +192,17 @@ struct GeneratedJob {
         of topic: Topic, _ shape: JobPlan.Shape, grace: Int64, hasUpdates: Bool, _ outlet: Outlet,
         _ job: inout StreamJob
     ) {
-        let (windowShape, combine): (WindowShape, @Sendable (Int64, Int64) -> Int64) =
-            switch shape {
-            case .hopping(let size, let advance) where size == advance:
-                (.tumbling(.milliseconds(size)), JobArithmetic.mix)
-            case .hopping(let size, let advance):
-                (.hopping(.milliseconds(size), every: .milliseconds(advance)), JobArithmetic.mix)
-            case .session(let gap): (.session(gap: .milliseconds(gap)), { $0 + $1 })
-            }
-        let closed: @Sendable (ClosedWindow<String, Int64>, JobContext) throws -> Void = {
-            try outlet.give($0.value, $0.key, " \($0.start)..<\($0.end)", $1)
-        }
         let (name, grace) = (outlet.name, Duration.milliseconds(grace))
         let windows: JobWindows<String, Int64> =
             if hasUpdates {
                 job.windows(
-                    name, windowShape, grace: grace, late: outlet.late, key: .utf8, value: .integer,
-                    combine: combine, closed: closed
-                ) { try outlet.report($0.value ?? -1, "\($0.key) \($0.start)..<\($0.end) now", $1) }
+                    name, shape.declared, grace: grace, late: outlet.late, key: .utf8,
+                    value: .integer, combine: shape.combine, closed: outlet.closed,
+                    updated: outlet.updated)
             } else {
                 job.windows(
-                    name, windowShape, grace: grace, late: outlet.late, key: .utf8, value: .integer,
-                    combine: combine, closed: closed)
+                    name, shape.declared, grace: grace, late: outlet.late, key: .utf8,
+                    value: .integer, combine: shape.combine, closed: outlet.closed)
             }
         job.on(topic) { key, value, context in
             try context.add(value, for: key, to: windows)
@@ -198,20 +210,59 @@ struct GeneratedJob {
         }
     }
 
+    private static func aggregate(
+        _ topic: Topic, _ shape: JobPlan.Shape, grace: Int64, hasUpdates: Bool, _ outlet: Outlet,
+        _ job: inout StreamJob
+    ) {
+        let initial = if case .session = shape { Int64(0) } else { JobArithmetic.initial }
+        var updated: (@Sendable (WindowUpdate<String, Int64>, JobContext) throws -> Void)?
+        if hasUpdates { updated = { try outlet.updated($0, $1) } }
+        let windows: JobAggregate<String, String, Int64> = job.aggregate(
+            outlet.name, shape.declared, grace: .milliseconds(grace), late: outlet.late,
+            key: .utf8, value: .integer, initial: initial,
+            add: { $0 = shape.combine($0, Int64($1) ?? 0) }, merge: shape.combine,
+            closed: outlet.closed, updated: updated)
+        job.on(topic) { key, value, context in
+            try context.add(String(value), for: key, to: windows)
+            if outlet.declaration.fails(for: value) { throw Failure() }
+        }
+    }
+
     private static func join(
-        _ left: Topic, _ right: Topic, _ lengths: (within: Int64, grace: Int64), isLeft: Bool,
-        _ outlet: Outlet, _ job: inout StreamJob
+        _ left: Topic, _ right: Topic, _ lengths: (within: Int64, grace: Int64),
+        _ kind: JobPlan.JoinKind, _ outlet: Outlet, _ job: inout StreamJob
     ) {
         let within = Duration.milliseconds(lengths.within)
         let (name, grace) = (outlet.name, Duration.milliseconds(lengths.grace))
-        if isLeft {
-            job.leftJoin(name, left, right, within: within, grace: grace, late: outlet.late) {
-                try outlet.give(JobArithmetic.mix($1, $2 ?? 0), $0, $2 == nil ? " alone" : "", $3)
-            }
-        } else {
+        switch kind {
+        case .inner:
             job.join(name, left, right, within: within, grace: grace, late: outlet.late) {
-                try outlet.give(JobArithmetic.mix($1, $2), $0, "", $3)
+                try outlet.joined($0, $1, $2, $3)
+            }
+        case .left:
+            job.leftJoin(name, left, right, within: within, grace: grace, late: outlet.late) {
+                try outlet.joined($0, $1, $2, $3)
+            }
+        case .outer:
+            job.outerJoin(name, left, right, within: within, grace: grace, late: outlet.late) {
+                try outlet.joined($0, $1, $2, $3)
             }
         }
+    }
+}
+
+extension JobPlan.Shape {
+    fileprivate var declared: WindowShape {
+        switch self {
+        case .hopping(let size, let advance) where size == advance: .tumbling(.milliseconds(size))
+        case .hopping(let size, let advance):
+            .hopping(.milliseconds(size), every: .milliseconds(advance))
+        case .session(let gap): .session(gap: .milliseconds(gap))
+        }
+    }
+
+    /// Sessions are summed, because the order in which they merge is not promised.
+    fileprivate func combine(_ first: Int64, _ second: Int64) -> Int64 {
+        if case .session = self { first + second } else { JobArithmetic.mix(first, second) }
     }
 }

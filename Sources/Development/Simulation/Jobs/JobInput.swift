@@ -29,6 +29,12 @@ struct JobRecord: Sendable {
     let key: String
     let value: JobValue
     let timestamp: Int64
+
+    /// Whether its timestamp is in the future, or the time in its value.
+    var isFromFuture: Bool {
+        guard case .number(let number) = value else { return timestamp >= JobPlan.future }
+        return JobArithmetic.eventTime(of: number) >= JobPlan.future
+    }
 }
 
 /// Records that are written together.
@@ -50,7 +56,8 @@ struct JobWrite: Sendable {
 /// Generates the input of a job in the order of its turns.
 ///
 /// A record's *turn* is the largest event time in its partition so far. Each *run* has a new turn and one
-/// partition: its first record has that time, and the others jump back.
+/// partition: its first record has that time, and the others jump back. A record from the future is never the
+/// first of its run, so it has a place in the order of turns even if it has no turn of its own.
 struct JobInput {
     private let plan: JobPlan
     private var random: SeededRandom
@@ -91,13 +98,17 @@ struct JobInput {
             return [record(key, at: extraTurn, in: topic)]
         }
         turn += Int64(1 + random.below(random.chance(15) ? 400 : 20))
+        if plan.hasQuietAfter, random.chance(10) {
+            turn += JobPlan.quietMilliseconds / Int64(1 + random.below(2))
+        }
         var records = [record(key, at: turn, in: topic)]
         if topic.hasTimeInValue, records[0].value == .undecodable { return records }
         let neighbours = keys.filter { partition(of: $0, in: topic) == records[0].partition }
         while random.chance(4) {
             let back = Int64(random.below([1, 30, 500][random.below(3)]))
             let key = neighbours[random.below(neighbours.count)]
-            records.append(record(key, at: turn - back, in: topic))
+            let isFuture = plan.hasFutureRecords && random.chance(4)
+            records.append(record(key, at: turn + (isFuture ? JobPlan.future : -back), in: topic))
         }
         return records
     }

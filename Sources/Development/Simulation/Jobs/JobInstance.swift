@@ -9,13 +9,16 @@ final class JobInstance: @unchecked Sendable {
         let isNamed: Bool
         let hasStateDirectory: Bool
         /// Whether it runs the job `until: .end`, again and again.
-        let stopsAtEnd: Bool
+        var stopsAtEnd: Bool
         let limits: EventRuntime.JobLimits
+        var sabotage = Sabotage.none
     }
 
     let name: String
     /// The version that its next process runs.
     var version: JobPlan.Version
+    /// They may change while it has no process.
+    var settings: Settings
     /// Whether a node or the network has failed, so that a run may fail to start.
     var hasSeenOutage = false
     /// How many runs have begun, and the number of the last that has returned at the end of its input.
@@ -23,10 +26,14 @@ final class JobInstance: @unchecked Sendable {
     private(set) var process: ClientProcess?
     private var job: StreamJob?
     private var disk = SimulatedDisk()
-    private let settings: Settings
+    private let ledger: JobLedger
     private let scene: ClusterScene
 
-    init(_ name: String, _ version: JobPlan.Version, _ settings: Settings, in scene: ClusterScene) {
+    init(
+        _ name: String, _ version: JobPlan.Version, _ settings: Settings, in scene: ClusterScene,
+        ledger: JobLedger
+    ) {
+        self.ledger = ledger
         (self.name, self.version, self.settings, self.scene) = (name, version, settings, scene)
     }
 
@@ -43,7 +50,7 @@ final class JobInstance: @unchecked Sendable {
             seed: seed, disk: disk)
         (self.process, self.job) = (process, job)
         process.start { [weak self, settings, name] in
-            try await site.lendLog(to: process, limits: settings.limits) { [weak self] log in
+            try await site.lendLog(to: process, settings) { [weak self] log in
                 var log = log
                 if settings.isNamed { log.instance = name }
                 if settings.hasStateDirectory { log.stateDirectory = "/state" }
@@ -74,6 +81,7 @@ final class JobInstance: @unchecked Sendable {
 
     private func excuses(_ error: any Error) -> Bool {
         if error is GeneratedJob.Failure { return true }
+        if let error = error as? EventLogError, ledger.admitsRefusal(error.message) { return true }
         let isOutage = (error as? EventLogError)?.kind == .unavailable && hasSeenOutage
         return scene.judge.excuse(.clientError, if: isOutage && !Task.isCancelled)
     }

@@ -18,48 +18,167 @@ struct JobResult: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
+extension [JobResult] {
+    /// How often it has each result.
+    var counts: [JobResult: Int] { Dictionary(map { ($0, 1) }, uniquingKeysWith: +) }
+}
+
 /// Compares what a job commits with the results of its model.
+///
+/// After a restore the job may still refuse to go on, and its warnings may come late. So from then on a wrong or
+/// repeated result is only noted, and `settle` judges it.
 ///
 /// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
 final class JobLedger: @unchecked Sendable {
-    private let expected: [JobResult]
+    /// What is known between a restore and the reset, if there is one.
+    private struct Aftermath {
+        let mayBeRefused: Bool
+        /// Whether a restored state is empty, so that it cannot show that the job has ever run.
+        let hasEmptyState: Bool
+        /// The results that the restored outputs have. Each may come once more.
+        var repeatable: [JobResult: Int]
+        /// The results that the restore has taken from the outputs.
+        let lost: [JobResult: Int]
+        var repeats: [JobResult] = []
+        var firstMistake: String?
+        var hasWarnedOfRepeats = false
+        var lackingTopics: Set<JobResult.Topic> = []
+    }
+
     private let judge: Judge
+    private var expected: [JobResult] = []
+    private var committed: [JobResult: Int] = [:]
     /// How often each result is still to come. It has no zeros.
     private var missing: [JobResult: Int] = [:]
+    private var aftermath: Aftermath?
     /// The offset after what has been compared.
     private(set) var positions: [JobResult.Topic: Int64] = [:]
+    /// Why the job has asked for `log.reset(job)`; nil if it has not.
+    private(set) var refusal: String?
     /// How often the job's handlers have given a result, committed or not.
     var activity = 0
     /// Whether the next handler that gives a result is to throw.
     var failsOnce = false
 
+    private static let remedy = "log.reset(job)"
+
     init(expecting expected: [JobResult], judge: Judge) {
-        (self.expected, self.judge) = (expected, judge)
-        for result in expected { missing[result, default: 0] += 1 }
+        self.judge = judge
+        expect(expected)
     }
 
-    var isComplete: Bool { missing.isEmpty }
+    /// Replaces the model's results. Those that are committed already need not come again.
+    func expect(_ results: [JobResult]) {
+        expected = results
+        missing = Self.subtracting(committed, from: results.counts)
+    }
+
+    private static func subtracting(_ some: [JobResult: Int], from all: [JobResult: Int])
+        -> [JobResult: Int]
+    {
+        all.merging(some.mapValues { -$0 }, uniquingKeysWith: +).filter { $0.value > 0 }
+    }
+
+    var isComplete: Bool {
+        guard let aftermath else { return missing.isEmpty }
+        return missing.allSatisfy {
+            aftermath.lackingTopics.contains($0.topic) && $1 <= aftermath.lost[$0] ?? 0
+        }
+    }
 
     /// Whether all records of `JobPlan.extra` have been handled.
     var hasExtraInput: Bool { !missing.keys.contains { $0.key.hasPrefix(JobPlan.extra) } }
 
     var shortfall: String {
         let first = expected.lazy.filter { self.missing[$0] != nil }.prefix(3)
+        let lost = missing.keys.count { aftermath?.lost[$0] != nil }
         return "\(missing.values.reduce(0, +)) of \(expected.count) are missing: \(Array(first))"
+            + (lost > 0 ? "; the restore has taken \(lost) of them" : "")
+            + (aftermath?.firstMistake.map { "; \($0)" } ?? "")
     }
 
     func observed(_ result: JobResult, at offset: Int64) {
         positions[result.topic] = offset + 1
         if result.key.hasPrefix(JobPlan.spare) { return }
+        committed[result, default: 0] += 1
         if let count = missing[result] {
             missing[result] = count > 1 ? count - 1 : nil
-        } else if expected.contains(result) {
-            judge.accuse("the job has committed \(result) once too often")
-        } else {
-            let next = expected.first { $0.key == result.key && missing[$0] != nil }
-            judge.accuse(
-                "the job has committed \(result), and the model's next with that key is "
-                    + (next?.description ?? "none"))
+        } else if aftermath?.repeatable[result] ?? 0 > 0, expected.contains(result) {
+            aftermath?.repeatable[result]? -= 1
+            aftermath?.repeats.append(result)
+        } else if aftermath == nil {
+            judge.accuse(mistake(result))
+        } else if aftermath?.firstMistake == nil {
+            let mistake = mistake(result)
+            aftermath?.firstMistake = "after the restore \(mistake)"
         }
+    }
+
+    private func mistake(_ result: JobResult) -> String {
+        if expected.contains(result) { return "the job has committed \(result) once too often" }
+        let next = expected.first { $0.key == result.key && missing[$0] != nil }
+        return "the job has committed \(result), and the model's next with that key is "
+            + (next?.description ?? "none")
+    }
+
+    // MARK: Restores
+
+    /// - Parameter outputs: all that the outputs have now, in the order of their offsets.
+    func didRestore(
+        outputs: [(result: JobResult, offset: Int64)], expecting results: [JobResult],
+        mayBeRefused: Bool, hasEmptyState: Bool
+    ) {
+        let present = outputs.map(\.result).counts
+        aftermath = Aftermath(
+            mayBeRefused: mayBeRefused, hasEmptyState: hasEmptyState, repeatable: present,
+            lost: Self.subtracting(present, from: committed))
+        committed = present
+        positions = Dictionary(outputs.map { ($0.result.topic, $0.offset + 1) }) { $1 }
+        expect(results)
+    }
+
+    /// Returns whether a run may end with this error.
+    func admitsRefusal(_ message: String) -> Bool {
+        guard let aftermath, aftermath.mayBeRefused || aftermath.hasEmptyState,
+            message.contains(Self.remedy)
+        else { return false }
+        refusal = refusal ?? message
+        return true
+    }
+
+    func warned(_ message: String, onStore: Bool) {
+        if message.contains("repeats the output") || message.contains("repeats any results") {
+            aftermath?.hasWarnedOfRepeats = true
+        }
+        for topic in JobResult.Topic.allCases where message.contains("\(topic) lacks results") {
+            aftermath?.lackingTopics.insert(topic)
+        }
+        if onStore, refusal == nil, aftermath?.hasEmptyState == true,
+            message.contains("its state is empty")
+        {
+            judge.excuse(.emptyStateOnStore, if: admitsRefusal(message))
+        }
+    }
+
+    /// The job has been reset, so it has to commit all results again, and nothing else.
+    func didReset() {
+        judge.excuse(.resultBeforeRefusal, if: aftermath?.firstMistake != nil)
+        aftermath = nil
+        refusal = nil
+        committed = [:]
+        expect(expected)
+    }
+
+    /// Judges a job that has gone on after a restore. Returns false if there was none, or the job was reset.
+    func settle() -> Bool {
+        guard let aftermath else { return false }
+        if let mistake = aftermath.firstMistake { judge.accuse(mistake) }
+        judge.excuse(.lackingResult, if: !missing.isEmpty)
+        guard let first = aftermath.repeats.first else { return true }
+        judge.require(
+            judge.excuse(.repeatedResult, if: aftermath.hasWarnedOfRepeats)
+                || judge.excuse(.repeatedByNewJob, if: aftermath.hasEmptyState),
+            "after the restore the job has repeated \(first) without a warning")
+        return true
     }
 }

@@ -12,22 +12,51 @@ struct JobModel {
         let turn: Int64
     }
 
+    /// What happens after the last record.
+    enum Ending {
+        case open
+        /// A run with `closesWindowsAtEnd`.
+        case closing
+        /// The clock moves on by more than `quietAfter`.
+        case quiet
+    }
+
+    /// One way to do what has no promised order.
+    private struct Order {
+        var reversesTies = false
+        /// Whether what a step forwards at the ending comes after all other records.
+        var endsLast = false
+    }
+
+    private let plan: JobPlan
     private let records: [JobRecord]
-    private let reversesTies: Bool
+    private let ending: Ending
+    private let order: Order
     private(set) var results: [JobResult] = []
 
-    /// - Parameter reversesTies: whether to do backwards whatever has no promised order.
-    private init(_ plan: JobPlan, _ records: [JobRecord], reversesTies: Bool) {
-        (self.records, self.reversesTies) = (records, reversesTies)
+    private init(_ plan: JobPlan, _ records: [JobRecord], _ ending: Ending, _ order: Order) {
+        self.plan = plan
+        self.records = records
+        self.ending = ending
+        self.order = order
         _ = run(plan.root)
     }
 
     /// nil if they depend on an order that is not promised, such as that of timers with equal times.
-    static func results(of plan: JobPlan, from writes: [JobWrite]) -> [JobResult]? {
+    static func results(of plan: JobPlan, from writes: [JobWrite], ending: Ending = .open)
+        -> [JobResult]?
+    {
         let records = writes.filter { !$0.isAborted }.flatMap(\.records)
-        let both = [false, true].map { JobModel(plan, records, reversesTies: $0).results }
-        let counts = both.map { Dictionary($0.map { ($0, 1) }, uniquingKeysWith: +) }
-        return counts[0] == counts[1] ? both[0] : nil
+        var others = [Order(reversesTies: true)]
+        if ending != .open, plan.forwardsByTime {
+            others += [Order(endsLast: true), Order(reversesTies: true, endsLast: true)]
+        }
+        let results = JobModel(plan, records, ending, Order()).results
+        let counts = results.counts
+        let isCertain = others.allSatisfy {
+            JobModel(plan, records, ending, $0).results.counts == counts
+        }
+        return isCertain ? results : nil
     }
 
     /// Returns what each partition number has forwarded.
@@ -35,7 +64,7 @@ struct JobModel {
         let declarations = stage.declarations.filter { $0.presence != .spare }
         let count = stage.partitions
         var partitions = (0..<count).map { _ in
-            ModelPartition(declarations, reversesTies: reversesTies)
+            ModelPartition(declarations, of: plan, reversesTies: order.reversesTies)
         }
         let loop = stage.inputs.firstIndex {
             if case .topic(let topic) = $0 { topic.name == JobPlan.loop } else { false }
@@ -51,6 +80,12 @@ struct JobModel {
             for event in events {
                 _ = partitions[Bytes(event.key).partition(among: count)].handle(event, of: loop)
             }
+        }
+        for number in partitions.indices {
+            // Each partition of each step gets a turn of its own, so that these can be reversed too.
+            let rank = Int64((plan.stages.firstIndex { $0.name == stage.name } ?? 0) * 10 + number)
+            let turn = order.endsLast ? .max / 2 + (order.reversesTies ? -rank : rank) : nil
+            forwarded[number] += partitions[number].end(ending, atTurn: turn)
         }
         results += partitions.flatMap(\.results)
         return forwarded
@@ -108,7 +143,8 @@ struct JobModel {
             if topic.hasTimeInValue, case .number(let value) = record.value {
                 time = JobArithmetic.eventTime(of: value)
             }
-            let turn = max(time, partitions[record.partition].last?.turn ?? 0)
+            let isSetAside = plan.hasFutureTolerance && time >= JobPlan.future
+            let turn = max(isSetAside ? 0 : time, partitions[record.partition].last?.turn ?? 0)
             partitions[record.partition].append(
                 Event(key: record.key, value: record.value, time: time, turn: turn))
         }

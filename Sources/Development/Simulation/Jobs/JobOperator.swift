@@ -1,13 +1,15 @@
 internal import ApusCodecs
 internal import ApusEvents
+internal import ApusPrimitives
 internal import LogCore
+internal import Synchronization
 
 /// The process that creates the topics of a `JobSeed`, writes its input and reads its results. No fault
 /// is aimed at it, but it dies with a store. Its methods let time pass until they are done.
 final class JobOperator {
     let process: ClientProcess
     private let scene: ClusterScene
-    private let site: any JobSite
+    let site: any JobSite
     private let ledger: JobLedger
     private var observers: [Task<Void, Never>] = []
 
@@ -23,15 +25,17 @@ final class JobOperator {
             value: RecordCodec(encodeNullable: { $0.bytes }, decodeNullable: { JobValue($0) }))
     }
 
-    private func perform(
-        _ what: String, _ body: @escaping @Sendable (EventLog) async throws -> Void
-    ) throws(Violation) {
-        let isDone = Flag()
+    func perform<Success: Sendable>(
+        _ what: String, _ body: @escaping @Sendable (EventLog) async throws -> Success
+    ) throws(Violation) -> Success {
+        let outcome = Mutex<Success?>(nil)
         process.spawn { [site, process] in
-            try await body(try site.operatorLog(in: process))
-            isDone.set()
+            let success = try await body(try site.operatorLog(in: process))
+            outcome.withLock { $0 = success }
         }
-        try scene.within(Self.limit, what) { isDone.isSet }
+        try scene.within(Self.limit, what) { outcome.withLock { $0 != nil } }
+        guard let success = outcome.withLock({ $0 }) else { throw Violation(what) }
+        return success
     }
 
     func create(_ inputs: [JobPlan.Topic]) throws(Violation) {
@@ -63,6 +67,21 @@ final class JobOperator {
         }
     }
 
+    /// All that the outputs have, in the order of their offsets.
+    func outputs() throws(Violation) -> [(result: JobResult, offset: Int64)] {
+        try perform("the outputs are read") { log in
+            var all: [(result: JobResult, offset: Int64)] = []
+            for output in JobResult.Topic.allCases {
+                try await log.read(Self.topic(output.rawValue), until: .end) { events in
+                    for try await event in events {
+                        all.append((try Self.result(event, in: output), event.offset))
+                    }
+                }
+            }
+            return all
+        }
+    }
+
     /// Gives the ledger all that is committed, and stops observing.
     func audit() throws(Violation) {
         for observer in observers { observer.cancel() }
@@ -81,20 +100,43 @@ final class JobOperator {
         let start = ledger.positions[output].map(ReadPosition.offset) ?? .earliest
         try await log.read(topic(output.rawValue), from: start, until: stop) { events in
             for try await event in events {
-                let result = JobResult(
-                    topic: output, key: try event.key ?? "", value: try event.value,
-                    time: output == .dead ? nil : event.timestamp)
+                let result = try result(event, in: output)
                 process.note("reads \(result)")
                 ledger.observed(result, at: event.offset)
             }
         }
     }
 
-    /// Waits until the topics have no committed record.
+    private static func result(_ event: Event<String?, JobValue>, in output: JobResult.Topic) throws
+        -> JobResult
+    {
+        // The copy of a record from the future has its time in a header.
+        let header = event.raw.headers.first { $0.name == "apus.timestamp" }
+        let time = header?.value?.bytes.text.flatMap { Int64($0) } ?? event.timestamp
+        return JobResult(
+            topic: output, key: try event.key ?? "", value: try event.value,
+            time: output == .dead ? nil : time)
+    }
+
+    /// Waits until no transaction is open in those of the topics that exist, and all markers are written.
+    func awaitStableEnds(of names: [String]) throws(Violation) {
+        try perform("the transactions in \(names) end") { [process] log in
+            for name in try await log.topics().filter(names.contains) {
+                let count = try await log.backend.describe(name).partitions
+                while try await log.backend.ends(of: name, partitions: count, includingOpen: false)
+                    != log.backend.ends(of: name, partitions: count, includingOpen: true)
+                {
+                    try await process.sleep(milliseconds: 200)
+                }
+            }
+        }
+    }
+
+    /// Waits until the topics have no committed record, or the job has refused to go on.
     func awaitTrimming(of names: [String]) throws(Violation) {
         for name in names {
-            try perform("\(name) is trimmed") { [process] log in
-                while try await Self.hasRecord(name, in: log) {
+            try perform("\(name) is trimmed") { [process, ledger] log in
+                while ledger.refusal == nil, try await Self.hasRecord(name, in: log) {
                     try await process.sleep(milliseconds: 300)
                 }
             }

@@ -51,6 +51,10 @@ struct JobPlan: Sendable {
         case session(gap: Int64)
     }
 
+    enum JoinKind: Sendable {
+        case inner, left, outer
+    }
+
     /// What a declaration does with each record. All lengths are milliseconds.
     enum Operation: Sendable {
         case table
@@ -61,7 +65,7 @@ struct JobPlan: Sendable {
         /// Folds the value, and sets or cancels the key's timer, which gives the state.
         case reminder(delay: Int64, timeToLive: Int64?)
         case windows(Shape, grace: Int64, hasUpdates: Bool)
-        case join(right: Int, within: Int64, grace: Int64, isLeft: Bool)
+        case join(right: Int, within: Int64, grace: Int64, kind: JoinKind)
         /// Counts the key's records in one state for all inputs, and gives the count. The set of
         /// these results does not depend on the order of the records.
         case tally
@@ -89,6 +93,8 @@ struct JobPlan: Sendable {
         var copiesLateRecords = false
         /// Whether a fold also takes in the values of the next two keys in its state.
         var scans = false
+        /// Whether windows are declared with `aggregate`, and get their input as text.
+        var aggregates = false
         var presence = Presence.always
 
         func fails(for value: Int64) -> Bool { failingDivisor.map(value.isMultiple) ?? false }
@@ -114,13 +120,45 @@ struct JobPlan: Sendable {
     /// The input that the job itself writes.
     static let loop = "loop"
     static let spare = "spare"
+    /// It is longer than a seed takes, so the clock moves a partition's time only when a seed wants that.
+    static let quietMilliseconds: Int64 = 600_000
+    /// Only records from the future are this late.
+    static let future = SimulatedClock.start + 365 * 86_400_000
 
     let root: Stage
     let topics: [Topic]
     let hasDeadLetters: Bool
     let skipsFailedRecords: Bool
+    var threads = 1
+    /// Whether some records of its input are dated a year ahead.
+    var hasFutureRecords = false
+    var hasFutureTolerance = false
+    /// Whether it has `quietAfter`, and its input has gaps of that length.
+    var hasQuietAfter = false
 
     var hasLoop: Bool { topics.contains { $0.name == Self.loop } }
+
+    /// The job itself, and then all steps that are jobs of their own.
+    var stages: [Stage] {
+        [root] + root.allInputs.compactMap { if case .stage(let step) = $0 { step } else { nil } }
+    }
+
+    /// Whether it has neither steps nor a declaration that stores something.
+    var isStateless: Bool {
+        stepTopics(in: Version()).isEmpty
+            && root.declarations.allSatisfy { if case .copy = $0.operation { true } else { false } }
+    }
+
+    /// Whether the passing of time alone can make a step forward a record.
+    var forwardsByTime: Bool {
+        stages.dropFirst().flatMap(\.declarations).filter(\.forwards).contains {
+            switch $0.operation {
+            case .reminder, .windows: true
+            case .join(_, _, _, let kind): kind != .inner
+            case .table, .copy, .fold, .tally: false
+            }
+        }
+    }
 
     /// Whether the records of one partition can reach a stage by more than one way.
     var hasForks: Bool {
@@ -157,6 +195,9 @@ enum JobArithmetic {
     static func mix(_ first: Int64, _ second: Int64) -> Int64 {
         (first * 31 + second + 1) % 1_000_003
     }
+
+    /// The value of an aggregate's hopping window before anything is added.
+    static let initial: Int64 = 7
 
     static func newKey(for value: Int64) -> String { keys[Int(value % 4)] }
     static func eventTime(of value: Int64) -> Int64 { value / 1000 }

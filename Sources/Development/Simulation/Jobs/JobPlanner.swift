@@ -104,7 +104,8 @@ struct JobPlanner {
             name: self.name(name), input: input, operation: operation,
             forwardsNewKey: random.chance(2),
             failingDivisor: skipsFailedRecords ? pick(nil, 5, 11, 23) : nil,
-            copiesLateRecords: !random.chance(4), scans: random.chance(3))
+            copiesLateRecords: !random.chance(4), scans: random.chance(3),
+            aggregates: random.chance(3))
     }
 
     private mutating func operation(table: String?, partners: [Int]) -> (String, JobPlan.Operation)
@@ -116,9 +117,8 @@ struct JobPlanner {
         if !partners.isEmpty, random.chance(2) {
             let right = partners[random.below(partners.count)]
             let within: Int64 = pick(0, 20, 100, 300)
-            return (
-                "join", .join(right: right, within: within, grace: grace, isLeft: random.chance(2))
-            )
+            let kind: JobPlan.JoinKind = pick(.inner, .left, .outer)
+            return ("join", .join(right: right, within: within, grace: grace, kind: kind))
         }
         let size: Int64 = pick(20, 60, 240)
         switch random.below(7) {

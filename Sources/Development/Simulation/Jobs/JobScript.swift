@@ -38,6 +38,10 @@ struct JobScript {
         case awaitExtraInput
         /// These instances stop, and then start with this version.
         case deploy(JobPlan.Version, to: Range<Int>)
+        /// Takes the next backup for `restore`.
+        case backUp(stopsJob: Bool)
+        /// All instances stop, the last backup is taken, and `restore` is carried out.
+        case restore
     }
 
     /// 0 for a store.
@@ -48,46 +52,114 @@ struct JobScript {
     let versions: [JobPlan.Version]
     let plan: JobPlan
     let steps: [Step]
+    /// What the job commits before its ending. The input that a restore loses has no part in it.
     let results: [JobResult]
+    var restore: JobRestore?
+    var ending = JobModel.Ending.open
+    /// What the job has committed after its ending, unless that is open.
+    var finalResults: [JobResult] = []
+}
+
+extension [JobScript.Step] {
+    var writes: [JobWrite] { compactMap { if case .write(let write) = $0 { write } else { nil } } }
 }
 
 extension JobScript {
+    /// What a seed is about, besides faults.
+    private enum Theme {
+        case plain, restore, quiet, closing
+    }
+
     init(_ random: inout SeededRandom) {
-        nodes = random.chance(2) ? 0 : random.chance(10) ? 3 : 1
+        let themes: [Theme] = [
+            .plain, .plain, .plain, .restore, .restore, .restore, .quiet, .closing,
+        ]
+        let theme = themes[random.below(themes.count)]
+        nodes = random.chance(2) ? 0 : theme != .restore && random.chance(10) ? 3 : 1
         instances = random.chance(2) ? 1 : 3
-        let hasLoop = instances == 1 && random.chance(6)
+        let hasLoop = theme == .plain && instances == 1 && random.chance(3)
         settings = JobInstance.Settings(
             // Without a name, a killed instance may keep some partitions for a while.
             isNamed: hasLoop || random.chance(2), hasStateDirectory: random.chance(2),
             stopsAtEnd: random.chance(5), limits: Self.limits(&random))
         // Only instances that share partitions can get in each other's way during a deployment.
         let isShared = nodes > 0 && instances > 1
-        versions = Self.versions(
-            count: random.chance(isShared ? 5 : 2) ? 1 : 2 + random.below(2), &random)
-        let events = Self.events(versions, instances: instances, &random)
-        let overlaps = events.indices.filter {
-            if case .deploy(_, 0..<1) = events[$0] { isShared } else { false }
+        let isOneRun = theme == .closing && random.chance(3)
+        let hasOneVersion = isOneRun || theme == .restore || random.chance(isShared ? 5 : 2)
+        versions = Self.versions(count: hasOneVersion ? 1 : 2 + random.below(2), &random)
+        var events = isOneRun ? [] : Self.events(versions, instances: instances, &random)
+        if theme == .restore { events = Self.addingRestore(to: events, &random) }
+        let favoured = events.indices.filter {
+            switch events[$0] {
+            case .deploy(_, 0..<1): isShared
+            case .start: theme == .restore
+            case .backUp, .restore: true
+            default: false
+            }
         }
+        let hasFutureRecords = !hasLoop && random.chance(4)
+        let hasTolerance = hasFutureRecords && (theme == .quiet || random.chance(2))
+        // Without a tolerance, a record from the future waits for whatever other inputs have by then.
+        let needsOneInput = hasFutureRecords && !hasTolerance && versions.count == 1
+        let threads = hasLoop || random.chance(2) ? 1 : 2 + random.below(3)
         // Each round of a step sends a parcel to every partition, so tiny rounds cost much.
         let hasTinyRounds = settings.limits.roundCalls < 10 || settings.limits.roundBytes < 1000
         let count = 30 + random.below(hasTinyRounds ? 10 : nodes == 0 ? 120 : 40)
         while true {
-            let plan = JobPlanner.plan(
+            var plan = JobPlanner.plan(
                 seed: random.next(),
-                maximumSteps: hasLoop ? 0 : hasTinyRounds ? 1 : nodes == 0 ? 4 : 3,
+                maximumSteps: hasLoop || needsOneInput ? 0 : hasTinyRounds ? 1 : nodes == 0 ? 4 : 3,
                 hasVersions: versions.count > 1, hasLoop: hasLoop)
-            let all = Self.adding(
-                Self.spread(count, among: events.count, favouring: overlaps, &random),
-                writesFor: plan, to: events, versions, &random)
-            let writes = all.compactMap { if case .write(let write) = $0 { write } else { nil } }
+            plan.threads = threads
+            plan.hasFutureRecords = hasTolerance || needsOneInput
+            plan.hasFutureTolerance = hasTolerance
+            plan.hasQuietAfter = theme == .quiet
+            if needsOneInput && plan.topics.count > 1 || hasTolerance && !plan.hasDeadLetters
+                || theme == .restore && plan.isStateless
+            {
+                continue
+            }
+            let sizes = Self.spread(
+                count, among: events.count, favouring: favoured, mayBeOneBacklog: theme != .restore,
+                &random)
+            let all = Self.adding(sizes, writesFor: plan, to: events, versions, &random)
+            var restore: JobRestore?
+            if theme == .restore {
+                restore = JobRestore(plan, all, isOnStore: nodes == 0, &random)
+                if restore == nil { continue }
+            }
+            let writes = restore?.survivingWrites(of: all) ?? all.writes
             // A job with few results would pass too easily.
             guard let results = JobModel.results(of: plan, from: writes),
                 results.count(where: { $0.topic == .results }) >= 20,
                 results.count < 15 * count
             else { continue }
+            // By the clock, a step and its reader move on in no promised order.
+            let ending: JobModel.Ending =
+                theme == .closing
+                ? .closing : theme == .quiet && !plan.forwardsByTime ? .quiet : .open
+            if ending != .open {
+                guard let all = JobModel.results(of: plan, from: writes, ending: ending),
+                    all.count > results.count
+                else { continue }
+                finalResults = all
+            }
             (self.plan, self.results, steps) = (plan, results, all)
+            self.restore = restore
+            self.ending = ending
             return
         }
+    }
+
+    /// Puts two backups and then the restore among the events after the start.
+    private static func addingRestore(to events: [Step], _ random: inout SeededRandom) -> [Step] {
+        var events = events
+        let places = (0..<3).map { _ in 1 + random.below(events.count) }.sorted()
+        events.insert(.restore, at: places[2])
+        for place in places.prefix(2).reversed() {
+            events.insert(.backUp(stopsJob: random.chance(3)), at: place)
+        }
+        return events
     }
 
     private static func limits(_ random: inout SeededRandom) -> EventRuntime.JobLimits {
@@ -143,9 +215,11 @@ extension JobScript {
     ///
     /// - Parameter favoured: events after which half of the writes come that are not a backlog.
     private static func spread(
-        _ count: Int, among events: Int, favouring favoured: [Int], _ random: inout SeededRandom
+        _ count: Int, among events: Int, favouring favoured: [Int], mayBeOneBacklog: Bool,
+        _ random: inout SeededRandom
     ) -> [Int] {
-        let backlog = [0, 0, count / 2, count][random.below(4)]
+        if events == 0 { return [count] }
+        let backlog = [0, 0, count / 2, count][random.below(mayBeOneBacklog ? 4 : 3)]
         var sizes = [backlog] + Array(repeating: 0, count: events)
         for _ in backlog..<count {
             let isFavoured = !favoured.isEmpty && random.chance(2)

@@ -1,3 +1,4 @@
+internal import ApusEvents
 internal import ApusPrimitives
 
 /// A run of a generated stream job on a store or a cluster, faults and all, from one number.
@@ -5,22 +6,25 @@ internal import ApusPrimitives
 /// It follows a `JobScript`. Then all is well, and the job has to commit exactly the results of its
 /// model, trim the topics of its steps, and end when it is cancelled.
 package final class JobSeed {
-    private let script: JobScript
-    private let scene: ClusterScene
-    private let site: any JobSite
-    private let ledger: JobLedger
-    private let instances: [JobInstance]
-    private var random: SeededRandom
-    private var writer: JobOperator
+    let script: JobScript
+    let scene: ClusterScene
+    let site: any JobSite
+    let ledger: JobLedger
+    let instances: [JobInstance]
+    var random: SeededRandom
+    private(set) var writer: JobOperator
+    var backups: [JobBackup] = []
+    /// Whether the instances that start from now on have `closesWindowsAtEnd`.
+    var closesWindows = false
     /// For each instance, the writes that are to come before it starts again. nil before its first start.
     private var downtimes: [Int?]
     /// The longest pause after a write, in microseconds.
     private let pace: Int
     /// What the run has come across.
-    package private(set) var milestones: [Milestone: Int] = [:]
+    package internal(set) var milestones: [Milestone: Int] = [:]
 
     /// Milliseconds within which the job has to get on when nothing goes wrong any more.
-    private static let healing: Int64 = 60_000
+    static let healing: Int64 = 60_000
 
     /// - Parameter trace: gets a line for each thing that happens, with its time.
     package convenience init(
@@ -42,13 +46,18 @@ package final class JobSeed {
         let scene = try ClusterScene(
             of: nodes, seed: random.next(), overrides: ClusterSite.overrides(for: nodes),
             sabotage: sabotage, trace: trace)
+        let ledger = JobLedger(
+            expecting: script.restore?.resultsBefore ?? script.results, judge: scene.judge)
         site =
             script.nodes == 0
-            ? try StoreSite(clock: scene.agenda.clock, seed: random.next())
-            : ClusterSite(scene.nodes)
-        ledger = JobLedger(expecting: script.results, judge: scene.judge)
+            ? try StoreSite(
+                clock: scene.agenda.clock, seed: random.next(), ledger: ledger, trace: scene.trace)
+            : ClusterSite(scene.nodes, ledger: ledger)
+        self.ledger = ledger
+        var settings = script.settings
+        settings.sabotage = sabotage
         instances = (1...script.instances).map {
-            JobInstance("instance\($0)", script.versions[0], script.settings, in: scene)
+            JobInstance("instance\($0)", script.versions[0], settings, in: scene, ledger: ledger)
         }
         downtimes = instances.map { _ in nil }
         pace = [1, 2000, 20_000, 60_000][random.below(4)]
@@ -79,13 +88,13 @@ package final class JobSeed {
         if random.chance(3) { scene.fabric.weather = Weather() }
         for step in script.steps { try take(step) }
         try finish()
-        countResults()
+        countMilestones()
         return BrokerSeed.Outcome(of: scene, since: start, batches: script.results.count)
     }
 
     // MARK: Phases
 
-    private func startNodes() throws(Violation) {
+    func startNodes() throws(Violation) {
         if script.nodes > 0 { try scene.heal(within: Self.healing) }
     }
 
@@ -114,19 +123,19 @@ package final class JobSeed {
             milestones[
                 range.count < instances.count ? .rolledInstances : .deployments, default: 0] +=
                 1
+        case .backUp(let stopsJob): try backUp(stoppingJob: stopsJob)
+        case .restore: try restore()
         }
+        if ledger.refusal != nil, random.chance(3) { try reset() }
         try startInstances(all: false)
     }
 
     /// Starts those whose downtime is over, and often waits until they work or wait.
-    private func startInstances(all: Bool) throws(Violation) {
+    func startInstances(all: Bool) throws(Violation) {
         let due = instances.indices.filter {
             instances[$0].process == nil && (all || downtimes[$0] == 0)
         }
-        for instance in due.map({ instances[$0] }) {
-            let job = GeneratedJob(plan: script.plan, version: instance.version, ledger: ledger)
-            instance.start(job.make(), at: site, seed: random.next())
-        }
+        for index in due { start(instances[index]) }
         let running = instances.filter { $0.process != nil }
         let isMixed = script.nodes > 0 && running.contains { $0.version != running[0].version }
         if due.isEmpty || random.chance(isMixed ? 10 : 3) { return }
@@ -138,53 +147,53 @@ package final class JobSeed {
         }
     }
 
-    private func finish() throws(Violation) {
-        ledger.failsOnce = false
-        try startNodes()
-        let checksLastRun = script.settings.stopsAtEnd && instances.count == 1
-        if checksLastRun, let cluster = site as? ClusterSite, !cluster.busyIDs.isEmpty {
-            // A partition's end is its last stable offset, which an open transaction holds back.
-            milestones[.waitsForOpenTransactions] = 1
-            try scene.within(Self.healing, "the input's transactions end") {
-                cluster.busyIDs.isEmpty
-            }
-            // The markers are written after the response to the abort.
-            try pass(microseconds: 500_000)
-        }
-        let runsBefore = instances[0].runs.begun
-        try startInstances(all: true)
-        if checksLastRun {
-            // A run that has begun after the last write returns only when it has committed everything.
-            try scene.within(Self.healing, "the job reaches the end; \(diagnosis)") {
-                instances[0].runs.ended > runsBefore
-            }
-            try instances[0].stop()
-        }
-        try scene.within(Self.healing, "the job commits all results; \(diagnosis)") {
-            ledger.isComplete
-        }
-        // A run with a stop point leaves the last parcels of its steps, which have no records.
-        if !script.settings.stopsAtEnd {
-            try writer.awaitTrimming(of: script.plan.stepTopics(in: instances[0].version))
-        }
+    func start(_ instance: JobInstance) {
+        var job = GeneratedJob(plan: script.plan, version: instance.version, ledger: ledger).make()
+        job.closesWindowsAtEnd = closesWindows
+        instance.start(job, at: site, seed: random.next())
+    }
+
+    /// They start again after the present step, unless they are down for longer.
+    func stopInstances() throws(Violation) {
         for instance in instances { instance.process?.stop() }
         for instance in instances { try instance.stop() }
-        try writer.audit()
     }
 
-    private var diagnosis: String {
-        ([ledger.shortfall] + instances.map(\.status)).joined(separator: "\n")
+    /// The new one has a new client, and observes nothing yet.
+    func replaceOperator() {
+        writer.process.discard(isSilent: false)
+        writer = Self.makeOperator(scene, site, ledger, seed: random.next())
     }
 
-    private func countResults() {
+    private func countMilestones() {
+        let plan = script.plan
         milestones[script.nodes == 0 ? .stores : script.nodes == 1 ? .brokers : .clusters] = 1
-        milestones[.steps] = script.plan.stepTopics(in: instances[0].version).count
-        milestones[.ownTopics] = script.plan.hasLoop ? 1 : 0
+        milestones[.steps] = plan.stepTopics(in: instances[0].version).count
+        milestones[.ownTopics] = plan.hasLoop ? 1 : 0
+        milestones[.severalThreads] = plan.threads > 1 ? 1 : 0
+        milestones[.aggregates] = plan.stages.flatMap(\.declarations).count {
+            if case .windows = $0.operation { $0.aggregates } else { false }
+        }
+        milestones[plan.hasFutureTolerance ? .futureRecordsWithTolerance : .futureRecords] =
+            script.steps.writes.filter { !$0.isAborted }.flatMap(\.records).count(
+                where: \.isFromFuture)
+        if script.ending != .open {
+            milestones[script.ending == .quiet ? .resultsByTheClock : .resultsAtTheEnd] =
+                script.finalResults.count - script.results.count
+        }
+        if plan.hasQuietAfter {
+            var waiting = plan
+            waiting.hasQuietAfter = false
+            let others = Set(
+                JobModel.results(of: waiting, from: script.steps.writes) ?? script.results)
+            milestones[.quietResults] = script.results.count { !others.contains($0) }
+        }
         for result in script.results {
             let milestone: Milestone? =
                 switch result.topic {
                 case .late: .lateRecords
                 case .dead: .deadLetters
+                case .results where result.key.hasSuffix("right alone"): .outerJoins
                 case .results where result.key.hasSuffix("alone"): .unmatchedRecords
                 case .results where result.key.hasPrefix("join"): .joinedPairs
                 case .results where result.key.hasPrefix("windows"): .windowResults
@@ -203,7 +212,7 @@ package final class JobSeed {
     }
 
     /// Lets time pass until shortly after a handler has run, if one runs soon.
-    private func awaitBusyMoment() throws(Violation) {
+    func awaitBusyMoment() throws(Violation) {
         let (before, agenda) = (ledger.activity, scene.agenda)
         let limit = agenda.now.adding(milliseconds: [0, 20, 300][random.below(3)])
         try scene.drive(until: limit) { ledger.activity > before }
@@ -211,7 +220,7 @@ package final class JobSeed {
         try scene.drive(until: agenda.now.adding(milliseconds: 20)) { agenda.stepCount >= last }
     }
 
-    private func commit(_ fault: JobFault) throws(Violation) {
+    func commit(_ fault: JobFault) throws(Violation) {
         let index = random.below(instances.count)
         let time = Int64(random.below(random.chance(2) ? 300 : 3000))
         let downtime = random.chance(2) ? 0 : random.below(20)
@@ -246,9 +255,8 @@ package final class JobSeed {
             milestones[.kills, default: 0] += 1
         }
         guard let store = site as? StoreSite else { return }
-        writer.process.discard()
-        try store.recover(from: survival, seed: random.next())
-        writer = Self.makeOperator(scene, site, ledger, seed: random.next())
+        replaceOperator()
+        try store.recover(from: store.content.after(survival), seed: random.next())
         writer.observe()
     }
 

@@ -3,13 +3,14 @@ internal import ApusEvents
 internal import ApusEventsClient
 internal import ApusNetworking
 internal import ApusPrimitives
+internal import ApusWireProtocol
 internal import LogCore
 
 /// The back end of a `JobSeed`: where its topics are.
 protocol JobSite: AnyObject, Sendable {
     /// Runs `body` with a log of the process's own.
     func lendLog(
-        to process: ClientProcess, limits: EventRuntime.JobLimits,
+        to process: ClientProcess, _ settings: JobInstance.Settings,
         _ body: @escaping @Sendable (EventLog) async throws -> Void
     ) async throws
 
@@ -18,15 +19,46 @@ protocol JobSite: AnyObject, Sendable {
 
     /// Returns when the records are acknowledged or committed, or when an aborted transaction has them.
     func write(_ write: JobWrite, in process: ClientProcess) async throws
+
+    /// The positions of a stage in all topics.
+    func positions(of stage: String, in process: ClientProcess) async throws -> [Place: JobPosition]
+
+    /// Replaces all positions of a stage that is not running.
+    func setPositions(
+        of stage: String, to positions: [Place: JobPosition], in process: ClientProcess
+    ) async throws
+}
+
+/// An offset of a group or a cursor.
+struct JobPosition: Sendable {
+    var offset: Int64
+    /// A cursor has none.
+    var metadata = ""
+}
+
+/// Gives the warnings of a store to the ledger.
+private struct StoreWarnings: LogSink {
+    let ledger: JobLedger
+    let trace: (any LogSink)?
+    let minimum = LogLevel.warn
+
+    func write(_ level: LogLevel, _ line: String) {
+        trace?(level, "store: \(line)")
+        ledger.warned(line, onStore: true)
+    }
 }
 
 extension EventRuntime {
     /// One in which all tasks and all time are those of a simulated process.
-    fileprivate init(_ process: ClientProcess, limits: JobLimits = JobLimits()) {
+    fileprivate init(_ process: ClientProcess, _ settings: JobInstance.Settings? = nil) {
         self.init(world: process.world, executor: process) {
             try await process.sleep(milliseconds: $0)
         }
-        self.limits = limits
+        guard let settings else { return }
+        limits = settings.limits
+        #if APUS_SABOTAGE || DEBUG
+        ignoresProgress = settings.sabotage == .ignoredProgress
+        #endif
     }
 }
 
@@ -35,29 +67,35 @@ extension EventRuntime {
 /// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
 final class StoreSite: JobSite, @unchecked Sendable {
     private let clock: SimulatedClock
+    private let warnings: StoreWarnings
     private var disk: SimulatedDisk
     private var store: LogStore
 
-    init(clock: SimulatedClock, seed: UInt64) throws(Violation) {
+    init(clock: SimulatedClock, seed: UInt64, ledger: JobLedger, trace: (any LogSink)?)
+        throws(Violation)
+    {
         (self.clock, disk) = (clock, SimulatedDisk(clock: clock))
-        store = try Self.open(on: disk, clock, seed: seed)
+        warnings = StoreWarnings(ledger: ledger, trace: trace)
+        store = try Self.open(on: disk, clock, warnings, seed: seed)
     }
 
     deinit { disk.release() }
 
-    /// Opens the store again, after all that used it has been killed.
-    func recover(from survival: Survival, seed: UInt64) throws(Violation) {
-        let content = disk.state.after(survival)
+    /// A snapshot of its disk.
+    var content: DiskState { disk.state }
+
+    /// Opens the store on this disk, after all that used it has been killed.
+    func recover(from content: DiskState, seed: UInt64) throws(Violation) {
         disk.release()
         disk = SimulatedDisk(content, clock: clock)
-        store = try Self.open(on: disk, clock, seed: seed)
+        store = try Self.open(on: disk, clock, warnings, seed: seed)
     }
 
-    private static func open(on disk: SimulatedDisk, _ clock: SimulatedClock, seed: UInt64)
-        throws(Violation) -> LogStore
-    {
+    private static func open(
+        on disk: SimulatedDisk, _ clock: SimulatedClock, _ warnings: StoreWarnings, seed: UInt64
+    ) throws(Violation) -> LogStore {
         do {
-            let world = SimulatedWorld(disk: disk, clock: clock, seed: seed).world
+            let world = SimulatedWorld(disk: disk, clock: clock, seed: seed, log: warnings).world
             let store = try LogStore.open("/store", on: world)
             store.runAsyncCallsInline()
             return store
@@ -67,13 +105,34 @@ final class StoreSite: JobSite, @unchecked Sendable {
     }
 
     func lendLog(
-        to process: ClientProcess, limits: EventRuntime.JobLimits,
+        to process: ClientProcess, _ settings: JobInstance.Settings,
         _ body: @escaping @Sendable (EventLog) async throws -> Void
     ) async throws {
-        try await body(store.log(in: EventRuntime(process, limits: limits)))
+        try await body(store.log(in: EventRuntime(process, settings)))
     }
 
     func operatorLog(in process: ClientProcess) -> EventLog { store.log(in: EventRuntime(process)) }
+
+    func positions(of stage: String, in process: ClientProcess) throws -> [Place: JobPosition] {
+        let cursor = try store.cursor(named: stage)
+        return try store.topics().flatMap(\.partitions).reduce(into: [:]) { positions, partition in
+            positions[Place(partition.topic.name, partition.index)] =
+                try cursor.position(of: partition).map { JobPosition(offset: $0) }
+        }
+    }
+
+    func setPositions(
+        of stage: String, to positions: [Place: JobPosition], in process: ClientProcess
+    ) throws {
+        let cursor = try store.cursor(named: stage)
+        try cursor.delete()
+        for (place, position) in positions.sorted(by: { $0.key < $1.key }) {
+            let partition = try store.topic(place.topic).partition(place.partition)
+            // A cursor cannot be set before the records that a step's topic still has.
+            let offset = max(position.offset, try partition.startOffset)
+            try cursor.reset(to: .offset(offset), in: partition)
+        }
+    }
 
     /// A store's transaction writes nothing before its commit.
     func write(_ write: JobWrite, in process: ClientProcess) async throws {
@@ -109,11 +168,13 @@ final class ClusterSite: JobSite, @unchecked Sendable {
     static let sessionMilliseconds: Int64 = 1500
 
     private let servers: String
-    private var operatorClient: Kafka?
+    private let ledger: JobLedger
+    private var operatorClient: (process: ClientProcess, kafka: Kafka)?
     /// The transactional ids of transactions that are to abort, and have not yet.
     private(set) var busyIDs: Set<Int> = []
 
-    init(_ nodes: [SimulatedNode]) {
+    init(_ nodes: [SimulatedNode], ledger: JobLedger) {
+        self.ledger = ledger
         servers = nodes.map(\.endpoint.description).joined(separator: ",")
     }
 
@@ -129,11 +190,12 @@ final class ClusterSite: JobSite, @unchecked Sendable {
             "transaction.state.log.min.isr=\(min(nodes, 2))",
             "transaction.abort.timed.out.transaction.cleanup.interval.ms=500",
             "group.initial.rebalance.delay.ms=50", "group.min.session.timeout.ms=1000",
+            "log.message.timestamp.after.max.ms=\(Int64.max)",
         ]
     }
 
     func lendLog(
-        to process: ClientProcess, limits: EventRuntime.JobLimits,
+        to process: ClientProcess, _ instance: JobInstance.Settings,
         _ body: @escaping @Sendable (EventLog) async throws -> Void
     ) async throws {
         var settings = KafkaSettings(servers)
@@ -145,8 +207,12 @@ final class ClusterSite: JobSite, @unchecked Sendable {
         settings.consumer.sessionTimeout = .milliseconds(Self.sessionMilliseconds)
         settings.consumer.heartbeatInterval = .milliseconds(300)
         settings.consumer.maxPollInterval = .seconds(5)
-        try await process.run(settings) {
-            try await body($1.log(in: EventRuntime($0, limits: limits)))
+        try await process.run(settings) { [ledger] process, kafka in
+            let events = kafka.events
+            process.spawn {
+                for await event in events { ledger.warned(event.message, onStore: false) }
+            }
+            try await body(kafka.log(in: EventRuntime(process, instance)))
         }
     }
 
@@ -155,12 +221,12 @@ final class ClusterSite: JobSite, @unchecked Sendable {
     }
 
     private func client(of process: ClientProcess) throws -> Kafka {
-        if let operatorClient { return operatorClient }
+        if let operatorClient, operatorClient.process === process { return operatorClient.kafka }
         var settings = KafkaSettings(servers)
         (settings.requestTimeout, settings.connectTimeout) = (.seconds(3), .seconds(1))
         (settings.producer.linger, settings.consumer.fetchMaxWait) = (.zero, .seconds(1))
         let client = try process.makeClient(settings)
-        operatorClient = client
+        operatorClient = (process, client)
         return client
     }
 
@@ -193,6 +259,49 @@ final class ClusterSite: JobSite, @unchecked Sendable {
                 signal.finish()
             }
             for await _ in written {}
+        }
+    }
+
+    func awaitEmptyGroup(_ group: String, in process: ClientProcess) async throws {
+        while try await client(of: process).describe(group: group)?.members.isEmpty == false {
+            try await process.sleep(milliseconds: 300)
+        }
+    }
+
+    func positions(of stage: String, in process: ClientProcess) async throws -> [Place: JobPosition]
+    {
+        let all = try await Admin(try client(of: process).cluster).committedOffsets(of: stage)
+        return all.reduce(into: [:]) { positions, next in
+            positions[Place(next.key.topic, Int(next.key.partition.rawValue))] = JobPosition(
+                offset: next.value.offset.rawValue, metadata: next.value.metadata)
+        }
+    }
+
+    func setPositions(
+        of stage: String, to positions: [Place: JobPosition], in process: ClientProcess
+    ) async throws {
+        let kafka = try client(of: process)
+        do { try await kafka.admin.deleteGroup(stage) } catch let error as KafkaError
+            where error.kind == .notFound
+        {}
+        for (place, position) in positions.sorted(by: { $0.key < $1.key }) {
+            var partition = OffsetCommitRequest.OffsetCommitRequestPartition()
+            partition.partitionIndex = Int32(place.partition)
+            partition.committedOffset = position.offset
+            partition.committedMetadata = position.metadata
+            var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
+            topic.name = place.topic
+            topic.topicId = try await kafka.cluster.describe(topics: [place.topic]).topic(
+                place.topic
+            ).id
+            topic.partitions = [partition]
+            var request = OffsetCommitRequest()
+            request.groupId = stage
+            request.topics = [topic]
+            let response = try await kafka.cluster.callCoordinator(of: stage, request)
+            if let code = response.topics.first?.partitions.first?.errorCode, code != 0 {
+                throw Violation("the offset of \(stage) in \(place) gets the error \(code)")
+            }
         }
     }
 }

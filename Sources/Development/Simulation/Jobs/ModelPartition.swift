@@ -25,6 +25,8 @@ struct ModelPartition {
         var entries: [String: [Entry]] = [:]
         var timers: [String: [Entry]] = [:]
         var streamTimes: [String: Int64] = [:]
+        /// The partition's time and their own stream time, when windows or a join last got a record.
+        var lastRecords: [String: (clock: Int64, streamTime: Int64)] = [:]
         var results: [JobResult] = []
         var forwarded: [JobModel.Event] = []
         /// The topics that have a copy of the present record.
@@ -35,26 +37,66 @@ struct ModelPartition {
     private typealias Declaration = JobPlan.Declaration
 
     private let declarations: [Declaration]
+    private let plan: JobPlan
     private let reversesTies: Bool
     private var effects = Effects()
     private(set) var results: [JobResult] = []
     /// The time of timers and of expiries.
     private var clock: Int64 = 0
+    /// The latest time that was not in the future.
+    private var presentClock: Int64 = 0
+    /// How far timers have fired. A value that is set lives from then on, at the earliest.
+    private var reached: Int64 = 0
     private var event = JobModel.Event(key: "", value: .null, time: 0, turn: 0)
 
-    init(_ declarations: [JobPlan.Declaration], reversesTies: Bool) {
-        (self.declarations, self.reversesTies) = (declarations, reversesTies)
+    init(_ declarations: [JobPlan.Declaration], of plan: JobPlan, reversesTies: Bool) {
+        self.declarations = declarations
+        self.plan = plan
+        self.reversesTies = reversesTies
     }
+
+    private var isBeyondTolerance: Bool { plan.hasFutureTolerance && event.time >= JobPlan.future }
 
     /// Returns the records that it forwards.
     mutating func handle(_ event: JobModel.Event, of input: Int) -> [JobModel.Event] {
-        (self.event, clock) = (event, max(clock, event.time))
+        self.event = event
+        if event.time < JobPlan.future {
+            presentClock = max(presentClock, event.time)
+            clock = presentClock
+            reached = min(reached, clock)
+        } else if !isBeyondTolerance {
+            clock = max(clock, event.time)
+        }
         fireTimers()
         attempt(event.key, event.value) { model in
             for declaration in model.declarations { try model.apply(declaration, to: input) }
         }
         for declaration in tied(declarations) { close(declaration) }
         fireTimers()
+        closeQuiet()
+        return takeEffects()
+    }
+
+    /// Returns the records that it forwards.
+    ///
+    /// - Parameter turn: the turn of those records; nil for that of the last record.
+    mutating func end(_ ending: JobModel.Ending, atTurn turn: Int64?) -> [JobModel.Event] {
+        event = JobModel.Event(key: "", value: .null, time: 0, turn: max(turn ?? 0, event.turn))
+        switch ending {
+        case .open: break
+        case .closing:
+            effects.streamTimes = effects.streamTimes.mapValues { _ in .max }
+            for declaration in tied(declarations) { close(declaration) }
+        case .quiet:
+            presentClock += JobPlan.quietMilliseconds
+            clock = presentClock
+            fireTimers()
+            closeQuiet()
+        }
+        return takeEffects()
+    }
+
+    private mutating func takeEffects() -> [JobModel.Event] {
         results += effects.results
         defer { (effects.results, effects.forwarded, effects.copies) = ([], [], []) }
         return effects.forwarded
@@ -100,6 +142,11 @@ struct ModelPartition {
         if declaration.copiesLateRecords { copyOnce(to: .late, at: event.time) }
     }
 
+    private mutating func setAsideFromFuture(_ declaration: Declaration) {
+        guard declaration.copiesLateRecords else { return copyOnce(to: .dead, at: nil) }
+        copyOnce(to: .late, at: event.time)
+    }
+
     private mutating func copyOnce(to topic: JobResult.Topic, at time: Int64?) {
         if effects.copies.contains(topic) { return }
         effects.copies.append(topic)
@@ -117,6 +164,10 @@ struct ModelPartition {
         effects.entries[name, default: []].append(Entry(key: key, value: value, due: until ?? .max))
     }
 
+    private func expiry(_ timeToLive: Int64?, from time: Int64) -> Int64? {
+        timeToLive.map { max(time, reached) + $0 }
+    }
+
     private mutating func setTimer(at time: Int64?, for key: String, in name: String) {
         effects.timers[name]?.removeAll { $0.key == key }
         if let time {
@@ -128,6 +179,7 @@ struct ModelPartition {
     private mutating func advanceStreamTime(of name: String) -> Int64 {
         let time = max(effects.streamTimes[name] ?? 0, event.time)
         effects.streamTimes[name] = time
+        effects.lastRecords[name] = (presentClock, time)
         return time
     }
 
@@ -153,13 +205,17 @@ struct ModelPartition {
                 .map(\.value).reduce(value(of: key, in: table), JobArithmetic.mix)
             let folded = JobArithmetic.mix(value(of: key, in: name), number + found)
             let kept = JobArithmetic.clears(folded) ? nil : folded
-            set(kept, for: key, in: name, until: timeToLive.map { time + $0 })
+            set(kept, for: key, in: name, until: expiry(timeToLive, from: time))
             try give(folded, key, at: time, declaration)
         case .reminder(let delay, let timeToLive):
             let folded = JobArithmetic.mix(value(of: key, in: name), number)
-            set(folded, for: key, in: name, until: timeToLive.map { time + $0 })
+            set(folded, for: key, in: name, until: expiry(timeToLive, from: time))
             setTimer(at: JobArithmetic.clears(number) ? nil : time + delay, for: key, in: name)
             if declaration.fails(for: number) { throw Failure() }
+        case .windows where isBeyondTolerance:
+            setAsideFromFuture(declaration)
+            if declaration.fails(for: number) { throw Failure() }
+        case .join where isBeyondTolerance: setAsideFromFuture(declaration)
         case .windows(let shape, let grace, let hasUpdates):
             let updates =
                 switch shape {
@@ -197,6 +253,8 @@ struct ModelPartition {
             }
             if let index = windows.firstIndex(where: { $0.key == key && $0.start == start }) {
                 window.value = JobArithmetic.mix(windows.remove(at: index).value, value)
+            } else if declaration.aggregates {
+                window.value = JobArithmetic.mix(JobArithmetic.initial, value)
             }
             windows.append(window)
             changed.append(window)
@@ -263,12 +321,28 @@ struct ModelPartition {
                 case .windows:
                     let bounds = " \(entry.start)..<\(entry.end)"
                     try model.give(entry.value, entry.key, bounds, at: entry.end - 1, declaration)
-                case .join(_, _, _, isLeft: true) where entry.isLeft && !entry.hasMatched:
+                case .join where entry.hasMatched: break
+                case .join(_, _, _, let kind) where entry.isLeft && kind != .inner:
                     let value = JobArithmetic.mix(entry.value, 0)
                     try model.give(value, entry.key, " alone", at: entry.start, declaration)
+                case .join(_, _, _, kind: .outer):
+                    let value = JobArithmetic.mix(0, entry.value)
+                    try model.give(value, entry.key, " right alone", at: entry.start, declaration)
                 default: break
                 }
             }
+        }
+    }
+
+    /// Windows and joins that have had no record for `quietAfter` move on by as much as the partition has.
+    private mutating func closeQuiet() {
+        guard plan.hasQuietAfter else { return }
+        for declaration in tied(declarations) {
+            guard let last = effects.lastRecords[declaration.name],
+                case let passed = presentClock - last.clock, passed >= JobPlan.quietMilliseconds
+            else { continue }
+            effects.streamTimes[declaration.name] = last.streamTime + passed
+            close(declaration)
         }
     }
 
@@ -285,7 +359,11 @@ struct ModelPartition {
                 }
             }
             due.sort { $0.entry < $1.entry }
-            guard let next = tied(due).min(by: { $0.entry.due < $1.entry.due }) else { return }
+            guard let next = tied(due).min(by: { $0.entry.due < $1.entry.due }) else {
+                reached = clock
+                return
+            }
+            reached = max(reached, next.entry.due)
             if next.isTimer {
                 remind(of: next.entry.key, at: next.entry.due, next.declaration)
             } else {
@@ -300,7 +378,7 @@ struct ModelPartition {
         setTimer(at: nil, for: key, in: name)
         attempt(key, .null) { model in
             let value = JobArithmetic.mix(model.value(of: key, in: name), time)
-            model.set(value, for: key, in: name, until: timeToLive.map { time + $0 })
+            model.set(value, for: key, in: name, until: model.expiry(timeToLive, from: time))
             if JobArithmetic.repeats(value) {
                 model.setTimer(at: time + delay + 1, for: key, in: name)
             }
