@@ -32,31 +32,49 @@ struct JobModel {
     private let records: [JobRecord]
     private let ending: Ending
     private let order: Order
-    private(set) var results: [JobResult] = []
+    private var results: [JobResult] = []
+    private var forwardsAtEnding = false
 
-    private init(_ plan: JobPlan, _ records: [JobRecord], _ ending: Ending, _ order: Order) {
+    private init(_ plan: JobPlan, _ writes: [JobWrite], _ ending: Ending, _ order: Order) {
         self.plan = plan
-        self.records = records
+        records = writes.filter { !$0.isAborted }.flatMap(\.records)
         self.ending = ending
         self.order = order
         _ = run(plan.root)
     }
 
     /// nil if they depend on an order that is not promised, such as that of timers with equal times.
-    static func results(of plan: JobPlan, from writes: [JobWrite], ending: Ending = .open)
-        -> [JobResult]?
-    {
-        let records = writes.filter { !$0.isAborted }.flatMap(\.records)
+    ///
+    /// - Parameter isOneRun: whether the run that has the ending also reads all of the input.
+    static func results(
+        of plan: JobPlan, from writes: [JobWrite], ending: Ending = .open, isOneRun: Bool = false
+    ) -> [JobResult]? {
         var others = [Order(reversesTies: true)]
-        if ending != .open, plan.forwardsByTime {
+        if ending != .open, plan.forwardsByTime, !isOneRun {
             others += [Order(endsLast: true), Order(reversesTies: true, endsLast: true)]
         }
-        let results = JobModel(plan, records, ending, Order()).results
+        let results = JobModel(plan, writes, ending, Order()).results
         let counts = results.counts
         let isCertain = others.allSatisfy {
-            JobModel(plan, records, ending, $0).results.counts == counts
+            JobModel(plan, writes, ending, $0).results.counts == counts
         }
         return isCertain ? results : nil
+    }
+
+    /// How many of these results a job without `quietAfter` would not have.
+    static func countQuiet(_ results: [JobResult], of plan: JobPlan, from writes: [JobWrite]) -> Int
+    {
+        var waiting = plan
+        waiting.hasQuietAfter = false
+        let others = Set(JobModel(waiting, writes, .open, Order()).results)
+        return results.count { !others.contains($0) }
+    }
+
+    /// Whether the ending makes a step forward a record.
+    static func forwardsAtEnding(_ ending: Ending, of plan: JobPlan, from writes: [JobWrite])
+        -> Bool
+    {
+        JobModel(plan, writes, ending, Order()).forwardsAtEnding
     }
 
     /// Returns what each partition number has forwarded.
@@ -85,7 +103,9 @@ struct JobModel {
             // Each partition of each step gets a turn of its own, so that these can be reversed too.
             let rank = Int64((plan.stages.firstIndex { $0.name == stage.name } ?? 0) * 10 + number)
             let turn = order.endsLast ? .max / 2 + (order.reversesTies ? -rank : rank) : nil
-            forwarded[number] += partitions[number].end(ending, atTurn: turn)
+            let last = partitions[number].end(ending, atTurn: turn)
+            if !last.isEmpty { forwardsAtEnding = true }
+            forwarded[number] += last
         }
         results += partitions.flatMap(\.results)
         return forwarded

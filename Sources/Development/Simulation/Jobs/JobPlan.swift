@@ -39,6 +39,17 @@ struct JobPlan: Sendable {
             return largest
         }
 
+        /// Whether any of its compared results depends on the time of its partitions.
+        var usesTime: Bool {
+            declarations.filter { $0.presence != .spare }.contains {
+                switch $0.operation {
+                case .reminder, .windows, .join: true
+                case .fold(_, let timeToLive): timeToLive != nil
+                case .table, .copy, .tally: false
+                }
+            }
+        }
+
         /// The inputs of this stage and of all its steps.
         var allInputs: [Input] {
             inputs.flatMap { if case .stage(let step) = $0 { [$0] + step.allInputs } else { [$0] } }

@@ -1,7 +1,7 @@
 /// Which of a job's topics and positions are put back, and from which backups.
 ///
 /// A *moment* is the number of a backup. The last is taken just before the restore.
-struct JobRestore {
+struct JobRestore: CustomStringConvertible {
     enum Positions {
         /// They are left alone. The deletion of a topic takes those in it along.
         case left
@@ -19,6 +19,12 @@ struct JobRestore {
     var positions = Positions.left
     /// What the job may commit before the restore.
     var resultsBefore: [JobResult] = []
+
+    var description: String {
+        let parts = topics.sorted { $0.key < $1.key }.map { "\($0) from \($1)" }
+        return ((disk.map { ["the disk from \($0)"] } ?? []) + parts + ["positions \(positions)"])
+            .joined(separator: ", ")
+    }
 
     /// The moment whose records a topic has afterwards.
     func moment(of topic: String) -> Int { topics[topic] ?? disk ?? Self.lastMoment }
@@ -76,7 +82,7 @@ extension JobRestore {
         if random.chance(4) { disk = random.below(Self.lastMoment) }
         if disk != nil, random.chance(3) { return }
         let common = random.chance(5) ? random.below(Self.lastMoment + 1) : nil
-        func choose() -> Int? { random.chance(3) ? nil : random.below(Self.lastMoment + 1) }
+        func choose() -> Int? { [nil, 0, 0, 1, 1, Self.lastMoment][random.below(6)] }
         let outputs = JobResult.Topic.allCases.map(\.rawValue)
         let inputs = plan.topics.map(\.name)
         for group in [plan.ownTopics, inputs, outputs] {

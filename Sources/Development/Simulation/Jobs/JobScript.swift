@@ -38,6 +38,8 @@ struct JobScript {
         case awaitExtraInput
         /// These instances stop, and then start with this version.
         case deploy(JobPlan.Version, to: Range<Int>)
+        /// All instances start, and get this much time.
+        case catchUp(milliseconds: Int64)
         /// Takes the next backup for `restore`.
         case backUp(stopsJob: Bool)
         /// All instances stop, the last backup is taken, and `restore` is carried out.
@@ -65,40 +67,33 @@ extension [JobScript.Step] {
 }
 
 extension JobScript {
-    /// What a seed is about, besides faults.
-    private enum Theme {
-        case plain, restore, quiet, closing
-    }
-
     init(_ random: inout SeededRandom) {
-        let themes: [Theme] = [
-            .plain, .plain, .plain, .restore, .restore, .restore, .quiet, .closing,
-        ]
-        let theme = themes[random.below(themes.count)]
-        nodes = random.chance(2) ? 0 : theme != .restore && random.chance(10) ? 3 : 1
+        let theme = JobTheme(&random)
+        nodes = random.chance(2) ? 0 : !theme.isRestore && random.chance(10) ? 3 : 1
         instances = random.chance(2) ? 1 : 3
-        let hasLoop = theme == .plain && instances == 1 && random.chance(3)
+        let hasLoop = theme.isPlain && instances == 1 && random.chance(3)
         settings = JobInstance.Settings(
             // Without a name, a killed instance may keep some partitions for a while.
             isNamed: hasLoop || random.chance(2), hasStateDirectory: random.chance(2),
             stopsAtEnd: random.chance(5), limits: Self.limits(&random))
         // Only instances that share partitions can get in each other's way during a deployment.
         let isShared = nodes > 0 && instances > 1
-        let isOneRun = theme == .closing && random.chance(3)
-        let hasOneVersion = isOneRun || theme == .restore || random.chance(isShared ? 5 : 2)
+        let isOneRun = theme.isClosing && random.chance(2)
+        let hasOneVersion = isOneRun || theme.isRestore || random.chance(isShared ? 5 : 2)
         versions = Self.versions(count: hasOneVersion ? 1 : 2 + random.below(2), &random)
         var events = isOneRun ? [] : Self.events(versions, instances: instances, &random)
-        if theme == .restore { events = Self.addingRestore(to: events, &random) }
+        if theme.isRestore { events = Self.addingRestore(to: events, &random) }
         let favoured = events.indices.filter {
             switch events[$0] {
             case .deploy(_, 0..<1): isShared
-            case .start: theme == .restore
+            case .start: theme.isRestore
             case .backUp, .restore: true
             default: false
             }
         }
         let hasFutureRecords = !hasLoop && random.chance(4)
-        let hasTolerance = hasFutureRecords && (theme == .quiet || random.chance(2))
+        let hasTolerance =
+            hasFutureRecords && (theme.hasQuietAfter || theme.needsStep || random.chance(2))
         // Without a tolerance, a record from the future waits for whatever other inputs have by then.
         let needsOneInput = hasFutureRecords && !hasTolerance && versions.count == 1
         let threads = hasLoop || random.chance(2) ? 1 : 2 + random.below(3)
@@ -113,18 +108,16 @@ extension JobScript {
             plan.threads = threads
             plan.hasFutureRecords = hasTolerance || needsOneInput
             plan.hasFutureTolerance = hasTolerance
-            plan.hasQuietAfter = theme == .quiet
-            if needsOneInput && plan.topics.count > 1 || hasTolerance && !plan.hasDeadLetters
-                || theme == .restore && plan.isStateless
-            {
-                continue
-            }
+            plan.hasQuietAfter = theme.hasQuietAfter
+            guard theme.suits(plan), !needsOneInput || plan.topics.count == 1,
+                !hasTolerance || plan.hasDeadLetters
+            else { continue }
             let sizes = Self.spread(
-                count, among: events.count, favouring: favoured, mayBeOneBacklog: theme != .restore,
+                count, among: events.count, favouring: favoured, mayBeOneBacklog: !theme.isRestore,
                 &random)
             let all = Self.adding(sizes, writesFor: plan, to: events, versions, &random)
             var restore: JobRestore?
-            if theme == .restore {
+            if theme.isRestore {
                 restore = JobRestore(plan, all, isOnStore: nodes == 0, &random)
                 if restore == nil { continue }
             }
@@ -134,13 +127,17 @@ extension JobScript {
                 results.count(where: { $0.topic == .results }) >= 20,
                 results.count < 15 * count
             else { continue }
-            // By the clock, a step and its reader move on in no promised order.
-            let ending: JobModel.Ending =
-                theme == .closing
-                ? .closing : theme == .quiet && !plan.forwardsByTime ? .quiet : .open
+            if case .rareRecords = theme, JobModel.countQuiet(results, of: plan, from: writes) == 0
+            {
+                continue
+            }
+            let ending = theme.ending(of: plan)
             if ending != .open {
-                guard let all = JobModel.results(of: plan, from: writes, ending: ending),
-                    all.count > results.count
+                guard
+                    let all = JobModel.results(
+                        of: plan, from: writes, ending: ending, isOneRun: isOneRun),
+                    all.count > results.count,
+                    !theme.needsStep || JobModel.forwardsAtEnding(ending, of: plan, from: writes)
                 else { continue }
                 finalResults = all
             }
@@ -155,9 +152,12 @@ extension JobScript {
     private static func addingRestore(to events: [Step], _ random: inout SeededRandom) -> [Step] {
         var events = events
         let places = (0..<3).map { _ in 1 + random.below(events.count) }.sorted()
-        events.insert(.restore, at: places[2])
-        for place in places.prefix(2).reversed() {
-            events.insert(.backUp(stopsJob: random.chance(3)), at: place)
+        for (moment, place) in places.enumerated().reversed() {
+            let isLast = moment == JobRestore.lastMoment
+            events.insert(isLast ? .restore : .backUp(stopsJob: random.chance(3)), at: place)
+            // Backups differ only if the job gets on between them.
+            if random.chance(4) { continue }
+            events.insert(.catchUp(milliseconds: Int64(random.below(500))), at: place)
         }
         return events
     }

@@ -13,7 +13,8 @@ extension JobSeed {
         guard let restore = script.restore else { return }
         try inCalm { () throws(Violation) in
             try awaitOpenTransactions()
-            if stoppingJob { try stopJob() } else { try awaitBusyMoment() }
+            if stoppingJob, random.chance(3) { try commit(.kill) }
+            if stoppingJob { try stopJob() }
             let moment = backups.count
             scene.trace?(.info, "backup \(moment)")
             var backup = JobBackup(positions: try writer.positions(of: script.plan.stageNames))
@@ -28,14 +29,10 @@ extension JobSeed {
 
     func restore() throws(Violation) {
         guard let restore = script.restore else { return }
-        if random.chance(3) { try commit(.kill) }
         try backUp(stoppingJob: true)
         try inCalm { () throws(Violation) in
             try writer.audit()
-            scene.trace?(
-                .info,
-                "restores the disk \(restore.disk as Any), \(restore.topics.sorted { $0.key < $1.key }), positions \(restore.positions)"
-            )
+            scene.trace?(.info, "restores \(restore)")
             replaceOperator()
             if let disk = restore.disk.flatMap({ backups[$0].disk }) { try putBack(disk) }
             for topic in allTopics {

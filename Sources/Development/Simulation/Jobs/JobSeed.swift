@@ -4,7 +4,8 @@ internal import ApusPrimitives
 /// A run of a generated stream job on a store or a cluster, faults and all, from one number.
 ///
 /// It follows a `JobScript`. Then all is well, and the job has to commit exactly the results of its
-/// model, trim the topics of its steps, and end when it is cancelled.
+/// model, trim the topics of its steps, and end when it is cancelled. After a restore it may refuse to go on,
+/// and then has to commit those results after a reset.
 package final class JobSeed {
     let script: JobScript
     let scene: ClusterScene
@@ -123,6 +124,10 @@ package final class JobSeed {
             milestones[
                 range.count < instances.count ? .rolledInstances : .deployments, default: 0] +=
                 1
+        case .catchUp(let milliseconds):
+            try startInstances(all: true)
+            try awaitSettling()
+            try scene.pass(milliseconds: milliseconds)
         case .backUp(let stopsJob): try backUp(stoppingJob: stopsJob)
         case .restore: try restore()
         }
@@ -139,11 +144,15 @@ package final class JobSeed {
         let running = instances.filter { $0.process != nil }
         let isMixed = script.nodes > 0 && running.contains { $0.version != running[0].version }
         if due.isEmpty || random.chance(isMixed ? 10 : 3) { return }
-        try scene.drive(until: scene.agenda.now.adding(milliseconds: 2500)) {
-            instances.allSatisfy(\.isSettled)
-        }
+        try awaitSettling()
         if isMixed, running.contains(where: \.isWaiting) {
             milestones[.waitsForAnotherShape, default: 0] += 1
+        }
+    }
+
+    private func awaitSettling() throws(Violation) {
+        try scene.drive(until: scene.agenda.now.adding(milliseconds: 2500)) {
+            instances.allSatisfy(\.isSettled)
         }
     }
 
@@ -182,11 +191,8 @@ package final class JobSeed {
                 script.finalResults.count - script.results.count
         }
         if plan.hasQuietAfter {
-            var waiting = plan
-            waiting.hasQuietAfter = false
-            let others = Set(
-                JobModel.results(of: waiting, from: script.steps.writes) ?? script.results)
-            milestones[.quietResults] = script.results.count { !others.contains($0) }
+            milestones[.quietResults] = JobModel.countQuiet(
+                script.results, of: plan, from: script.steps.writes)
         }
         for result in script.results {
             let milestone: Milestone? =
