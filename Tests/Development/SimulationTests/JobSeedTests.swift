@@ -1,5 +1,6 @@
-import ApusSimulation
 import Testing
+
+@testable import ApusSimulation
 
 @Suite("Stream jobs in the simulator")
 struct JobSeedTests {
@@ -19,6 +20,38 @@ struct JobSeedTests {
                 return outcome.fingerprint
             }
             #expect(isSame, "seed \(seed)")
+        }
+    }
+
+    @Test("seeds reach restores, wrong timestamps, quiet inputs and the end of the input")
+    func milestones() throws {
+        var wanted: Set<Milestone> = [
+            .restoredDisks, .restoredStates, .restoredInputs, .restoredOutputs, .restoredPositions,
+            .continuedAfterRestore, .resetsAfterRestore, .futureRecords,
+            .futureRecordsWithTolerance, .quietResults, .resultsByTheClock, .resultsAtTheEnd,
+            .severalThreads, .aggregates, .outerJoins,
+        ]
+        for seed: UInt64 in 1...200 where !wanted.isEmpty {
+            var random = SeededRandom(seed: seed)
+            let script = JobScript(&random)
+            // A store costs a fraction of a broker.
+            guard script.nodes == 0 else { continue }
+            let outcomes: [Milestone] =
+                script.restore == nil ? [] : [.continuedAfterRestore, .resetsAfterRestore]
+            if wanted.isDisjoint(with: outcomes + script.milestones.keys) { continue }
+            let run = try JobSeed(script, random: random)
+            _ = try run.run()
+            wanted.subtract(run.milestones.keys)
+        }
+        #expect(wanted.isEmpty)
+    }
+
+    @Test(
+        "a job that ignores its progress is found out",
+        .enabled(if: Sabotage.ignoredProgress.isCompiledIn))
+    func sabotage() {
+        searchSeeds(for: Sabotage.ignoredProgress, from: 5, limit: 200, symptoms: ["the restore"]) {
+            try JobSeed(seed: $0, sabotage: $1).run()
         }
     }
 }

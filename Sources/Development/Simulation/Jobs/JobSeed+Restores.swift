@@ -51,7 +51,6 @@ extension JobSeed {
                 hasEmptyState: hasEmptyState)
             writer.observe()
         }
-        count(restore)
     }
 
     /// Does what the job's refusal has asked for.
@@ -120,15 +119,5 @@ extension JobSeed {
             }
         }
         try writer.setPositions(of: stage, to: positions)
-    }
-
-    private func count(_ restore: JobRestore) {
-        milestones[.restoredDisks] = restore.disk == nil ? 0 : 1
-        if case .restored = restore.positions { milestones[.restoredPositions] = 1 }
-        for topic in restore.topics.keys {
-            let isOutput = JobResult.Topic(rawValue: topic) != nil
-            let isOwn = script.plan.ownTopics.contains(topic)
-            milestones[isOutput ? .restoredOutputs : isOwn ? .restoredStates : .restoredInputs] = 1
-        }
     }
 }

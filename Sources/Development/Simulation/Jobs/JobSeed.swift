@@ -89,7 +89,7 @@ package final class JobSeed {
         if random.chance(3) { scene.fabric.weather = Weather() }
         for step in script.steps { try take(step) }
         try finish()
-        countMilestones()
+        milestones.merge(script.milestones, uniquingKeysWith: +)
         return BrokerSeed.Outcome(of: scene, since: start, batches: script.results.count)
     }
 
@@ -172,43 +172,6 @@ package final class JobSeed {
     func replaceOperator() {
         writer.process.discard(isSilent: false)
         writer = Self.makeOperator(scene, site, ledger, seed: random.next())
-    }
-
-    private func countMilestones() {
-        let plan = script.plan
-        milestones[script.nodes == 0 ? .stores : script.nodes == 1 ? .brokers : .clusters] = 1
-        milestones[.steps] = plan.stepTopics(in: instances[0].version).count
-        milestones[.ownTopics] = plan.hasLoop ? 1 : 0
-        milestones[.severalThreads] = plan.threads > 1 ? 1 : 0
-        milestones[.aggregates] = plan.stages.flatMap(\.declarations).count {
-            if case .windows = $0.operation { $0.aggregates } else { false }
-        }
-        milestones[plan.hasFutureTolerance ? .futureRecordsWithTolerance : .futureRecords] =
-            script.steps.writes.filter { !$0.isAborted }.flatMap(\.records).count(
-                where: \.isFromFuture)
-        if script.ending != .open {
-            milestones[script.ending == .quiet ? .resultsByTheClock : .resultsAtTheEnd] =
-                script.finalResults.count - script.results.count
-        }
-        if plan.hasQuietAfter {
-            milestones[.quietResults] = JobModel.countQuiet(
-                script.results, of: plan, from: script.steps.writes)
-        }
-        for result in script.results {
-            let milestone: Milestone? =
-                switch result.topic {
-                case .late: .lateRecords
-                case .dead: .deadLetters
-                case .results where result.key.hasSuffix("right alone"): .outerJoins
-                case .results where result.key.hasSuffix("alone"): .unmatchedRecords
-                case .results where result.key.hasPrefix("join"): .joinedPairs
-                case .results where result.key.hasPrefix("windows"): .windowResults
-                case .results where result.key.hasPrefix("reminder"): .timers
-                case .results: nil
-                }
-            if let milestone { milestones[milestone, default: 0] += 1 }
-        }
-        milestones = milestones.filter { $0.value > 0 }
     }
 
     // MARK: Faults
