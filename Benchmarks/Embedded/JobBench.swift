@@ -71,10 +71,10 @@ struct JobBench: Sendable {
         return [
             Figure(
                 what: "\(what), beside Kafka Streams", unit: Self.rateUnit, ours: ours.rate,
-                limit: theirs?.rate, budget: .ratioAtLeast(3)),
+                limit: theirs?.rate, budget: .ratioAtLeast(work.job == .rekeyedCount ? 5 : 8)),
             Figure(
                 what: "\(what): peak memory, beside Kafka Streams", unit: "MB",
-                ours: ours.peakMegabytes, limit: theirs?.peakMegabytes, budget: .ratioAtMost(0.2)),
+                ours: ours.peakMegabytes, limit: theirs?.peakMegabytes, budget: .ratioAtMost(0.15)),
         ]
     }
 

@@ -44,7 +44,7 @@ enum MeasuredJob: String {
         print(seconds, statusField("VmHWM:", in: "/proc/self/status"))
     }
 
-    private func job(from input: EventTopic<String, String>, to output: EventTopic<String, String>)
+    func job(from input: EventTopic<String, String>, to output: EventTopic<String, String>)
         -> StreamJob
     {
         var job = StreamJob(output.name)

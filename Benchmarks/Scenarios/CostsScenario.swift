@@ -32,6 +32,8 @@ struct CostsScenario: Scenario {
         case append = "an embedded append"
         case read = "an embedded read by offset"
         case lend = "a batch of one record, lent"
+        case count = "a record of a windowed count, on a store"
+        case join = "a record of a join, on a store"
 
         /// In the order of `units`: about a twentieth above what Swift 6.3 makes of it on x86-64.
         var thresholds: [Double] {
@@ -47,24 +49,34 @@ struct CostsScenario: Scenario {
             case .append: [6660, 2.1, 240]
             case .lend: [1600, 0.1, 2800]
             case .read: [7150, 5.1, 8800]
+            // Several threads work for a job, so the margin is a tenth.
+            case .count: [9000, 1, 1000]
+            case .join: [19000, 1, 2000]
             }
         }
 
         /// Operations that need the same preparation share the run without them.
         var baseline: Self {
-            isEmbedded ? .append : [.fetch, .loneProduce].contains(self) ? .produce : self
+            switch self {
+            case .read, .lend: .append
+            case .fetch, .loneProduce: .produce
+            case .join: .count
+            default: self
+            }
         }
 
         var timesABlock: Int {
             switch self {
             case .transaction: 5
             case .loneProduce: 25
+            case .count, .join: JobLoop.records / CostsScenario.blocks
             default: CostsScenario.blockSize
             }
         }
 
-        var isEmbedded: Bool { Self.embedded.contains(self) }
+        var isEmbedded: Bool { (Self.embedded + Self.jobs).contains(self) }
         static let embedded: [Self] = [.append, .read, .lend]
+        static let jobs: [Self] = [.count, .join]
     }
 
     private static let units = ["instructions", "allocations", "bytes"]
@@ -252,10 +264,13 @@ struct CostsScenario: Scenario {
     private func runStore(
         _ operation: Operation, _ blocks: Int, _ tool: [String], _ directory: String, _: Workbench
     ) throws(BenchmarkFailed) {
-        let counts = Operation.embedded.map {
+        let isJob = Operation.jobs.contains(operation)
+        let counts = (isJob ? Operation.jobs : Operation.embedded).map {
             "\($0 == operation ? blocks * Self.blockSize : 0)"
         }
-        let command = [Workbench.executable, "serve", "embedded", directory + "/store"] + counts
+        let command =
+            [Workbench.executable, "serve", isJob ? "jobs" : "embedded", directory + "/store"]
+            + counts
         let child = try ChildProcess(
             tool[0], tool.dropFirst() + command, errors: directory + "/log")
         if child.wait() != 0 { throw BenchmarkFailed(readStatusFile(child.errors) ?? "it failed") }

@@ -1,5 +1,6 @@
 import ApusPrimitives
 import ApusTestSupport
+import Dispatch
 import Glibc
 import Synchronization
 import Testing
@@ -194,6 +195,29 @@ struct BackupSafetyTests {
         #expect(storeError { try store.backup(to: backup) } != nil)
         scene.faults.plan.withLock { $0.room = nil }
         #expect(isDamage { _ = try ReadOnlyStore.open(backup) })
+    }
+
+    @Test("a close does not wait for a backup before it ends the store")
+    func closing() throws {
+        try fill()
+        let closer = DispatchGroup()
+        let wasClosed = Mutex<Bool?>(nil)
+        scene.faults.plan.withLock { plan in
+            plan.onDiskWait = { [store] _ in
+                guard wasClosed.withLock({ exchange(&$0, with: $0 ?? false) }) == nil else {
+                    return
+                }
+                DispatchQueue.global().async(group: closer) { try? store.close() }
+                let deadline = ContinuousClock.now + .seconds(HangDeadline.seconds)
+                let isOpen = { HeldLocks.asAnotherThread { (try? store.topic("t")) != nil } }
+                while isOpen(), .now < deadline { sched_yield() }
+                let isClosed = !isOpen()
+                wasClosed.withLock { $0 = isClosed }
+            }
+        }
+        _ = try? store.backup(to: backup)
+        closer.wait()
+        #expect(wasClosed.withLock { $0 } == true)
     }
 
     @Test("wherever a backup stops, a read-only store refuses it or sees whole transactions")

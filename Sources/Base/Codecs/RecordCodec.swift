@@ -16,6 +16,9 @@ package import ApusPrimitives
     package let write: @Sendable (Value, Borrower) throws -> Void
     /// The value of some bytes, or of null. Throws a `CodecError`.
     package let read: @Sendable (Bytes?) throws -> Value
+    /// Like `read`, for bytes that are not null and are valid during the call only. It counts no references.
+    /// Only codecs that keep nothing of the bytes have it.
+    package private(set) var readLent: (@Sendable (UnsafeRawBufferPointer) throws -> Value)?
     /// The asynchronous step before decoding. Most codecs have none.
     package var preparation: CodecPreparation?
     /// Like `read`, for a codec that also needs the record's headers.
@@ -27,6 +30,15 @@ package import ApusPrimitives
     ) {
         unsafe self.write = write
         self.read = read
+    }
+
+    fileprivate init(
+        write: @escaping @Sendable (Value, Borrower) throws -> Void,
+        readLent: @escaping @Sendable (UnsafeRawBufferPointer) throws -> Value,
+        read: @escaping @Sendable (Bytes?) throws -> Value
+    ) {
+        unsafe self.init(write: write, read: read)
+        unsafe self.readLent = readLent
     }
 
     /// A codec of your own. What the closures throw becomes the `cause` of the error that you get.
@@ -77,6 +89,9 @@ package import ApusPrimitives
                 try unsafe codec.write(value, borrow)
             },
             read: { try $0.map(codec.read) })
+        if let read = unsafe codec.readLent {
+            unsafe result.readLent = { .some(try unsafe read($0)) }
+        }
         if let inner = codec.preparation {
             result.preparation = CodecPreparation(
                 isReady: { $0.content == nil || inner.isReady($0) }, run: inner.run,
@@ -120,6 +135,11 @@ private func required(_ bytes: Bytes?) throws -> Bytes {
     return bytes
 }
 
+private func requiredText(_ text: String?) throws -> String {
+    guard let text else { throw CodecError("cannot decode: the bytes are not UTF-8") }
+    return text
+}
+
 extension RecordCodec<String> {
     /// Text as UTF-8. Invalid UTF-8 is an error.
     public static var utf8: Self {
@@ -128,12 +148,14 @@ extension RecordCodec<String> {
                 var text = text
                 try text.withUTF8 { try unsafe borrow(UnsafeRawBufferPointer($0)) }
             },
-            read: { bytes in
-                guard let text = try required(bytes).text else {
-                    throw CodecError("cannot decode: the bytes are not UTF-8")
+            readLent: { memory in
+                // Short ASCII needs no check, and most keys are that.
+                if memory.count <= 256, unsafe memory.reduce(0, |) < 0x80 {
+                    return unsafe String(decoding: memory, as: UTF8.self)
                 }
-                return text
-            })
+                return try unsafe requiredText(String(validating: memory, as: UTF8.self))
+            },
+            read: { try requiredText(required($0).text) })
     }
 }
 
@@ -146,16 +168,29 @@ extension RecordCodec where Value: FixedWidthInteger & SendableMetatype {
     /// An integer in big-endian order: Java's `Short`, `Integer` and `Long` are `Int16`, `Int32`
     /// and `Int64`.
     public static var integer: Self {
+        // Code for any integer takes several times as long as that for one type.
+        if Value.self == Int64.self, let own = RecordCodec<Int64>.bigEndian as? Self { return own }
+        if Value.self == Int.self, let own = RecordCodec<Int>.bigEndian as? Self { return own }
+        return bigEndian
+    }
+
+    @inline(__always) private static var bigEndian: Self {
         unsafe Self(
             write: { number, borrow in
                 try unsafe withUnsafeBytes(of: number.bigEndian) { try unsafe borrow($0) }
             },
+            readLent: { try unsafe number(in: $0) },
             read: { encoded in
-                let (bytes, size) = (try required(encoded), MemoryLayout<Value>.size)
-                guard bytes.count == size else {
-                    throw CodecError("cannot decode \(bytes.count) bytes as an integer of \(size)")
-                }
-                return bytes.load(at: 0, as: Value.self)
+                try unsafe required(encoded).withUnsafeBytes { try unsafe number(in: $0) }
             })
+    }
+
+    @inline(__always) private static func number(in memory: UnsafeRawBufferPointer) throws -> Value
+    {
+        let size = MemoryLayout<Value>.size
+        guard memory.count == size else {
+            throw CodecError("cannot decode \(memory.count) bytes as an integer of \(size)")
+        }
+        return unsafe Value(bigEndian: memory.loadUnaligned(as: Value.self))
     }
 }

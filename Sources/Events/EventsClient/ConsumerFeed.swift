@@ -66,8 +66,7 @@ struct ConsumerFeed: RecordFeed {
             try await records.nextBatch(within: .seconds(1), limit: limit)
         }
         if let failure = failure.value { throw failure }
-        guard let runs = batch?.logRecords else { return nil }
-        return runs.count == 1 ? runs[0].records : runs.flatMap(\.records)
+        return batch?.logRecords
     }
 
     func markDone(_ offsets: [Int: Int64]) {

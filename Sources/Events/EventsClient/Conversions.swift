@@ -43,9 +43,18 @@ extension RecordBulk {
 }
 
 extension ConsumerBatch {
-    /// Each list is of one partition.
-    var logRecords: [(place: Place, records: [LogRecord])] {
-        runs { LogRecord($0, in: $1, partition: $2) }.map { ($0.place, $1) }
+    var logRecords: [LogRecord] {
+        var records: [LogRecord] = []
+        for run in runs {
+            let number = Int(run.partition.partition)
+            LogRecord.append(at: run.places, in: run.content, partition: number, to: &records)
+        }
+        return records
+    }
+
+    /// For a consumer with `takesWholeBatches`.
+    var chunks: [(place: Place, records: RecordChunk)] {
+        wholeRuns.map { ($0.place, RecordChunk($1, offsets: $2, partition: Int($0.partition))) }
     }
 }
 

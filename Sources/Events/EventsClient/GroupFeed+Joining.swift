@@ -27,6 +27,7 @@ extension GroupFeed {
         (settings.groupProtocol, settings.assignors) = (.classic, [.range])
         settings.commitMode = .manual
         settings.instanceID = instance.map { GroupMember.id(ofInstance: $0, reading: topics) }
+        settings.takesWholeBatches = true
         settings.userData = gate?.userData
         // A partition that is resumed waits for the fetch that is under way.
         settings.fetchMaxWait = min(settings.fetchMaxWait, .milliseconds(100))

@@ -86,7 +86,7 @@ struct GroupFeed: WorkFeed {
         return Arrival(
             assignment: before.assignment,
             positions: isComplete ? Dictionary(known.map { ($0.place, $1.offset) }) { $1 } : nil,
-            records: hasBegun(before) ? batch?.logRecords ?? [] : [])
+            records: hasBegun(before) ? batch?.chunks ?? [] : [])
     }
 
     private nonisolated(nonsending) func nextBatch(within milliseconds: Int64?) async throws

@@ -61,6 +61,17 @@ public struct LogRecord: Sendable {
     /// About what its key, value and headers take.
     package var sizeInBytes: Int { content.count }
 
+    /// The bytes of `key` without a reference. The caller keeps the record alive while it uses them.
+    package var lentKey: UnsafeRawBufferPointer? { unsafe memory(at: keyPlace) }
+    /// Likewise, the bytes of `value`.
+    package var lentValue: UnsafeRawBufferPointer? { unsafe memory(at: valuePlace) }
+
+    @inline(__always) private func memory(at place: Place) -> UnsafeRawBufferPointer? {
+        if place.count < 0 { return nil }
+        let range = Int(place.start)..<Int(place.start + place.count)
+        return unsafe content.withUnsafeBytes { unsafe UnsafeRawBufferPointer(rebasing: $0[range]) }
+    }
+
     private func bytes(at place: Place) -> RecordBytes? {
         if place.count < 0 { return nil }
         return RecordBytes(content.slice(Int(place.start)..<Int(place.start + place.count)))
@@ -255,6 +266,19 @@ public enum ReadPosition: Sendable, Hashable {
 }
 
 extension LogRecord {
+    /// Appends the records at these places of a batch's unpacked records.
+    package static func append(
+        at places: [RecordPlace], in content: Bytes, partition: Int, to records: inout [LogRecord]
+    ) {
+        if records.isEmpty { records.reserveCapacity(places.count) }
+        for place in places { records.append(LogRecord(place, in: content, partition: partition)) }
+    }
+
+    /// The sum of their `sizeInBytes`. It copies no record.
+    package static func sizeInBytes(of records: [LogRecord]) -> Int {
+        records.indices.reduce(0) { $0 + records[$1].content.count }
+    }
+
     /// The records of a batch, without those before `offset`.
     package static func records(
         of batch: RecordBatch, from offset: Int64, partition: Int

@@ -122,13 +122,16 @@ extension LogTests {
         }
         #expect(try await rig.log.rows(output) == pairs.sorted())
         #expect(try await rig.log.rows(numbers(rig.name("late"))) == [Row("k0", 1, at: 8000)])
-        let state = try await rig.log.table(
-            EventTopic<RecordBytes, RecordBytes>(
-                job.name + "-state", key: .recordBytes, value: .recordBytes))
+        var blocks: [[UInt8]: RecordBytes] = [:]
+        for record in try await rig.log.records(of: job.name + "-state") {
+            guard let key = record.key, key.starts(with: Array("pairs".utf8) + [0, 28]) else {
+                continue
+            }
+            blocks[Array(key) + [UInt8(record.partition)]] = record.value
+        }
         // Each block that is left has some of the nine records of the time 9000.
-        let blocks = state.all.filter { $0.key.starts(with: Array("pairs".utf8) + [0, 28]) }
-        let counts = blocks.map { Array($0.value).ranges(of: [0, 0, 0, 0, 0, 0, 35, 40]).count }
-        #expect(counts.reduce(0, +) == 9 && !counts.contains(0))
+        let counts = blocks.values.map { Array($0).ranges(of: [0, 0, 0, 0, 0, 0, 35, 40]).count }
+        #expect(counts.reduce(0, +) == 9 && !counts.contains(0), "\(counts)")
     }
 
     @Test(

@@ -111,6 +111,14 @@ import Testing
     func administration() async throws {
         let attempts = try await failedAttempts(settings()) { _ = try await $0.admin.listTopics() }
         #expect(attempts == 1)
+        try await withKafka(settings()) { kafka in
+            var job = StreamJob("job")
+            job.on(numbers("t")) { _, _, _ in }
+            let began = ContinuousClock.now
+            await expect(.unavailable) { _ = try await kafka.log.lag(of: job) }
+            await expect(.unavailable) { try await kafka.log.reset(job) }
+            #expect(began.duration(to: .now) < .seconds(HangDeadline.seconds))
+        }
     }
 
     private func failedAttempts(_ settings: KafkaSettings, _ call: (Kafka) async throws -> Void)

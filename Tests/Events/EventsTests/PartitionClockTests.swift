@@ -133,6 +133,32 @@ import Testing
         #expect(try await log.rows(output) == [Row("a", 3, at: 199)])
     }
 
+    @Test("the time in which an earlier release has run the job does not count twice")
+    func earlierRelease() async throws {
+        var job = StreamJob("job")
+        job.quietAfter = .seconds(600)
+        let timers: JobTimers<String> = job.timers("timers", key: .utf8) { key, context in
+            try context.append(0, key: key, to: output)
+        }
+        job.on(input) { key, delay, context in
+            if delay > 0 {
+                try context.setTimer(at: context.timestamp + delay, for: key, in: timers)
+            }
+        }
+        let start = LogStore.now
+        try await bench.run(job, on: [Row("a", 3 * Self.hour, at: start)], in: input)
+        let state = try await log.records(of: "job-state")
+        let clock = try #require(state.last { $0.key == [0, 26] })
+        bench.clock.skip(milliseconds: 2 * Self.hour)
+        // That release moves the timers' time, and leaves the partition's clock as it is.
+        job.quietAfter = nil
+        try await bench.run(job, on: [Row("b", 0, at: start + 2 * Self.hour)], in: input)
+        try await log.append { $0.append(NewRecord(clock.value, key: clock.key), to: "job-state") }
+        job.quietAfter = .seconds(600)
+        try await log.run(job, until: .end)
+        #expect(try await log.rows(output) == [])
+    }
+
     @Test("the quiet time between brief runs counts")
     func briefRuns() async throws {
         let job = alarms(quietAfter: 3 * Self.hour)

@@ -116,27 +116,42 @@ private final class Attachment<Value: Sendable>: KafkaPart {
     func close(by deadline: MonotonicTime) async throws {}
 }
 
-extension ConsumerBatch {
-    /// Converts the records without copying their bytes. Each list is of one partition.
-    package func runs<Converted>(
-        _ convert: (RecordPlace, _ content: Bytes, _ partition: Int) -> Converted
-    )
-        -> [(partition: KafkaPartition, records: [Converted])]
-    {
-        var runs: [(partition: KafkaPartition, records: [Converted])] = []
-        var rest = records[...]
-        while let batch = rest.first?.batch {
-            let (partition, content) = (KafkaPartition(batch.partition), batch.records.content)
-            let run = rest.prefix { $0.batch === batch }
-            let number = Int(partition.partition)
-            let converted = run.map { convert($0.place, content, number) }
-            if runs.last?.partition == partition {
-                runs[runs.count - 1].records += converted
-            } else {
-                runs.append((partition, converted))
-            }
-            rest = rest.dropFirst(run.count)
+/// Records that were read together from one batch.
+package struct RecordRun {
+    package let partition: KafkaPartition
+    /// The batch's records, unpacked.
+    package let content: Bytes
+    package let places: [RecordPlace]
+
+    fileprivate static func all(in records: [RawRecord]) -> [RecordRun] {
+        var runs: [RecordRun] = []
+        var start = 0
+        while start < records.count {
+            let batch = records[start].batch
+            var end = start + 1
+            while end < records.count, records[end].batch === batch { end += 1 }
+            runs.append(
+                RecordRun(
+                    partition: KafkaPartition(batch.partition), content: batch.records.content,
+                    places: (start..<end).map { records[$0].place }))
+            start = end
         }
         return runs
+    }
+}
+
+extension ConsumerBatch {
+    /// The records, without a copy of their bytes.
+    package var runs: [RecordRun] { RecordRun.all(in: records) }
+
+    /// With `takesWholeBatches`: each record batch, and the offsets of its records that were taken. Those
+    /// have been checked.
+    package var wholeRuns: [(partition: KafkaPartition, batch: Records, offsets: Range<Int64>)] {
+        records.map {
+            (
+                KafkaPartition($0.batch.partition), $0.batch.records,
+                $0.place.offset.rawValue..<$0.next.offset.rawValue
+            )
+        }
     }
 }

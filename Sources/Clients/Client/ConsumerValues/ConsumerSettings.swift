@@ -99,6 +99,9 @@ public struct ConsumerSettings: Sendable {
 
     /// The user data of a classic member's subscription, except with the sticky assignor.
     package var userData: Bytes?
+    /// Whether each record of a `ConsumerBatch` stands for the rest of its record batch, which `wholeRuns` gives.
+    /// It is for a consumer without an end and without codecs that wait.
+    package var takesWholeBatches = false
 
     /// For `transform`: see `ConsumerMachine+LoopCommits.swift`.
     var commitsInLoop = false

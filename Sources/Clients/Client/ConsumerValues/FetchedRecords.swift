@@ -40,9 +40,14 @@ final class OpenBatch: Sendable {
 struct RawRecord: Sendable {
     let batch: OpenBatch
     let place: RecordPlace
+    /// With `takesWholeBatches`, how far the offsets of the records that it stands for go beyond its own.
+    var furtherOffsets: Int64 = 0
 
-    var next: LogPosition { LogPosition(offset: place.offset.advanced(by: 1), epoch: batch.epoch) }
-    var size: Int { (place.key.range?.count ?? 0) + (place.value.range?.count ?? 0) }
+    var next: LogPosition {
+        LogPosition(offset: place.offset.advanced(by: furtherOffsets + 1), epoch: batch.epoch)
+    }
+
+    var size: Int { place.size }
 
     var record: Record {
         Record(
@@ -51,6 +56,10 @@ struct RawRecord: Sendable {
             // The headers were checked when the record was found.
             headers: (try? batch.records.headers(of: place)) ?? [])
     }
+}
+
+extension RecordPlace {
+    fileprivate var size: Int { (key.range?.count ?? 0) + (value.range?.count ?? 0) }
 }
 
 /// What one fetch returned for one partition. Batches are verified and decompressed one at a time,
@@ -74,6 +83,8 @@ struct FetchedRecords: Sendable {
     private var cursor: Records?
     /// A record that `next` has returned, and is to return again.
     var putBack: RawRecord?
+    /// What `takeRestOfBatch` or `passRestOfBatch` has met, and `next` is to throw.
+    private var failure: BatchError?
 
     /// Throws unless the bytes move the position forward. A leader returns the first batch whole,
     /// however large it is (KIP-74), so fetching again would return the same bytes.
@@ -114,11 +125,55 @@ struct FetchedRecords: Sendable {
     /// After `next` has thrown: lets it go on with the following batch.
     mutating func skipBatch() { (batch, cursor) = (nil, nil) }
 
+    /// Appends the records that follow the last one of `next` in its batch, at a fraction of the cost.
+    ///
+    /// - Parameters:
+    ///   - limit: it stops when `records` has so many.
+    ///   - room: the size of each record is subtracted, and it stops when none is left.
+    mutating func takeRestOfBatch(
+        before end: Offset, into records: inout [RawRecord], limit: Int, room: inout Int
+    ) {
+        guard putBack == nil, let batch, var rest = cursor.take() else { return }
+        do throws(BatchError) {
+            while records.count < limit, room > 0, let place = try rest.nextPlace() {
+                wanted = place.offset.advanced(by: 1)
+                guard place.offset < end else {
+                    putBack = RawRecord(batch: batch, place: place)
+                    break
+                }
+                records.append(RawRecord(batch: batch, place: place))
+                room -= place.size
+            }
+        } catch {
+            failure = error
+        }
+        cursor = rest
+    }
+
+    /// Checks the records that follow the last one of `next` in its batch, and lets that one stand for them.
+    /// Returns their number.
+    mutating func passRestOfBatch(after record: inout RawRecord) -> Int {
+        var count = 0
+        var last = record.place.offset.rawValue
+        do {
+            try cursor.take()?.lend(from: 0) { offset, _, _, _, _ in
+                count += 1
+                last = offset
+            }
+        } catch {
+            failure = error as? BatchError
+        }
+        record.furtherOffsets = last - record.place.offset.rawValue
+        wanted = record.next.offset
+        return count
+    }
+
     /// The next record, in the order of offsets; nil after the last. Control records and those of
     /// aborted transactions are skipped.
     mutating func next() throws(ClientError) -> RawRecord? {
         if putBack != nil { return putBack.take() }
         do throws(BatchError) {
+            if failure != nil, let failure = failure.take() { throw failure }
             while true {
                 while let place = try cursor?.nextPlace() {
                     guard place.offset >= wanted, let batch else { continue }

@@ -19,16 +19,19 @@ extension ConsumerMachine {
     mutating func takeBatch(
         limit: Int, needsAdvance: inout Bool
     ) throws(ConsumerFailure) -> [RawRecord] {
-        guard let first = try fetcher.take(needsAdvance: &needsAdvance) else { return [] }
-        var records = [first]
-        records.reserveCapacity(min(limit, 512))
+        var next = try fetcher.take(needsAdvance: &needsAdvance)
+        var records: [RawRecord] = []
+        if next != nil { records.reserveCapacity(min(limit, 512)) }
         // Decompressed records can be much larger than what was fetched.
-        var size = first.size
-        while records.count < limit, size < settings.readAheadBytes,
-            let record = try? fetcher.take(needsAdvance: &needsAdvance)
-        {
+        var room = settings.readAheadBytes
+        var left = max(limit, 1)
+        while let record = next {
             records.append(record)
-            size += record.size
+            room -= record.size
+            left -= 1
+            fetcher.takeRestOfBatch(into: &records, limit: &left, room: &room)
+            guard left > 0, room > 0 else { break }
+            next = try? fetcher.take(needsAdvance: &needsAdvance)
         }
         return records
     }

@@ -28,6 +28,30 @@ extension Fetcher {
         return nil
     }
 
+    /// Takes further records of the batch from which `take` has just returned the last of `records`.
+    ///
+    /// - Parameters:
+    ///   - limit: their number is subtracted.
+    ///   - room: their size is subtracted.
+    mutating func takeRestOfBatch(
+        into records: inout [RawRecord], limit: inout Int, room: inout Int
+    ) {
+        if isReady != nil { return }
+        let count = records.count
+        if settings.takesWholeBatches {
+            limit -= readers[turn].open?.passRestOfBatch(after: &records[count - 1]) ?? 0
+            room -= records[count - 1].batch.records.content.count
+        } else {
+            let end = readers[turn].end ?? Offset(.max)
+            readers[turn].open?.takeRestOfBatch(
+                before: end, into: &records, limit: count + min(limit, .max - count), room: &room)
+            limit -= records.count - count
+        }
+        let next = records[records.count - 1].next
+        readers[turn].position = next
+        if settings.commitMode == .marked { readers[turn].unmarkedEnd = next.offset }
+    }
+
     /// nil at the end of a fetch.
     private mutating func takeFromCurrent(needsAdvance: inout Bool) -> RawRecord? {
         let before = readers[turn].bufferedBytes

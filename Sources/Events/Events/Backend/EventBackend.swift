@@ -289,11 +289,10 @@ package struct Arrival: Sendable {
     /// For each partition of the assignment, the offset after what has been delivered. nil while the
     /// feed does not know all of its partitions and their positions; `records` may come before that.
     package let positions: [Place: Int64]?
-    /// Each list is of one partition.
-    package let records: [(place: Place, records: [LogRecord])]
+    package let records: [(place: Place, records: RecordChunk)]
 
     package init(
-        assignment: Int, positions: [Place: Int64]?, records: [(place: Place, records: [LogRecord])]
+        assignment: Int, positions: [Place: Int64]?, records: [(place: Place, records: RecordChunk)]
     ) {
         (self.assignment, self.positions, self.records) = (assignment, positions, records)
     }

@@ -57,7 +57,7 @@ extension EventBackend {
     }
 
     fileprivate nonisolated(nonsending) func prepare(
-        _ records: [LogRecord], with preparation: RecordPreparation
+        _ records: some Sequence<LogRecord>, with preparation: RecordPreparation
     ) async throws {
         for record in records where !preparation.isReady(record.parts) {
             try await persist {

@@ -130,7 +130,8 @@ struct StoreWorkFeed: WorkFeed {
             pulled = try await reader.pull()
         }
         return Arrival(
-            assignment: 0, positions: reader.positions, records: pulled.map { [$0] } ?? [])
+            assignment: 0, positions: reader.positions,
+            records: pulled.map { [($0, RecordChunk($1))] } ?? [])
     }
 
     func begin(_ assignment: Int, at offsets: [Place: Int64]) async throws -> Bool {

@@ -39,8 +39,14 @@ extension JobContext {
     }
 
     /// Sets the record aside if its time is past `horizon`, and returns whether it was.
-    func setAsideIfFromFuture(in late: String?) throws -> Bool {
+    @inline(__always) func setAsideIfFromFuture(in late: @autoclosure () -> String?) throws -> Bool
+    {
         guard timestamp > horizon else { return false }
+        try setAsideFromFuture(in: late())
+        return true
+    }
+
+    private func setAsideFromFuture(in late: String?) throws {
         if let late {
             // A broker may refuse the timestamp, so a header has it.
             try copy(
@@ -52,7 +58,6 @@ extension JobContext {
                     + "the job's futureTolerance; raise that, or give the job a topic for late "
                     + "records or for dead letters")
         }
-        return true
     }
 
     private func copy(to topic: String, at time: Int64?, adding headers: [LogHeader] = []) throws {
@@ -125,7 +130,7 @@ extension JobContext {
         guard let topic = job.deadLetters, !isEarly else { return false }
         guard isFirstCopy(for: topic) else { return true }
         var letter = NewRecord(deadLetter: current, of: source, group: job.name, error: error)
-        if !hasRoom(for: letter, in: topic) {
+        if !hasRoom(for: letter.approximateSize, in: topic) {
             letter = letter.withoutContents
             warnings.backend.reportLoss(
                 "\(subject) is too large for \(topic), so its dead letter has no value; raise that "

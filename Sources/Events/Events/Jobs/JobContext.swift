@@ -29,7 +29,7 @@ public final class JobContext {
         didSet { leastLimit = recordLimits.values.min() ?? .max }
     }
     /// Whether the record is one that the job has just appended, so that it has no offset yet.
-    var isEarly = false
+    @safe @exclusivity(unchecked) var isEarly = false
     var hasShownEarlyRecord = false
 
     @safe @exclusivity(unchecked) private(set) var current = LogRecord(
@@ -49,9 +49,14 @@ public final class JobContext {
     @safe @exclusivity(unchecked) private var leastLimit = Int.max
     /// Whether the job has re-key steps, or is one.
     private let isStaged: Bool
+    /// The partitions of a step's topic.
+    private let outputPartitions: Int
 
-    init(_ job: StreamJob, isStaged: Bool, _ warnings: JobWarnings) {
-        (self.job, self.isStaged, self.warnings) = (job, isStaged, warnings)
+    init(_ stage: JobStage, _ warnings: JobWarnings) {
+        job = stage.job
+        isStaged = stage.isStaged
+        outputPartitions = max(stage.outputPartitions, 1)
+        self.warnings = warnings
     }
 
     /// Appends a record to a topic, which must exist.
@@ -71,7 +76,8 @@ public final class JobContext {
     /// The key's value; nil if it has none.
     public func get<Key, Value>(_ key: Key, from state: JobState<Key, Value>) throws -> Value? {
         let own = try partition(of: state.stage).state
-        let stateKey = try own.temporaryKey(state.keys, state.layout.kind, nil, key, state.codecs)
+        try own.prepareKey(state.keys, state.layout.kind, nil, key, state.codecs)
+        let stateKey = own.preparedKey
         var stored = try own.get(stateKey)
         if case .table(let input) = state.layout {
             let key = try state.keys.key(of: stateKey)
@@ -92,8 +98,8 @@ public final class JobContext {
         throws
     {
         let owned = try partition(of: state.stage)
-        let key = try owned.state.temporaryKey(
-            state.keys, state.layout.kind, nil, key, state.codecs)
+        try owned.state.prepareKey(state.keys, state.layout.kind, nil, key, state.codecs)
+        let key = owned.state.preparedKey
         var bytes: Bytes?
         if let value { bytes = try state.codecs.stored(value) }
         guard case .expiring(let timeToLive) = state.layout, bytes != nil else {
@@ -124,11 +130,12 @@ public final class JobContext {
 
     func beginRound(at now: Int64) {
         roundStart = now
+        placement?.beginRound()
         horizon = job.futureTolerance.map { now + $0.wholeMilliseconds } ?? .max
         futureLimit = (horizon == .max ? now : horizon) + Self.clockSkewMilliseconds
     }
 
-    func begin(_ record: LogRecord, of input: Int?, at time: Int64) {
+    @inline(__always) func begin(_ record: LogRecord, of input: Int?, at time: Int64) {
         current = record
         self.input = input
         timestamp = time
@@ -151,32 +158,45 @@ public final class JobContext {
     /// Passes the record on to this step's topic with another key, and with its own bytes and headers.
     func forward(as key: RecordBytes?) throws {
         let headers = current.hasHeaders ? current.headers : []
-        try rekey(NewRecord(current.value, key: key, headers: headers, timestamp: timestamp))
+        try rekey(key: key, value: current.value, headers: headers, at: timestamp)
     }
 
     /// - Parameter partition: nil for that of its key. The topic must not be an input if it is given.
     package func append(_ record: NewRecord, to topic: String, partition: Int? = nil) throws {
-        try requireRoom(for: record, in: topic)
+        try requireRoom(for: record.approximateSize, in: topic)
         effects.append(record, to: topic, partition: partition)
     }
 
     /// Appends to this step's topic.
     package func rekey(_ record: NewRecord) throws {
-        guard let owned else { throw undeclared("a re-key step") }
-        try requireRoom(for: record, in: job.name)
-        effects.append(RekeyedRecord(upstream: owned.number, turn: owned.turn, record: record))
+        try rekey(
+            key: record.key, value: record.value, headers: record.headers,
+            at: record.timestamp ?? 0)
     }
 
-    func hasRoom(for record: NewRecord, in topic: String) -> Bool {
-        let size = record.approximateSize
-        return size <= leastLimit || size <= recordLimits[topic] ?? .max
+    private func rekey(key: RecordBytes?, value: RecordBytes?, headers: [LogHeader], at time: Int64)
+        throws
+    {
+        guard let number = owned?.number, let turn = owned?.turn else {
+            throw undeclared("a re-key step")
+        }
+        let size = NewRecord.approximateSize(key: key, value: value, headers: headers)
+        if size > leastLimit { try requireRoom(for: size, in: job.name) }
+        let partition = key?.bytes.partition(among: outputPartitions) ?? number % outputPartitions
+        effects.rekeyed.append(
+            .init(upstream: number, partition: partition, turn: turn, size: size), key: key,
+            value: value, headers: headers, timestamp: time)
     }
 
-    private func requireRoom(for record: NewRecord, in topic: String) throws {
-        if hasRoom(for: record, in: topic) { return }
+    func hasRoom(for size: Int, in topic: String) -> Bool {
+        size <= leastLimit || size <= recordLimits[topic] ?? .max
+    }
+
+    private func requireRoom(for size: Int, in topic: String) throws {
+        if hasRoom(for: size, in: topic) { return }
         throw EventLogError(
             .tooLarge,
-            "\(subject) gives a record of \(record.approximateSize) bytes, and \(topic) takes "
+            "\(subject) gives a record of \(size) bytes, and \(topic) takes "
                 + "\(recordLimits[topic] ?? 0); raise that topic's max.message.bytes")
     }
 
@@ -186,7 +206,7 @@ public final class JobContext {
     }
 
     /// - Parameter stage: the job or the step that has declared what is to be used.
-    func partition(of stage: String) throws -> OwnedPartition {
+    @inline(__always) func partition(of stage: String) throws -> OwnedPartition {
         if isStaged, stage != job.name { throw undeclared("a state of \(stage)") }
         guard let owned else { throw undeclared("a state") }
         return owned
@@ -197,6 +217,18 @@ public final class JobContext {
             throw undeclared(name)
         }
         return schedule
+    }
+
+    /// - Parameter number: where the job that has declared it has it. That spares a search.
+    @inline(__always) func schedule(of name: String, number: Int, in owned: OwnedPartition) throws
+        -> Schedule
+    {
+        if number < owned.clock.schedules.count, case let own = owned.clock.schedules[number],
+            own.name == name
+        {
+            return own
+        }
+        return try schedule(of: name)
     }
 
     private func undeclared(_ what: String) -> EventLogError {

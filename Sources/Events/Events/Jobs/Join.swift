@@ -66,7 +66,8 @@ extension StreamJob {
         let records = JoinRecords(
             keys: keys,
             times: .init(within: within, lifetime: within + grace + 1, outerSides: outerSides))
-        let rules = JoinRules(name, records, grace: grace, late: times.late) {
+        let rules = JoinRules(name, number: clocked.count, records, grace: grace, late: times.late)
+        {
             record, side, context in
             if side == 0 {
                 let value = try left.codecs.value(stored: record.value)

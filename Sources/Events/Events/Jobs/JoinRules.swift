@@ -10,16 +10,19 @@ final class JoinRules: Sendable {
     typealias Unmatched = @Sendable (LogRecord, _ side: Int, JobContext) throws -> Void
 
     private let name: String
+    /// Its place in the stage's `clocked`.
+    private let number: Int
     private let records: JoinRecords
     private let grace: Int64
     private let late: String?
     private let unmatched: Unmatched
 
     init(
-        _ name: String, _ records: JoinRecords, grace: Int64, late: String?,
+        _ name: String, number: Int, _ records: JoinRecords, grace: Int64, late: String?,
         unmatched: @escaping Unmatched
     ) {
         self.name = name
+        self.number = number
         self.records = records
         self.grace = grace
         self.late = late
@@ -46,20 +49,25 @@ final class JoinRules: Sendable {
         } catch {
             return try context.makeDeadLetter(orThrow: error)
         }
-        let own = JoinBlock.Record(
+        var own = JoinBlock.Record(
             side: side, time: context.timestamp, key: encode(key) ?? rawKey,
             value: codecs.storableValue(of: record), isUnmatched: side < times.outerSides)
-        context.samplePlacement(of: rawKey, encodedAs: own.key, in: inputs[side])
+        let isChecked = context.takesPlacementSample(of: inputs[side])
+        if isChecked { context.samplePlacement(of: rawKey, encodedAs: own.key, in: inputs[side]) }
         if try context.setAsideIfFromFuture(in: late) { return }
-        try join(own, with: inputs[1 - side], context) { try matched(key, value, $0) }
+        try join(&own, checking: isChecked ? inputs[1 - side] : nil, context) {
+            try matched(key, value, $0)
+        }
     }
 
+    /// - Parameter input: that of the other side, if the key's placement there is to be checked.
     private func join(
-        _ own: consuming JoinBlock.Record, with input: Int, _ context: JobContext,
+        _ own: inout JoinBlock.Record, checking input: Int?, _ context: JobContext,
         matched: (Bytes?) throws -> Void
     ) throws {
-        let schedule = try context.schedule(of: name)
-        guard let owned = context.owned, let blocks = schedule.blocks else { return }
+        guard let owned = context.owned else { return }
+        let schedule = try context.schedule(of: name, number: number, in: owned)
+        guard let blocks = schedule.blocks else { return }
         let time = own.time
         owned.clock.give(time, to: schedule)
         let isLenient = context.job.hasKafkasGrace
@@ -74,14 +82,16 @@ final class JoinRules: Sendable {
             context.timestamp = max(time, otherTime)
             try matched(value)
         }
-        context.checkPlacement(of: own.key, in: input, for: nil, wasFound: hasMatched)
+        if let input {
+            context.checkPlacement(of: own.key, in: input, for: nil, wasFound: hasMatched)
+        }
         try records.requireRoom(for: own, in: owned.state)
         if hasMatched { own.isUnmatched = false }
         blocks.append(own, hash: hash)
         owned.clock.didAdd(to: schedule)
     }
 
-    @inline(__always) private func forEachPartner(
+    @inline(never) private func forEachPartner(
         of own: JoinBlock.Record, hash: UInt64, _ schedule: Schedule, _ blocks: JoinBlocks,
         _ state: PartitionState, _ visit: (_ time: Int64, _ value: Bytes?) throws -> Void
     ) throws {

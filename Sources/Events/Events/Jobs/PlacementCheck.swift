@@ -64,18 +64,32 @@ final class PlacementCheck {
     }
 
     private static let straysToRefuse = 4
+    /// In each round, a join checks so many records of each partition of an input.
+    private static let joinSamples = 256
 
     private let job: StreamJob
     private let partitions: Int
     private let warnings: JobWarnings
     /// By partition number, then by input.
-    private var samples: [[PlacementSample]]
+    @safe @exclusivity(unchecked) private var samples: [[PlacementSample]]
     private var summaries: [Summary]
+    /// The records that joins have checked in this round, by partition number and then by input.
+    @safe @exclusivity(unchecked) private var checked: [Int] = []
 
     init(_ job: StreamJob, partitions: Int, _ warnings: JobWarnings) {
         (self.job, self.partitions, self.warnings) = (job, partitions, warnings)
         samples = Array(repeating: [], count: partitions)
         summaries = job.inputs.map { _ in Summary() }
+    }
+
+    func beginRound() { checked = Array(repeating: 0, count: partitions * job.inputs.count) }
+
+    /// Whether a join should check its next record of this input.
+    func takesSample(of input: Int, in partition: Int) -> Bool {
+        let index = partition * job.inputs.count + input
+        guard checked[index] < Self.joinSamples else { return false }
+        checked[index] += 1
+        return true
     }
 
     func load(_ owned: OwnedPartition) throws {
@@ -203,6 +217,11 @@ final class PlacementCheck {
 }
 
 extension JobContext {
+    @inline(__always) func takesPlacementSample(of input: Int) -> Bool {
+        guard let number = owned?.number else { return false }
+        return placement?.takesSample(of: input, in: number) ?? false
+    }
+
     func samplePlacement(of key: Bytes, encodedAs ownKey: Bytes, in input: Int) {
         guard let placement, let owned else { return }
         placement.sample(key, encodedAs: ownKey, of: input, in: owned.number)

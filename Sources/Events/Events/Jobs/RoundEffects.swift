@@ -15,31 +15,25 @@ final class RoundEffects {
     }
 
     @safe @exclusivity(unchecked) var output = EventOutput()
-    @safe @exclusivity(unchecked) private(set) var rekeyed: [RekeyedRecord] = []
-    /// It may count records that were undone.
-    @safe @exclusivity(unchecked) private var rekeyedBytes = 0
+    @safe @exclusivity(unchecked) var rekeyed = RekeyedRecords()
     @safe @exclusivity(unchecked) var counts = JobBoard.Counts()
     /// Where in `output` the records since the last `settle` are.
     @safe @exclusivity(unchecked) private(set) var appended: [(part: Int, index: Int)] = []
     @safe @exclusivity(unchecked) private var newTimers:
         [(schedule: Schedule, key: Bytes, time: Int64)] = []
 
-    var bytes: Int { output.bytes + rekeyedBytes }
+    var bytes: Int { output.bytes + rekeyed.bytes }
 
     @inline(__always) func savepoint(in owned: OwnedPartition?) -> Savepoint {
         Savepoint(
-            changes: owned?.state.savepoint ?? 0, appended: appended.count, rekeyed: rekeyed.count,
+            changes: owned?.state.savepoint ?? 0, appended: appended.count,
+            rekeyed: rekeyed.entries.count,
             timers: newTimers.count, counts: counts)
     }
 
     func append(_ record: NewRecord, to topic: String, partition: Int? = nil) {
         let part = output.append(record, to: topic, partition: partition)
         appended.append((part, output.parts[part].records.count - 1))
-    }
-
-    func append(_ record: RekeyedRecord) {
-        rekeyed.append(record)
-        rekeyedBytes += record.record.approximateSize
     }
 
     func schedule(_ key: Bytes, at time: Int64, in schedule: Schedule) {
@@ -50,27 +44,25 @@ final class RoundEffects {
         owned?.state.undo(to: point.changes)
         owned?.clock.undoCall()
         while appended.count > point.appended { output.removeLast(of: appended.removeLast().part) }
-        rekeyed.removeLast(rekeyed.count - point.rekeyed)
+        rekeyed.truncate(to: point.rekeyed)
         newTimers.removeLast(newTimers.count - point.timers)
         counts = point.counts
     }
 
     /// Ends a call.
-    func settle(in owned: OwnedPartition?) throws {
-        while !appended.isEmpty { appended.removeLast() }
+    @inline(__always) func settle(in owned: OwnedPartition?) throws {
+        if !appended.isEmpty { appended.removeAll(keepingCapacity: true) }
         guard let owned else { return }
         owned.state.endCall()
         owned.clock.endCall()
-        if newTimers.isEmpty { return }
+        if !newTimers.isEmpty { try addTimers(to: owned) }
+    }
+
+    private func addTimers(to owned: OwnedPartition) throws {
         defer { newTimers.removeAll(keepingCapacity: true) }
         for (schedule, key, time) in newTimers {
             try schedule.timers.add(key, at: time)
             owned.clock.didAdd(to: schedule)
         }
-    }
-
-    func takeRekeyed() -> [RekeyedRecord] {
-        rekeyedBytes = 0
-        return exchange(&rekeyed, with: [])
     }
 }

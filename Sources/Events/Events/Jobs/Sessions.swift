@@ -49,7 +49,7 @@ extension WindowRules {
         next: (Value) throws -> Value
     ) throws {
         let rawKey = try codecs.required(key: key)
-        guard try admit(to: schedule, context) else { return }
+        guard try admit(to: schedule, in: context.partition(of: stage), context) else { return }
         let time = context.timestamp
         var updates: [WindowUpdate<Key, Value>] = []
         try changeSession(of: rawKey, schedule, context) { span, met in

@@ -17,7 +17,9 @@ extension StreamJob {
     ) -> EventTopic<NewKey, Value> {
         rekey(name, key: key, value: topic.codecs.value) { step, output in
             step.on(topic) { key, value, context in
-                try context.forward(as: try output.codecs.encode(key: try newKey(key, value)))
+                let new = try newKey(key, value)
+                try context.forward(
+                    as: try context.effects.output.encode(key: new, with: output.codecs))
             }
         }
     }

@@ -30,7 +30,22 @@ public struct StreamJob: Sendable {
         /// Whether a re-key step writes it.
         let isOfStep: Bool
         var isTable = false
-        var handlers: [Handler] = []
+        /// Calls all of its handlers; nil until it has one.
+        private(set) var handler: Handler?
+
+        /// Each handler begins with the event's own time.
+        mutating func add(_ next: @escaping Handler) {
+            guard let earlier = handler else {
+                handler = next
+                return
+            }
+            handler = { record, context in
+                let time = context.timestamp
+                try earlier(record, context)
+                context.timestamp = time
+                try next(record, context)
+            }
+        }
     }
 
     /// What has a stream time and timers: windows, a join, timers, or a state with a time to live.
@@ -164,7 +179,7 @@ public struct StreamJob: Sendable {
         if !source.codecs.isOfStep, let step = source.codecs.preparation {
             preparations.append((source.name, step))
         }
-        inputs[number].handlers.append(handler)
+        inputs[number].add(handler)
         if isTable { inputs[number].isTable = true }
     }
 

@@ -8,7 +8,12 @@ final class WindowRules<Key, Value>: Sendable {
     typealias Closed = @Sendable (ClosedWindow<Key, Value>, JobContext) throws -> Void
     typealias Updated = @Sendable (WindowUpdate<Key, Value>, JobContext) throws -> Void
 
+    let name: String
     let stage: String
+    /// Its place in the stage's `clocked`.
+    private let number: Int
+    /// nil for sessions.
+    private let advance: TimeDivisor?
     let keys: StateKey
     let codecs: Codecs<Key, Value>
     let shape: WindowShape
@@ -21,10 +26,14 @@ final class WindowRules<Key, Value>: Sendable {
     private let defersEncoding = Atomic(DecodedValues.canKeep(Value.self))
 
     init(
-        stage: String, keys: StateKey, codecs: Codecs<Key, Value>, shape: WindowShape, grace: Int64,
+        stage: String, number: Int, keys: StateKey, codecs: Codecs<Key, Value>, shape: WindowShape,
+        grace: Int64,
         late: String?, combine: @escaping Combine, closed: @escaping Closed, updated: Updated?
     ) {
+        name = codecs.topic
         self.stage = stage
+        self.number = number
+        advance = shape.advance.map { TimeDivisor(max($0, 1)) }
         self.keys = keys
         self.codecs = codecs
         self.shape = shape
@@ -35,12 +44,12 @@ final class WindowRules<Key, Value>: Sendable {
         self.updated = updated
     }
 
-    var name: String { codecs.topic }
-
     /// Moves the stream time to the event. Returns false if that is from the future, and has been set aside.
-    @inline(__always) func admit(to schedule: Schedule, _ context: JobContext) throws -> Bool {
+    @inline(__always) func admit(
+        to schedule: Schedule, in owned: OwnedPartition, _ context: JobContext
+    ) throws -> Bool {
         if try context.setAsideIfFromFuture(in: late) { return false }
-        context.owned?.clock.give(context.timestamp, to: schedule)
+        owned.clock.give(context.timestamp, to: schedule)
         return true
     }
 
@@ -53,19 +62,20 @@ final class WindowRules<Key, Value>: Sendable {
         for key: Key, _ context: JobContext, first: () throws -> Value,
         next: (Value) throws -> Value
     ) throws {
-        let state = try context.partition(of: stage).state
-        let schedule = try context.schedule(of: name)
-        guard let advance = shape.advance else {
+        let owned = try context.partition(of: stage)
+        let schedule = try context.schedule(of: name, number: number, in: owned)
+        guard let advance else {
             return try addToSession(of: key, schedule, context, first: first, next: next)
         }
+        let state = owned.state
         let time = context.timestamp
-        var start = time - time % advance
-        var stateKey = try state.temporaryKey(keys, .window, start, key, codecs)
-        guard try admit(to: schedule, context) else { return }
+        var start = advance.quotient(of: time) * advance.length
+        try state.prepareKey(keys, .window, start, key, codecs)
+        guard try admit(to: schedule, in: owned, context) else { return }
         while true {
             let due = start + shape.size + grace
             if due <= schedule.now { return try context.setAside(in: late, by: schedule) }
-            let number = try state.number(of: stateKey)
+            let number = try state.numberOfPreparedKey()
             let slot = Int(state.marks(at: number).slot)
             let sum: Value
             // Another job may have declared the same windows, with another type.
@@ -81,9 +91,9 @@ final class WindowRules<Key, Value>: Sendable {
                 context.effects.schedule(state.key(at: number), at: due, in: schedule)
             }
             if updated != nil { try reportUpdate(key, sum, start: start, context) }
-            start -= advance
+            start -= advance.length
             guard start + shape.size > time, start >= 0 else { return }
-            stateKey = try state.temporaryKey(keys, .window, start, key, codecs)
+            try state.prepareKey(keys, .window, start, key, codecs)
         }
     }
 
@@ -105,7 +115,7 @@ final class WindowRules<Key, Value>: Sendable {
     private func isExact(_ bytes: Bytes?, for value: Value) -> Bool {
         if let bytes, let decoded = try? codecs.value(stored: bytes) {
             let isSame = unsafe withUnsafeBytes(of: value) { own in
-                unsafe withUnsafeBytes(of: decoded) { unsafe own.elementsEqual($0) }
+                unsafe withUnsafeBytes(of: decoded) { unsafe own.hasSameBytes(as: $0) }
             }
             if isSame { return true }
         }

@@ -12,9 +12,10 @@ extension JobContext {
         throws
     {
         let (rules, time) = (windows.base, timestamp)
-        let state = try partition(of: rules.stage).state
+        let owned = try partition(of: rules.stage)
+        let state = owned.state
         let schedule = try schedule(of: rules.name)
-        guard try rules.admit(to: schedule, self) else { return }
+        guard try rules.admit(to: schedule, in: owned, self) else { return }
         guard let advance = rules.shape.advance else {
             return try rules.changeSession(of: key, schedule, self, change)
         }

@@ -112,7 +112,8 @@ extension StreamJob {
         let cut =
             shape.advance.map { "\(shape.size) ms every \($0) ms" } ?? "a gap of \(shape.size) ms"
         let rules = WindowRules(
-            stage: self.name, keys: declare(name, as: .windows, rules: "\(cut), grace \(grace) ms"),
+            stage: self.name, number: clocked.count,
+            keys: declare(name, as: .windows, rules: "\(cut), grace \(grace) ms"),
             codecs: codecs, shape: shape, grace: grace, late: late, combine: combine,
             closed: closed, updated: updated)
         let numbers = Bytes(numbers: shape.size, shape.advance ?? 0, grace)

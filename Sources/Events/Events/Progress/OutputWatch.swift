@@ -46,13 +46,17 @@ struct OutputWatch {
             // The last commit has added a marker.
             finding = size < stored.size ? .older : size - 1 > stored.size ? .mayBeNewer : nil
         } else if let last = stored.last {
-            finding =
-                (try? await lacks(last, in: topic, before: ends)) == true ? .older : .mayBeNewer
+            finding = .mayBeNewer
+            let mayBeGone = stored.endsWithTombstone ? try? await backend.isCompacted(topic) : false
+            if mayBeGone == false, (try? await lacks(last, in: topic, before: ends)) == true {
+                finding = .older
+            }
         }
         let isReplaced = id != stored.topicID || finding == .older
         outputs[topic] = OutputProgress(
             topicID: id, size: isReplaced ? size : stored.size,
-            last: finding == .older ? nil : stored.last)
+            last: finding == .older ? nil : stored.last, endsWithTombstone: stored.endsWithTombstone
+        )
         return finding
     }
 
@@ -64,12 +68,12 @@ struct OutputWatch {
         where hasRoom(for: topic) {
             await refresh(topic)
             outputs[topic]?.size &+= Int64(parts.reduce(0) { $0 + $1.records.count })
-            // Compaction removes a tombstone, even if it is the last record of its key.
             guard let last = parts.last?.records.last else { continue }
             let fingerprint = RecordFingerprint(
-                offset: 0, timestamp: last.timestamp ?? 0,
+                offset: 0, timestamp: last.timestamp ?? backend.runtime.wallTime,
                 checksum: RecordFingerprint.checksum(key: last.key, value: last.value))
-            outputs[topic]?.last = last.value == nil ? nil : fingerprint
+            outputs[topic]?.last = fingerprint
+            outputs[topic]?.endsWithTombstone = last.value == nil
         }
     }
 

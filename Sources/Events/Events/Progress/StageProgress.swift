@@ -50,6 +50,8 @@ struct OutputProgress: Equatable, Sendable {
     var size: Int64
     /// The last record that the stage has written. Its offset is not known.
     var last: RecordFingerprint?
+    /// Whether that record has no value, so that compaction may remove it.
+    var endsWithTombstone = false
 }
 
 /// Says which input one partition of a state reflects. It is the last record of each commit there.
@@ -92,7 +94,7 @@ extension StageProgress {
             let topic = try reader.readString(compact: true)
             outputs[topic] = OutputProgress(
                 topicID: try reader.readString(compact: true), size: try reader.readVarlong(),
-                last: try reader.readFingerprint())
+                last: try reader.readFingerprint(), endsWithTombstone: try reader.readBool())
         }
     }
 
@@ -114,6 +116,7 @@ extension StageProgress {
             writer.write(string: output.topicID, compact: true)
             writer.writeVarlong(output.size)
             writer.write(fingerprint: output.last)
+            writer.write(output.endsWithTombstone)
         }
         return writer.finish()
     }

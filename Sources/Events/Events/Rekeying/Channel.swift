@@ -13,22 +13,22 @@ final class Channel {
     let upstream: Int
     private let partition: Int
     private let state: PartitionState
-    private var first: Int64 = 0
-    private var stored: Int64 = 0
-    private var unsaved = Queue<Parcel>()
+    @safe @exclusivity(unchecked) private var first: Int64 = 0
+    @safe @exclusivity(unchecked) private var stored: Int64 = 0
+    @safe @exclusivity(unchecked) private var unsaved = Queue<Parcel>()
     /// The parcel `first`, once it has been read.
-    private var open: Parcel?
+    @safe @exclusivity(unchecked) private var open: Parcel?
     /// Where its next entry begins; 0 before the first.
-    private var cursor = 0
+    @safe @exclusivity(unchecked) private var cursor = 0
     private var encodedProgress = Bytes.empty
-    private var isChanged = false
+    @safe @exclusivity(unchecked) private var isChanged = false
 
     /// No record after those of the finished parcels has an earlier turn.
     private(set) var watermark = Int64.min
     /// The offsets upstream below which all input has had its effect in the finished parcels.
     private(set) var progress: [Origin: Int64] = [:]
     /// The offset of the last finished parcel, or -1 if that was in an earlier assignment.
-    private(set) var finishedOffset: Int64 = -1
+    @safe @exclusivity(unchecked) private(set) var finishedOffset: Int64 = -1
 
     init(of step: String, upstream: Int, partition: Int, in state: PartitionState) throws {
         (self.step, self.upstream, self.partition, self.state) = (step, upstream, partition, state)
@@ -67,14 +67,12 @@ final class Channel {
 
     /// The next record; nil if none has arrived.
     func peek() throws -> Parcel.Entry? {
-        while !isEmpty {
-            let parcel = try open ?? load()
-            if let entry = try parcel.entry(at: max(cursor, parcel.start), partition: partition) {
-                return entry
-            }
-            try finish(parcel)
+        while true {
+            if let entry = try open?.entry(at: cursor, partition: partition) { return entry }
+            if let open { try finish(open) }
+            if isEmpty { return nil }
+            try load()
         }
-        return nil
     }
 
     /// - Parameter end: that of the entry that `peek` has returned.
@@ -95,7 +93,7 @@ final class Channel {
         isChanged = false
     }
 
-    private func load() throws -> Parcel {
+    private func load() throws {
         if first < stored {
             var reader = ByteReader(try state.get(key(ofParcel: first)) ?? .empty)
             let offset = try reader.readInt64()
@@ -103,10 +101,9 @@ final class Channel {
         } else {
             open = unsaved.first
         }
-        guard let open else {
+        guard open != nil else {
             throw EventLogError(.decodingFailed, "a stored parcel of \(step) is damaged")
         }
-        return open
     }
 
     private func finish(_ parcel: Parcel) throws {

@@ -34,20 +34,22 @@ final class Outbox {
 
     /// The parcels for each partition downstream; none if there is nothing new.
     ///
-    /// - Parameter progress: nil while the input that has been handled has effects still to come.
+    /// - Parameters:
+    ///   - records: the numbers of this partition's records in `all`.
+    ///   - progress: nil while the input that has been handled has effects still to come.
     func parcels(
-        of records: [RekeyedRecord], turn: Int64, watermark: Int64, progress: [Origin: Int64]?,
+        of records: [Int32], in all: RekeyedRecords.Taken, turn: Int64, watermark: Int64,
+        progress: [Origin: Int64]?,
         closingAt limit: Int
     ) throws -> [[NewRecord]] {
         let progress = progress.map(Origin.encode) ?? sent.progress
         if records.isEmpty, sent == (watermark, progress) { return [] }
         sent = (watermark, progress)
-        var routed = [[RekeyedRecord]](repeating: [], count: numbers.count)
-        for one in records {
-            let partition = one.record.key?.bytes.partition(among: routed.count)
-            routed[partition ?? upstream % routed.count].append(one)
+        var routed = [[Int32]](repeating: [], count: numbers.count)
+        for record in records { routed[all[record].partition].append(record) }
+        let parcels = routed.indices.map {
+            pack(routed[$0], in: all, for: $0, closingAt: limit)
         }
-        let parcels = routed.indices.map { pack(routed[$0], for: $0, closingAt: limit) }
         var writer = ByteWriter(capacity: 8 + 8 * numbers.count)
         for number in [turn] + numbers { writer.write(number) }
         try state.set(StateKey.job(.outbox), to: writer.finish())
@@ -55,27 +57,30 @@ final class Outbox {
     }
 
     /// A record that exceeds `limit` has a parcel to itself, so that it fits the topic.
-    private func pack(_ records: [RekeyedRecord], for partition: Int, closingAt limit: Int)
+    private func pack(
+        _ records: [Int32], in all: RekeyedRecords.Taken, for partition: Int,
+        closingAt limit: Int
+    )
         -> [NewRecord]
     {
         var (parcels, start, size) = ([NewRecord](), 0, 0)
         func close(before end: Int, watermark: Int64, progress: Bytes?) {
             let bytes = Parcel.encode(
-                records[start..<end], upstream: upstream, number: numbers[partition],
+                records[start..<end], of: all, upstream: upstream, number: numbers[partition],
                 watermark: watermark, progress: progress)
             parcels.append(NewRecord(RecordBytes(bytes)))
             numbers[partition] += 1
             (start, size) = (end, 0)
         }
         for index in records.indices {
-            let own = records[index].record.approximateSize
+            let own = all[records[index]].size
             if size > 0, size + own > limit {
-                close(before: index, watermark: records[index].turn, progress: nil)
+                close(before: index, watermark: all[records[index]].turn, progress: nil)
             }
             size += own
         }
         if size > limit, let last = records.last {
-            close(before: records.count, watermark: last.turn, progress: nil)
+            close(before: records.count, watermark: all[last].turn, progress: nil)
         }
         close(before: records.count, watermark: sent.watermark, progress: sent.progress)
         return parcels

@@ -95,9 +95,11 @@ struct Parcel {
     }
 
     /// nil after the last entry.
-    func entry(at position: Int, partition: Int) throws -> Entry? {
+    ///
+    /// - Parameter position: the `end` of an entry, or 0 for the first.
+    @inline(__always) func entry(at position: Int, partition: Int) throws -> Entry? {
         var reader = ByteReader(bytes)
-        try reader.skip(position)
+        try reader.skip(max(position, start))
         if reader.remaining == 0 { return nil }
         let (turn, timestamp) = (try reader.readVarlong(), try reader.readVarlong())
         let keyCount = Int(try reader.readVarint())
@@ -112,56 +114,30 @@ struct Parcel {
         return Entry(turn: turn, record: record, end: reader.position)
     }
 
+    /// - Parameter records: their numbers in `all`.
     static func encode(
-        _ records: ArraySlice<RekeyedRecord>, upstream: Int, number: Int64, watermark: Int64,
-        progress: Bytes?
+        _ records: ArraySlice<Int32>, of all: RekeyedRecords.Taken, upstream: Int,
+        number: Int64,
+        watermark: Int64, progress: Bytes?
     ) -> Bytes {
-        var writer = ByteWriter(
-            capacity: records.reduce(28 + (progress?.count ?? 0)) { $0 + $1.record.approximateSize }
-        )
+        var writer = ByteWriter()
         writer.write(magic)
         writer.write(UInt32(upstream))
         writer.write(number)
         writer.write(watermark)
         writer.write(bytes: progress, compact: false)
-        for one in records { write(one, to: &writer) }
-        return writer.finish()
-    }
-
-    private static func write(_ one: RekeyedRecord, to writer: inout ByteWriter) {
-        let (key, headers) = (one.record.key?.bytes, one.record.headers)
-        let size = headers.reduce(
-            (key?.count ?? 0) + size(of: one.record.value?.count) + size(ofNumber: headers.count)
-        ) { $0 + Self.size(of: $1.name.utf8.count) + Self.size(of: $1.value?.count) }
-        writer.writeVarlong(one.turn)
-        writer.writeVarlong(one.record.timestamp ?? 0)
-        writer.writeVarint(Int32(key?.count ?? -1))
-        writer.writeVarint(Int32(size))
-        writer.write(raw: key ?? .empty)
-        write(one.record.value?.bytes, to: &writer)
-        writer.writeVarint(Int32(headers.count))
-        for header in headers {
-            write(Bytes(header.name), to: &writer)
-            write(header.value?.bytes, to: &writer)
+        let header = writer.finish()
+        let parcel = Bytes(unwritten: records.reduce(header.count) { $0 + all[$1].range.count })
+        parcel.overwrite(with: header, at: 0)
+        var position = header.count
+        // It is safe: each range was noted when those bytes were written.
+        unsafe all.encoded.withUnsafeBytes { encoded in
+            for record in records {
+                unsafe parcel.overwrite(
+                    with: .init(rebasing: encoded[all[record].range]), at: position)
+                position += all[record].range.count
+            }
         }
+        return parcel
     }
-
-    private static func write(_ field: Bytes?, to writer: inout ByteWriter) {
-        writer.writeVarint(Int32(field?.count ?? -1))
-        if let field { writer.write(raw: field) }
-    }
-
-    /// The size of a field of so many bytes, with its length.
-    private static func size(of count: Int?) -> Int { size(ofNumber: count ?? 0) + (count ?? 0) }
-
-    private static func size(ofNumber number: Int) -> Int {
-        (Int.bitWidth - (number << 1 | 1).leadingZeroBitCount + 6) / 7
-    }
-}
-
-/// A record that a step has appended to its own topic.
-struct RekeyedRecord {
-    let upstream: Int
-    let turn: Int64
-    let record: NewRecord
 }

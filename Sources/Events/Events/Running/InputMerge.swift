@@ -12,22 +12,11 @@ internal import LogCore
 /// `setEnds` gives it such a moment. So the order does not depend on which records arrive first.
 final class InputMerge {
     enum Next {
-        case record(Source, Head)
+        /// The source's head is next.
+        case record(Source)
         /// It has moved a parcel into its channel.
         case progress
         case none
-    }
-
-    /// The next record of a source.
-    struct Head {
-        let record: LogRecord
-        /// `.min` for a record that has no place in time, which goes at once.
-        let turn: Int64
-        let timestamp: Int64
-        /// What reading its event time has thrown.
-        let error: (any Error)?
-        /// For a re-keyed record, where it ends in its parcel.
-        fileprivate let end: Int?
     }
 
     /// One partition of one input.
@@ -35,16 +24,18 @@ final class InputMerge {
         let queue: Inbox.InputQueue
         let number: Int
         let owned: OwnedPartition?
+        /// Calls all of the input's handlers.
+        let handler: StreamJob.Handler
         fileprivate let timeReader: StreamJob.TimeReader?
         /// The job does not want the records before this offset.
         private let firstWanted: Int64
         /// Counts the records that the merge has given out.
-        fileprivate var handledCount = 0
+        @safe @exclusivity(unchecked) fileprivate var handledCount = 0
         /// For the backlog of a compacted table: its gaps, and the inputs that are joined with it.
-        fileprivate var backlog: (gaps: TableGaps, streams: [Input])?
+        @safe @exclusivity(unchecked) fileprivate var backlog: (gaps: TableGaps, streams: [Input])?
         /// As of the last `setEnds`: where the partition ended, and how much of it had arrived.
-        fileprivate var end: Int64 = 0
-        fileprivate var vouched: Int64 = 0
+        @safe @exclusivity(unchecked) fileprivate var end: Int64 = 0
+        @safe @exclusivity(unchecked) fileprivate var vouched: Int64 = 0
         /// For a re-keyed input, the numbers of its sources, by upstream partition.
         fileprivate var channels: Range<Int>?
 
@@ -54,45 +45,121 @@ final class InputMerge {
             self.queue = queue
             self.number = number
             self.owned = owned
+            if let own = stage.job.inputs[number].handler {
+                handler = own
+            } else {
+                handler = { _, _ in }
+            }
             timeReader = stage.job.timeReaders[queue.place.topic]
             firstWanted = stage.firstOffset(in: queue.place)
         }
 
         /// The queue's next record that is new to the job.
-        var first: LogRecord? {
-            while let record = queue.first {
-                let isEarly = owned?.hasHandledEarly(record, of: queue.place.topic) == true
-                guard record.offset < firstWanted || isEarly else { return record }
-                remove(record)
+        var first: LogRecord? { skipToNewRecord() ? queue.first : nil }
+
+        /// Returns whether the queue has one.
+        @inline(__always) fileprivate func skipToNewRecord() -> Bool {
+            while !queue.isEmpty {
+                if queue.position >= firstWanted, owned?.mark == nil || !hasHandledHeadEarly {
+                    return true
+                }
+                removeHead()
             }
-            return nil
+            return false
         }
 
-        fileprivate func remove(_ record: LogRecord) {
-            if let joined = backlog?.streams.reduce(0, { $0 + $1.handledCount }) {
-                backlog?.gaps.note(offset: record.offset, joined: joined)
-            }
+        private var hasHandledHeadEarly: Bool {
+            queue.first.flatMap { owned?.hasHandledEarly($0, of: queue.place.topic) } == true
+        }
+
+        @inline(never) fileprivate func removeHead() {
+            if backlog != nil { noteHeadInBacklog() }
             queue.removeFirst()
+        }
+
+        private func noteHeadInBacklog() {
+            let joined = backlog?.streams.reduce(0) { $0 + $1.handledCount } ?? 0
+            backlog?.gaps.note(offset: queue.position, joined: joined)
         }
     }
 
+    /// Its *head* is its next record. The merge reads what it needs of that once, and does not copy it.
     final class Source {
         let input: Input
         fileprivate let channel: Channel?
         /// The partitions upstream of a channel.
         fileprivate let origins: [(origin: Origin, place: Place)]
-        fileprivate var head: Head?
+        /// The `JobStage.dueOrigin` of a channel's step.
+        fileprivate var dueOrigin: Origin?
+        @safe @exclusivity(unchecked) fileprivate var hasHead = false
+        /// The head's turn. It is `.min` for a record that has no place in time, which goes at once.
+        @safe @exclusivity(unchecked) private(set) var turn: Int64 = 0
+        /// The head's event time.
+        @safe @exclusivity(unchecked) private(set) var timestamp: Int64 = 0
+        /// What reading that time has thrown.
+        @safe @exclusivity(unchecked) private(set) var error: (any Error)?
+        @safe @exclusivity(unchecked) fileprivate private(set) var offset: Int64 = 0
+        /// The head of a channel.
+        @safe @exclusivity(unchecked) fileprivate var entry: Parcel.Entry?
         fileprivate var isInHeap = false
         /// Whether a channel was at the targets when it had finished the parcel at this offset.
-        fileprivate var target: (isReached: Bool, offset: Int64) = (false, .min)
+        @safe @exclusivity(unchecked) fileprivate var target: (isReached: Bool, offset: Int64) = (
+            false, .min
+        )
 
         fileprivate init(_ input: Input, _ channel: Channel?, _ origins: [(Origin, Place)]) {
-            (self.input, self.channel, self.origins) = (input, channel, origins)
+            self.input = input
+            self.channel = channel
+            self.origins = origins
+        }
+
+        /// It is valid while `hasHead` is true.
+        @inline(__always) var head: LogRecord? {
+            channel == nil ? input.queue.first : entry?.record
+        }
+
+        @inline(never) fileprivate func removeHead() {
+            hasHead = false
+            input.handledCount += 1
+            guard let end = entry?.end else { return input.removeHead() }
+            channel?.remove(upTo: end)
+        }
+
+        /// Returns whether it has a head.
+        @inline(__always) fileprivate func findHead(horizon: Int64) throws -> Bool {
+            try hasHead || readHead(horizon: horizon)
+        }
+
+        private func readHead(horizon: Int64) throws -> Bool {
+            var time: Int64
+            if let channel {
+                entry = try channel.peek()
+                guard let own = entry?.record.timestamp else { return false }
+                time = own
+                offset = entry?.record.offset ?? 0
+            } else {
+                guard input.skipToNewRecord() else { return false }
+                time = input.queue.first?.timestamp ?? 0
+                offset = input.queue.position
+            }
+            if error != nil { error = nil }
+            if let reader = input.timeReader, let head {
+                do { time = try reader(head) ?? time } catch { self.error = error }
+            }
+            // A record from the future goes first. Otherwise it would hold back the rest of its partition,
+            // while the other inputs move stream time past those records.
+            turn = entry?.turn ?? (error != nil || time > horizon ? .min : time)
+            timestamp = time.asEventTime
+            hasHead = true
+            return true
         }
 
         fileprivate func hasPassed(_ offsets: [Place: Int64]) -> Bool {
             origins.allSatisfy { channel?.progress[$0.origin] ?? 0 >= offsets[$0.place] ?? 0 }
         }
+
+        /// When the clock makes something due upstream, in milliseconds since 1970.
+        fileprivate var dueTime: Int64 { dueOrigin.map { channel?.progress[$0] ?? 0 } ?? .max }
 
         fileprivate var hasOpenWindows: Bool {
             channel.map { $0.progress[.closedWindows] != 1 } ?? false
@@ -100,31 +167,39 @@ final class InputMerge {
     }
 
     /// Tables first, and then in the job's order: that decides among equal turns.
-    private(set) var inputs: [Input] = []
-    private var sources: [Source] = []
+    let inputs: [Input]
+    private let sources: [Source]
     /// Whether several sources meet in the handlers of one partition number.
     let hasMeetingSources: Bool
     /// Whether it waits for a source at all. The partitions of one input wait for each other too, so
     /// that the output is in the order of time. A step's need not, because its reader orders them.
     let waits: Bool
     private let stage: JobStage
+    /// Whether this run closes windows at the end of its input.
+    private let isClosing: Bool
     /// Each source at its turn, or at a lower bound of that. Drained sources are left out.
-    private var heap = MinHeap<Timed>()
-    private var leftOut = 0
-    private var horizon = Int64.max
+    @safe @exclusivity(unchecked) private var heap = MinHeap<Timed>()
+    @safe @exclusivity(unchecked) private var leftOut = 0
+    @safe @exclusivity(unchecked) private var horizon = Int64.max
     private var ends: [Place: Int64] = [:]
-    private var targets: [Place: Int64]?
+    @safe @exclusivity(unchecked) private var targets: [Place: Int64]?
+    private var targetTime: Int64 = 0
     /// Whether it has stopped at a record that arrived after the last `setEnds`.
-    private(set) var needsEnds = false
+    @safe @exclusivity(unchecked) private(set) var needsEnds = false
     /// The source that it has stopped to wait for.
     private var blocker: Source?
 
-    init(_ stage: JobStage, _ queues: [Inbox.InputQueue], partitions: [Int: OwnedPartition]) throws
-    {
+    init(
+        _ stage: JobStage, _ queues: [Inbox.InputQueue], partitions: [Int: OwnedPartition],
+        isClosing: Bool
+    ) throws {
         let all = stage.job.inputs
         self.stage = stage
+        self.isClosing = isClosing
         hasMeetingSources = all.count > 1 || !stage.steps.isEmpty
         waits = hasMeetingSources || (!stage.isStep && queues.count > 1)
+        var inputs: [Input] = []
+        var sources: [Source] = []
         for number in all.indices.filter({ all[$0].isTable })
             + all.indices.filter({ !all[$0].isTable })
         {
@@ -133,15 +208,25 @@ final class InputMerge {
                 (step?.origins(of: upstream) ?? []).map { (stage.origin($0), $0) }
             }
             for queue in queues where queue.place.topic == all[number].topic {
-                try add(
-                    Input(queue, number: number, partitions[queue.place.partition], stage), origins)
+                let input = Input(queue, number: number, partitions[queue.place.partition], stage)
+                inputs.append(input)
+                try Self.addSources(of: input, origins, to: &sources)
             }
         }
+        for step in stage.steps {
+            let origin = step.dueOrigin
+            for source in sources where source.input.queue.place.topic == step.job.name {
+                source.dueOrigin = origin
+            }
+        }
+        self.inputs = inputs
+        self.sources = sources
     }
 
     /// - Parameter origins: by upstream partition; none for an ordinary input.
-    private func add(_ input: Input, _ origins: [[(Origin, Place)]]) throws {
-        inputs.append(input)
+    private static func addSources(
+        of input: Input, _ origins: [[(Origin, Place)]], to sources: inout [Source]
+    ) throws {
         guard let owned = input.owned, !origins.isEmpty else {
             return sources.append(Source(input, nil, []))
         }
@@ -177,7 +262,10 @@ final class InputMerge {
     func forgetEnds() { for input in inputs { input.vouched = 0 } }
 
     /// Where the steps' inputs have to be read to, for a run with a stop point.
-    func setTargets(_ targets: [Place: Int64]) {
+    ///
+    /// - Parameter wallTime: the steps also have to handle what their clocks make due by then.
+    func setTargets(_ targets: [Place: Int64], wallTime: Int64) {
+        targetTime = wallTime
         self.targets = targets
         for source in sources { source.target = (false, .min) }
     }
@@ -216,7 +304,8 @@ final class InputMerge {
     func beginRound(horizon: Int64) {
         (self.horizon, heap, leftOut, blocker) = (horizon, MinHeap(), 0, nil)
         for (number, source) in sources.enumerated() {
-            (source.head, source.isInHeap) = (nil, true)
+            source.hasHead = false
+            source.isInHeap = true
             heap.insert(Timed(time: .min, number: number))
         }
     }
@@ -225,7 +314,7 @@ final class InputMerge {
     func next() throws -> Next {
         while let top = heap.min {
             let source = sources[top.number]
-            guard let head = try head(of: source) else {
+            guard try source.findHead(horizon: horizon) else {
                 if !waits || isDrained(source) {
                     leaveOut(source)
                 } else if let watermark = source.channel?.watermark, watermark > top.time {
@@ -235,8 +324,8 @@ final class InputMerge {
                 }
                 continue
             }
-            if head.turn != top.time {
-                heap.replaceMin(with: Timed(time: head.turn, number: top.number))
+            if source.turn != top.time {
+                heap.replaceMin(with: Timed(time: source.turn, number: top.number))
                 if heap.min?.number != top.number { continue }
             }
             // A record past its target is handled only because one that is wanted comes after it.
@@ -247,24 +336,31 @@ final class InputMerge {
                     continue
                 }
             }
-            needsEnds = waits && leftOut > 0 && !isVouched(head.record.offset, in: source.input)
-            return needsEnds ? .none : .record(source, head)
+            needsEnds = waits && leftOut > 0 && !isVouched(source.offset, in: source.input)
+            return needsEnds ? .none : .record(source)
         }
         if isAtTargets { return .none }
-        return try inputs.contains(where: pull) ? .progress : .none
+        if try inputs.contains(where: pull) { return .progress }
+        // A step that reports no due time may run in an instance with another `quietAfter`.
+        blocker = sources.first { source in
+            source.dueTime == 0 && targets.map(source.hasPassed) == true
+        }
+        return .none
     }
 
-    func remove(_ head: Head, from source: Source) {
-        source.head = nil
-        source.input.handledCount += 1
-        guard let end = head.end else { return source.input.remove(head.record) }
-        source.channel?.remove(upTo: end)
+    /// Removes the head that `next` has given last.
+    @inline(never) func removeHead(of source: Source) throws {
+        source.removeHead()
+        // This spares `next` a turn of its loop.
+        guard try source.findHead(horizon: horizon), let top = heap.min else { return }
+        heap.replaceMin(with: Timed(time: source.turn, number: top.number))
     }
 
     /// Puts the channels into the state.
     func save() throws {
         for source in sources {
-            source.head = nil
+            source.hasHead = false
+            source.entry = nil
             try source.channel?.save()
         }
     }
@@ -272,8 +368,13 @@ final class InputMerge {
     /// Whether the partition has handled all that there was at the last `setEnds`, and has got no more.
     func isDrained(_ owned: OwnedPartition) throws -> Bool {
         try sources.allSatisfy {
-            try $0.input.owned !== owned || (head(of: $0) == nil && isDrained($0))
+            try $0.input.owned !== owned || (!$0.findHead(horizon: horizon) && isDrained($0))
         }
+    }
+
+    /// When the clock makes something due upstream of the partition, in milliseconds since 1970.
+    func dueTime(upstreamOf owned: OwnedPartition) -> Int64 {
+        sources.lazy.filter { $0.input.owned === owned }.map(\.dueTime).min() ?? .max
     }
 
     /// Whether the partition has handled its origins up to these offsets, and no window is open upstream.
@@ -292,13 +393,14 @@ final class InputMerge {
         var (bounds, offsets) = ([(turn: Int64, isVouched: Bool)](), [Origin: Int64]())
         var hasDrained = false
         for source in sources where source.input.owned === owned {
-            let (input, head) = (source.input, try head(of: source))
-            if head == nil, waits, isDrained(source) {
+            let input = source.input
+            if try source.findHead(horizon: horizon) {
+                bounds.append((source.turn, isVouched(source.offset, in: input)))
+            } else if waits, isDrained(source) {
                 hasDrained = true
             } else {
-                let offset = head?.record.offset ?? source.channel?.finishedOffset ?? -1
-                bounds.append(
-                    (head?.turn ?? source.channel?.watermark ?? .min, isVouched(offset, in: input)))
+                let offset = source.channel?.finishedOffset ?? -1
+                bounds.append((source.channel?.watermark ?? .min, isVouched(offset, in: input)))
             }
             let own =
                 source.channel.map { channel in
@@ -311,32 +413,17 @@ final class InputMerge {
                 owned.clock.hasOpenWindows
                 || sources.contains { $0.input.owned === owned && $0.hasOpenWindows }
             offsets[.closedWindows] = isOpen ? 0 : 1
+            // The results of the windows that close at the end will have the last record's turn.
+            if isOpen, isClosing { return (owned.turn, offsets) }
         }
         let earliest = bounds.map { !hasDrained || $0.isVouched ? $0.turn : .min }.min()
         return (max(owned.turn, earliest ?? .min).asEventTime, offsets)
     }
 
-    private func head(of source: Source) throws -> Head? {
-        if let head = source.head { return head }
-        let entry = try source.channel?.peek()
-        guard let record = source.channel == nil ? source.input.first : entry?.record else {
-            return nil
-        }
-        var (time, failure): (Int64, (any Error)?) = (record.timestamp, nil)
-        do { time = try source.input.timeReader?(record) ?? time } catch { failure = error }
-        // A record from the future goes first. Otherwise it would hold back the rest of its partition,
-        // while the other inputs move stream time past those records.
-        let turn = entry?.turn ?? (failure != nil || time > horizon ? .min : time)
-        source.head = Head(
-            record: record, turn: turn, timestamp: time.asEventTime, error: failure, end: entry?.end
-        )
-        return source.head
-    }
-
     /// - Precondition: it has no head.
     private func isDrained(_ source: Source) -> Bool {
-        source.channel == nil
-            ? source.input.queue.arrived >= source.input.end : source.hasPassed(ends)
+        if source.channel == nil { return source.input.queue.arrived >= source.input.end }
+        return source.hasPassed(ends) && !(isClosing && source.hasOpenWindows)
     }
 
     /// A stored parcel may be from an earlier topic of the same name, so its offset is limited.
@@ -344,10 +431,14 @@ final class InputMerge {
         min(offset, input.queue.arrived - 1) < input.vouched
     }
 
-    private func isAtTarget(_ source: Source) -> Bool {
+    @inline(__always) private func isAtTarget(_ source: Source) -> Bool {
         guard let channel = source.channel else { return source.input.queue.isAtTarget }
-        guard let targets else { return false }
-        if source.target.offset != channel.finishedOffset {
+        if source.target.offset != channel.finishedOffset { compareWithTargets(source, channel) }
+        return source.target.isReached
+    }
+
+    private func compareWithTargets(_ source: Source, _ channel: Channel) {
+        if let targets {
             // Stored progress beyond an input's end is from before a restore. The step's next parcel
             // says how far it is now.
             let isStale =
@@ -355,12 +446,13 @@ final class InputMerge {
                 && source.origins.contains {
                     channel.progress[$0.origin] ?? 0 > targets[$0.place] ?? .max
                 }
-            let isOpen = stage.job.closesWindowsAtEnd && source.hasOpenWindows
+            let isOpen = (isClosing && source.hasOpenWindows) || source.dueTime <= targetTime
             source.target = (
                 !isStale && !isOpen && source.hasPassed(targets), channel.finishedOffset
             )
+        } else {
+            source.target = (false, channel.finishedOffset)
         }
-        return source.target.isReached
     }
 
     private func leaveOut(_ source: Source) {
@@ -391,7 +483,7 @@ final class InputMerge {
         guard parcel.upstream < channels.count else { throw JobStage.Outdated() }
         let number = channels.lowerBound + parcel.upstream
         try sources[number].channel?.append(parcel)
-        input.remove(record)
+        input.removeHead()
         if !sources[number].isInHeap {
             sources[number].isInHeap = true
             leftOut -= 1

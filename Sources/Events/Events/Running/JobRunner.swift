@@ -15,7 +15,7 @@ final class JobRunner: Worker, @unchecked Sendable {
     private let run: JobRun
     private let start: Watched<JobRun.Start>
     private let threads: StageThreads
-    private let isCancelled = Atomic(false)
+    private let cancellation = RoundCancellation()
     private var post = 0
     private var machine: StageMachine
     /// nil until the assignment's partitions are loaded.
@@ -214,7 +214,7 @@ final class JobRunner: Worker, @unchecked Sendable {
         let count = max(min(stage.job.threads, numbers.count), 1)
         let all = try (0..<count).map { thread in
             let own = Set(stride(from: thread, to: numbers.count, by: count).map { numbers[$0] })
-            let context = JobContext(stage.job, isStaged: stage.isStaged, run.warnings)
+            let context = JobContext(stage, run.warnings)
             context.recordLimits = run.recordLimits(for: stage)
             if !logs.isEmpty, stage.partitions > 1, stage.job.inputs.count > 1 {
                 context.placement = PlacementCheck(
@@ -227,16 +227,22 @@ final class JobRunner: Worker, @unchecked Sendable {
                 for owned in partitions { try loader.adoptShape(in: owned, former: former) }
             }
             let queues = inbox.queues.filter { own.contains($0.place.partition) }
-            return try StageRounds(stage, of: run, context, partitions, queues, among: count)
+            return try StageRounds(
+                stage, of: run, context, partitions, queues, among: count, cancellation)
         }
         return AssignedRounds(all: all)
     }
 
     private nonisolated(nonsending) func fetchTargets(from feed: any WorkFeed) async throws {
         let places = stage.isStep ? rounds?.watchedPlaces ?? [] : stage.upstreamPlaces
+        let time = run.runtime.wallTime
         let targets = try await feed.ends(of: places, includingOpen: false)
         for one in rounds?.all ?? [] {
-            if stage.isStep { one.closingOffsets = targets } else { one.merge.setTargets(targets) }
+            if stage.isStep {
+                one.closingOffsets = targets
+            } else {
+                one.merge.setTargets(targets, wallTime: time)
+            }
         }
         machine.didFetchTargets()
     }
@@ -279,11 +285,11 @@ final class JobRunner: Worker, @unchecked Sendable {
         let outputs = try await withTaskCancellationHandler {
             try await translating {
                 try await threads.runEach(of: all.value.count) { number in
-                    try all.value[number].round { self.isCancelled.load(ordering: .relaxed) }
+                    try all.value[number].round()
                 }
             }
         } onCancel: {
-            isCancelled.store(true, ordering: .relaxed)
+            cancellation.isSet.store(true, ordering: .relaxed)
         }
         var output = outputs.reduce(into: EventOutput()) { $0.append(contentsOf: $1) }
         await ledger?.seal(&output)

@@ -73,6 +73,13 @@ struct JobStage: Sendable {
 
     func origin(_ place: Place) -> Origin { Origin(place, topicID: facts[place.topic]?.id ?? "") }
 
+    /// Stands for no partition. Under it a step reports when the clock next makes something due, there or
+    /// upstream. It is nil without `quietAfter`, and changes with that, so that older reports do not count.
+    var dueOrigin: Origin? {
+        let times = all.map { $0.job.quietAfter?.wholeMilliseconds ?? -1 }
+        return times.contains { $0 >= 0 } ? Origin(Place("", -2), topicID: "\(times)") : nil
+    }
+
     /// The offset before which it skips a partition's records.
     func firstOffset(in place: Place) -> Int64 {
         guard let start = job.starts[place.topic], start.topicID == facts[place.topic]?.id else {

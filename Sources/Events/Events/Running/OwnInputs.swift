@@ -33,9 +33,9 @@ final class OwnInputs {
     /// How many records of each input are compared. A replay shows among the first.
     private static let watchLimit = 2048
 
-    private(set) var queue = Queue<Appended>()
+    @safe @exclusivity(unchecked) private(set) var queue = Queue<Appended>()
     /// The round must not go past this time, because a record of it has to come back first.
-    private(set) var roundEnd: Int64?
+    @safe @exclusivity(unchecked) private(set) var roundEnd: Int64?
     private let stage: JobStage
     private let backend: any EventBackend
     private let warnings: JobWarnings
@@ -45,10 +45,11 @@ final class OwnInputs {
     private var notEarly: Set<Int> = []
     /// By input, the time of the round's first record that is left to come back through it.
     private var returning: [Int: Int64] = [:]
-    private var watched: [Int]
+    @safe @exclusivity(unchecked) private var watched: [Int]
     /// Records that another job, or this one before a reset, may have appended.
     private var foreign: Set<Fingerprint> = []
     private var own: Set<Fingerprint> = []
+    @safe @exclusivity(unchecked) private var lastOutput = ""
 
     init(
         _ stage: JobStage, hasAllPartitions: Bool, _ backend: any EventBackend,
@@ -68,9 +69,11 @@ final class OwnInputs {
         record.header(Self.header) == RecordBytes(stage.job.name)
     }
 
+    /// Whether it wants to `note` further records of the input.
+    func watches(_ input: Int) -> Bool { watched[input] < Self.watchLimit }
+
     /// Notes a record that has come from an input. Throws if the job has appended the same one.
     func note(_ record: LogRecord, of input: Int, in owned: OwnedPartition) throws {
-        guard watched[input] < Self.watchLimit else { return }
         watched[input] += 1
         let writer = record.header(Self.header)
         guard writer.map({ $0 != RecordBytes(stage.job.name) }) ?? owned.isNew else { return }
@@ -86,7 +89,7 @@ final class OwnInputs {
     /// - Parameter path: the inputs that have led to the call, its own last. Empty for a timer.
     func collect(from context: JobContext, path: @autoclosure () -> [Int]) throws {
         let effects = context.effects
-        for (part, index) in effects.appended {
+        for (part, index) in effects.appended where isInput(part, of: effects) {
             // A record that goes back to its own topic is meant to wait at the end of that queue.
             guard let input = numbers[effects.output.parts[part].topic], input != context.input
             else { continue }
@@ -115,6 +118,14 @@ final class OwnInputs {
                     input: input, partition: partition, part: part, index: index, record: record,
                     path: path + [input]))
         }
+    }
+
+    /// It remembers the last topic that is no input, which spares most records the hash of their topic's name.
+    private func isInput(_ part: Int, of effects: RoundEffects) -> Bool {
+        let topic = effects.output.parts[part].topic
+        if topic == lastOutput { return false }
+        if numbers[topic] == nil { lastOutput = topic }
+        return numbers[topic] != nil
     }
 
     /// The first of the queue has been handled early.

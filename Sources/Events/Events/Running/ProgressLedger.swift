@@ -110,11 +110,18 @@ final class ProgressLedger {
         }
         let newest = Dictionary(all) { $0.size < $1.size ? $1 : $0 }
         var warnings: [String] = []
+        var mayRepeat = false
         for (topic, output) in newest.sorted(by: { $0.key < $1.key }) {
             let finding = await watch.check(topic, against: output)
             if watch.outputs[topic] != output { rewritesAll = true }
             guard let finding, finding == .older || isStateRestored else { continue }
             warnings.append(finding.message(job: run.job.name, topic: topic))
+            if finding == .mayBeNewer { mayRepeat = true }
+        }
+        // The job may have written to other topics since the backup, which the state cannot know.
+        if isStateRestored, !mayRepeat {
+            warnings.append(
+                OutputWatch.Finding.mayBeNewer.message(job: run.job.name, topic: "its outputs"))
         }
         return warnings
     }

@@ -141,8 +141,10 @@ struct StageMachine {
             return now > loaded.endsTime.adding(milliseconds: Self.longWaitMilliseconds)
         }
         let hasNewRecords = rounds.hasRecords && loaded.deliveriesAtEnds != received.deliveries
-        return rounds.needsEnds || (rounds.ordersInputs && hasNewRecords)
-            || rounds.wakeUpTime.map { $0 <= now && $0 > loaded.endsTime } == true
+        if rounds.needsEnds || (rounds.ordersInputs && hasNewRecords) { return true }
+        guard let wakeUpTime = rounds.wakeUpTime, wakeUpTime <= now else { return false }
+        // A partition that was not drained at the last ends needs new ones, and so do those behind it.
+        return wakeUpTime > loaded.endsTime || now > loaded.endsTime.adding(milliseconds: 1000)
     }
 
     // MARK: Events

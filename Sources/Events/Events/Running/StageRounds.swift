@@ -1,10 +1,16 @@
 internal import ApusPrimitives
 internal import LogCore
+internal import Synchronization
 
 /// What a handler or a timer's closure has thrown, and where.
 struct CallFailure: Error {
     let error: any Error
     let subject: String
+}
+
+/// Ends a stage's rounds after their running calls. Any thread may set it.
+final class RoundCancellation: Sendable {
+    let isSet = Atomic(false)
 }
 
 /// Runs a stage's handlers and timers, in rounds, for one thread's part of an assignment. Blocks.
@@ -17,6 +23,11 @@ final class StageRounds {
     /// takes 16 MiB for one partition.
     private static let largestCommitBytes = 12 << 20
 
+    /// The keys of so many calls of each round are checked for a second partitioner.
+    private static let checkedCalls = 2048
+    /// While calls take microseconds, the clock is read only after so many.
+    private static let callsBetweenClocks = 8
+
     /// Undoes the early handling of a record whose handler has asked for its offset.
     private struct NeedsOffset: Error {}
 
@@ -24,6 +35,7 @@ final class StageRounds {
     /// By partition number, in order.
     let partitions: [OwnedPartition]
     let context: JobContext
+    private let effects: RoundEffects
     private let stage: JobStage
     private let run: JobRun
     private let ownInputs: OwnInputs?
@@ -31,6 +43,8 @@ final class StageRounds {
     private let limits: EventRuntime.JobLimits
     private let largestRoundBytes: Int
     private let clock: any Clock
+    /// One moment by both of the machine's clocks.
+    private let loadTime: (monotonic: MonotonicTime, wall: Int64)
     /// The call at which the last round has ended.
     var failure: CallFailure?
     /// Whether the last round has ended at a limit.
@@ -45,19 +59,24 @@ final class StageRounds {
     @safe @exclusivity(unchecked) private var now: MonotonicTime
     @safe @exclusivity(unchecked) private var deadline: MonotonicTime
     @safe @exclusivity(unchecked) private var calls = 0
+    /// The number of the call after which the clock and the cache's size are read next.
+    @safe @exclusivity(unchecked) private var nextCheck = 0
     /// nil if the stage keeps nothing by key, or has one partition.
     @safe @exclusivity(unchecked) private var splitKeys: SplitKeyCheck?
-    @safe @exclusivity(unchecked) private var isCancelled: @Sendable () -> Bool = { false }
+    private let cancellation: RoundCancellation
 
     /// - Parameter threads: how many `StageRounds` share the assignment.
     init(
         _ stage: JobStage, of run: JobRun, _ context: JobContext, _ partitions: [OwnedPartition],
-        _ queues: [Inbox.InputQueue], among threads: Int
+        _ queues: [Inbox.InputQueue], among threads: Int, _ cancellation: RoundCancellation
     ) throws {
         self.stage = stage
         self.run = run
         self.context = context
+        effects = context.effects
+        loadTime = (run.runtime.now, run.runtime.wallTime)
         self.partitions = partitions
+        self.cancellation = cancellation
         var limits = run.runtime.limits
         limits.roundBytes /= threads
         limits.cacheBytes /= threads
@@ -67,7 +86,8 @@ final class StageRounds {
         now = run.runtime.now
         deadline = run.runtime.now
         merge = try InputMerge(
-            stage, queues, partitions: Dictionary(partitions.map { ($0.number, $0) }) { $1 })
+            stage, queues, partitions: Dictionary(partitions.map { ($0.number, $0) }) { $1 },
+            isClosing: stage.job.closesWindowsAtEnd && run.stop.isAtEnd)
         ownInputs =
             partitions.isEmpty
             ? nil
@@ -79,22 +99,23 @@ final class StageRounds {
         }
     }
 
-    private var effects: RoundEffects { context.effects }
     private var cachedBytes: Int { partitions.reduce(0) { $0 + $1.state.cachedBytes } }
-    private var roundBytes: Int { effects.bytes + (context.owned?.state.changedBytes ?? 0) }
+
+    @inline(__always) private func roundBytes(in owned: OwnedPartition?) -> Int {
+        effects.bytes + (owned?.state.changedBytes ?? 0)
+    }
 
     /// Returns the output with the changes to the state.
-    func round(isCancelled: @escaping @Sendable () -> Bool) throws -> EventOutput {
-        self.isCancelled = isCancelled
-        defer { self.isCancelled = { false } }
-        do { return try round() } catch is DecodedValues.EncodingFailed {
+    func round() throws -> EventOutput {
+        do { return try runRound() } catch is DecodedValues.EncodingFailed {
             throw JobStage.Outdated()
         }
     }
 
-    private func round() throws -> EventOutput {
+    private func runRound() throws -> EventOutput {
         if cachedBytes > limits.cacheBytes { for owned in partitions { owned.state.trim() } }
         calls = 0
+        nextCheck = 0
         isUnfinished = false
         due = partitions.filter(\.mayBeDue)
         context.beginRound(at: run.runtime.wallTime)
@@ -119,14 +140,14 @@ final class StageRounds {
     /// Records that are to be handled early keep the round going, because they need its transaction.
     private func runCalls() throws {
         while !isUnfinished || ownInputs?.queue.isEmpty == false {
-            if let owned = due.last {
-                if try !handleDue(in: owned) { due.removeLast() }
-            } else if let ownInputs, let first = ownInputs.queue.first {
+            if !due.isEmpty {
+                if try !handleDue(in: due[due.count - 1]) { due.removeLast() }
+            } else if let ownInputs, !ownInputs.queue.isEmpty, let first = ownInputs.queue.first {
                 try handleEarly(first, ownInputs)
             } else {
                 switch try merge.next() {
-                case .record(let source, let head): try handle(head, from: source)
-                case .progress: try countCall()
+                case .record(let source): try handleHead(of: source, in: source.input.owned)
+                case .progress: try countCall(in: nil)
                 case .none: return
                 }
             }
@@ -135,40 +156,71 @@ final class StageRounds {
 
     // MARK: Calls
 
-    private func handle(_ head: InputMerge.Head, from source: InputMerge.Source) throws {
-        let (owned, input) = (source.input.owned, source.input.number)
-        if let end = ownInputs?.roundEnd, head.turn > end {
+    /// It has no closures, which would each hold a copy of the record.
+    @inline(never) private func handleHead(of source: InputMerge.Source, in owned: OwnedPartition?)
+        throws
+    {
+        if let end = ownInputs?.roundEnd, source.turn > end {
             isUnfinished = true
             return
         }
-        if let owned {
-            let time = head.error == nil ? head.timestamp : nil
-            guard advance(owned, to: head.record, of: input, turn: head.turn, time: time) else {
-                return
+        guard let record = source.head else { return }
+        if let owned, try !admit(record, from: source, to: owned) { return }
+        let before = beginCall(in: owned)
+        context.begin(record, of: source.input.number, at: source.timestamp)
+        do {
+            if source.error == nil, !context.job.skipsFailedRecords {
+                try source.input.handler(record, context)
+            } else {
+                try handleOrSetAside(record, from: source)
             }
-            try ownInputs?.note(head.record, of: input, in: owned)
-            warnIfSplit(head.record, of: input, in: owned.number)
-            if let placement = context.placement, placement.wantsKeys(of: input, in: owned.number),
-                !stage.job.inputs[input].isTable, let key = head.record.key?.bytes
-            {
-                placement.sample(key, encodedAs: key, of: input, in: owned.number)
-            }
+        } catch {
+            throw undoCall(to: before, in: owned, because: error)
         }
-        let isDone = try call(in: owned, path: [input]) {
-            context.begin(head.record, of: input, at: head.timestamp)
-            try context.skippingFailure {
-                guard let error = head.error else { return try callHandlers(of: input) }
-                guard (error as? EventLogError)?.kind == .decodingFailed else { throw error }
-                let _: Void? = try context.orDeadLetter { throw error }
-            }
-            effects.counts.handled += 1
-        }
-        guard isDone else { return }
-        merge.remove(head, from: source)
+        effects.counts.handled += 1
+        guard try endCall(from: before, in: owned, path: [source.input.number]) else { return }
+        try merge.removeHead(of: source)
         if let owned { didHandleRecord(in: owned) }
     }
 
-    private func didHandleRecord(in owned: OwnedPartition) {
+    /// Moves the partition to its next record, and checks that record's key. Returns false if timers have
+    /// to fire first.
+    @inline(never) private func admit(
+        _ record: LogRecord, from source: InputMerge.Source, to owned: OwnedPartition
+    ) throws -> Bool {
+        let input = source.input.number
+        let time = source.error == nil ? source.timestamp : nil
+        guard advance(owned, to: record, of: input, turn: source.turn, time: time) else {
+            return false
+        }
+        if let ownInputs, ownInputs.watches(input) {
+            try ownInputs.note(record, of: input, in: owned)
+        }
+        if calls < Self.checkedCalls { warnIfSplit(record, of: input, in: owned.number) }
+        if context.placement?.wantsKeys(of: input, in: owned.number) == true {
+            samplePlacement(of: record, of: input, in: owned.number)
+        }
+        return true
+    }
+
+    @inline(never) private func handleOrSetAside(
+        _ record: LogRecord, from source: InputMerge.Source
+    )
+        throws
+    {
+        try context.skippingFailure {
+            guard let error = source.error else { return try source.input.handler(record, context) }
+            guard (error as? EventLogError)?.kind == .decodingFailed else { throw error }
+            let _: Void? = try context.orDeadLetter { throw error }
+        }
+    }
+
+    private func samplePlacement(of record: LogRecord, of input: Int, in partition: Int) {
+        guard !stage.job.inputs[input].isTable, let key = record.key?.bytes else { return }
+        context.placement?.sample(key, encodedAs: key, of: input, in: partition)
+    }
+
+    @inline(__always) private func didHandleRecord(in owned: OwnedPartition) {
         owned.clock.didHandleRecord()
         if owned.mayBeDue { due.append(owned) }
     }
@@ -187,16 +239,8 @@ final class StageRounds {
                 + "read the topic through job.rekey")
     }
 
-    private func callHandlers(of input: Int) throws {
-        let (record, time) = (context.current, context.timestamp)
-        for handler in stage.job.inputs[input].handlers {
-            context.timestamp = time
-            try handler(record, context)
-        }
-    }
-
     /// Moves a partition's time to that of its next record. Returns false if timers have to fire first.
-    private func advance(
+    @inline(__always) private func advance(
         _ owned: OwnedPartition, to record: LogRecord, of input: Int, turn: Int64, time: Int64?
     ) -> Bool {
         // One record from the future must not give that turn to all records after it.
@@ -233,7 +277,7 @@ final class StageRounds {
                 context.owned = owned
                 try join.removeOldestBlock(of: schedule, in: owned.state)
                 try effects.settle(in: owned)
-                try countCall()
+                try countCall(in: owned)
                 return true
             }
         }
@@ -270,7 +314,7 @@ final class StageRounds {
         do {
             let isDone = try call(in: owned, path: first.path) {
                 context.begin(record, of: first.input, at: time)
-                try callHandlers(of: first.input)
+                try input?.handler(record, context)
                 if context.hasShownEarlyRecord { throw NeedsOffset() }
                 effects.counts.handled += 1
             }
@@ -283,19 +327,34 @@ final class StageRounds {
     }
 
     /// Runs one call, all of it or nothing. Returns false if it has to wait for the next round.
-    @inline(__always) private func call(
-        in owned: OwnedPartition?, path: @autoclosure () -> [Int], _ body: () throws -> Void
-    )
-        throws -> Bool
-    {
-        context.owned = owned
-        let before = effects.savepoint(in: owned)
-        do { try body() } catch {
-            effects.undo(to: before, in: owned)
-            throw context.refusal ?? CallFailure(error: error, subject: context.subject)
-        }
+    private func call(
+        in owned: OwnedPartition, path: @autoclosure () -> [Int], _ body: () throws -> Void
+    ) throws -> Bool {
+        let before = beginCall(in: owned)
+        do { try body() } catch { throw undoCall(to: before, in: owned, because: error) }
+        return try endCall(from: before, in: owned, path: path())
+    }
+
+    @inline(__always) private func beginCall(in owned: OwnedPartition?) -> RoundEffects.Savepoint {
+        if context.owned !== owned { context.owned = owned }
+        return effects.savepoint(in: owned)
+    }
+
+    /// Returns the error that ends the round.
+    private func undoCall(
+        to before: RoundEffects.Savepoint, in owned: OwnedPartition?, because error: any Error
+    ) -> any Error {
+        effects.undo(to: before, in: owned)
+        return context.refusal ?? CallFailure(error: error, subject: context.subject)
+    }
+
+    /// Returns false if the call has been undone, because the round would be too large.
+    @inline(__always) private func endCall(
+        from before: RoundEffects.Savepoint, in owned: OwnedPartition?,
+        path: @autoclosure () -> [Int]
+    ) throws -> Bool {
         if let refusal = context.refusal { throw refusal }
-        if calls > 0, roundBytes > largestRoundBytes {
+        if calls > 0, roundBytes(in: owned) > largestRoundBytes {
             effects.undo(to: before, in: owned)
             ownInputs?.postpone(needsOffsets: false)
             isUnfinished = true
@@ -303,29 +362,43 @@ final class StageRounds {
         }
         if !effects.appended.isEmpty { try ownInputs?.collect(from: context, path: path()) }
         try effects.settle(in: owned)
-        try countCall()
+        try countCall(in: owned)
         return true
     }
 
-    private func countCall() throws {
+    @inline(__always) private func countCall(in owned: OwnedPartition?) throws {
         calls += 1
-        now = clock.monotonic()
-        if isCancelled() { throw CancellationError() }
-        if calls >= limits.roundCalls || roundBytes >= limits.roundBytes || now > deadline
-            || (calls % 64 == 0 && cachedBytes > limits.cacheBytes)
-        {
+        if cancellation.isSet.load(ordering: .relaxed) { throw CancellationError() }
+        if calls >= limits.roundCalls || roundBytes(in: owned) >= limits.roundBytes {
+            isUnfinished = true
+        }
+        if calls >= nextCheck { checkTimeAndMemory() }
+    }
+
+    private func checkTimeAndMemory() {
+        let before = exchange(&now, with: clock.monotonic())
+        let isFast = calls > Self.callsBetweenClocks && now < before.adding(milliseconds: 1)
+        nextCheck = isFast ? (calls / Self.callsBetweenClocks + 1) * Self.callsBetweenClocks : 0
+        if now > deadline || (calls % 64 == 0 && cachedBytes > limits.cacheBytes) {
             isUnfinished = true
         }
     }
 
     // MARK: Quiet partitions
 
+    private func wallTime(at time: MonotonicTime) -> Int64 {
+        loadTime.wall + time.milliseconds(since: loadTime.monotonic)
+    }
+
     /// Returns whether a timer has become due.
     private func advanceQuietPartitions() throws -> Bool {
         for owned in partitions {
-            guard let time = owned.clock.wakeUpTime, time <= endsTime, try merge.isDrained(owned)
-            else { continue }
-            owned.clock.passQuietTime(until: endsTime)
+            guard let time = owned.clock.wakeUpTime, time <= endsTime else { continue }
+            // It must not pass what is due upstream, whose results would then be late.
+            let ahead = wallTime(at: endsTime) - max(merge.dueTime(upstreamOf: owned), 0)
+            let moment = ahead < 0 ? endsTime : endsTime.adding(milliseconds: -ahead - 1)
+            guard time <= moment, try merge.isDrained(owned) else { continue }
+            owned.clock.passQuietTime(until: moment)
             due.append(owned)
         }
         return !due.isEmpty
@@ -368,13 +441,22 @@ final class StageRounds {
     }
 
     private func addParcels(to output: inout EventOutput) throws {
-        let records = Dictionary(grouping: effects.takeRekeyed(), by: \.upstream)
+        let dueOrigin = stage.dueOrigin
+        let records = effects.rekeyed.take()
+        var numbers = [[Int32]](repeating: [], count: stage.partitions)
+        for (number, entry) in records.entries.enumerated() {
+            numbers[entry.upstream].append(Int32(number))
+        }
         var parcels = [[NewRecord]](repeating: [], count: stage.outputPartitions)
         for owned in partitions {
             // Timers that are still due belong to the input that has been handled.
-            let progress = owned.mayBeDue ? nil : try merge.progress(of: owned)
+            var progress = owned.mayBeDue ? nil : try merge.progress(of: owned)
+            if let dueOrigin {
+                let own = owned.clock.wakeUpTime.map(wallTime) ?? .max
+                progress?.offsets[dueOrigin] = min(own, merge.dueTime(upstreamOf: owned))
+            }
             let own = try owned.outbox?.parcels(
-                of: records[owned.number] ?? [], turn: owned.turn,
+                of: numbers[owned.number], in: records, turn: owned.turn,
                 watermark: progress?.watermark ?? owned.turn, progress: progress?.offsets,
                 closingAt: limits.parcelBytes)
             for (partition, some) in (own ?? []).enumerated() { parcels[partition] += some }

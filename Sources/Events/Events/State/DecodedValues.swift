@@ -20,11 +20,14 @@ final class DecodedValues {
         let owner: ObjectIdentifier
     }
 
-    @safe @exclusivity(unchecked) private var words: [UInt64] = []
+    /// The values lie in its first `wordCount` words.
+    @safe @exclusivity(unchecked) private var storage = ByteStorage(capacity: 0)
+    @safe @exclusivity(unchecked) private var wordCount = 0
     @safe @exclusivity(unchecked) private var slots: [Slot] = []
     private var encoders: [ObjectIdentifier: any Encoder] = [:]
-    /// The words that the present call has changed.
+    /// Its first `undoCount` elements are the words that the present call has changed.
     @safe @exclusivity(unchecked) private var undoLog: [(index: Int, word: UInt64)] = []
+    @safe @exclusivity(unchecked) private var undoCount = 0
 
     /// Whether values of this type can be kept. An optional one may delete its key by being nil.
     static func canKeep<Value>(_ type: Value.Type) -> Bool {
@@ -37,9 +40,17 @@ final class DecodedValues {
     ///
     /// - Precondition: `canKeep` is true of its type.
     func add<Value>(_ value: Value, of encoder: any Encoder) -> Int {
-        let start = words.count
-        words += repeatElement(0, count: (MemoryLayout<Value>.size + 7) / 8)
-        slots.append(Slot(words: start..<words.count, owner: ObjectIdentifier(encoder)))
+        let start = wordCount
+        wordCount += (MemoryLayout<Value>.size + 7) / 8
+        if 8 * wordCount > storage.capacity {
+            let larger = ByteStorage(capacity: 16 * wordCount)
+            unsafe larger.unsafeMutable.initializeMemory(as: UInt8.self, repeating: 0)
+            unsafe storage.bytes(0..<8 * start).withUnsafeBytes {
+                unsafe larger.unsafeMutable.overwrite(with: $0, at: 0)
+            }
+            storage = larger
+        }
+        slots.append(Slot(words: start..<wordCount, owner: ObjectIdentifier(encoder)))
         encoders[ObjectIdentifier(encoder)] = encoder
         set(value, in: slots.count - 1)
         return slots.count - 1
@@ -48,21 +59,31 @@ final class DecodedValues {
     func owner(of slot: Int) -> ObjectIdentifier { slots[slot].owner }
 
     @inline(__always) func value<Value>(in slot: Int) -> Value {
-        let start = 8 * slots[slot].words.lowerBound
-        return unsafe words.withUnsafeBytes {
-            unsafe $0.load(fromByteOffset: start, as: Value.self)
-        }
+        unsafe address(ofWord: slots[slot].words.lowerBound).load(as: Value.self)
     }
 
     @inline(__always) func set<Value>(_ value: Value, in slot: Int) {
+        unsafe prepareChange(of: slot).initializeMemory(as: Value.self, to: value)
+    }
+
+    /// Saves the slot's words, and returns their address.
+    private func prepareChange(of slot: Int) -> UnsafeMutableRawPointer {
         let range = slots[slot].words
-        for index in range { undoLog.append((index, words[index])) }
-        unsafe words.withUnsafeMutableBytes { all in
-            unsafe withUnsafeBytes(of: value) {
-                unsafe UnsafeMutableRawBufferPointer(rebasing: all[(8 * range.lowerBound)...])
-                    .copyMemory(from: $0)
+        for index in range {
+            let saved = (index, unsafe address(ofWord: index).loadUnaligned(as: UInt64.self))
+            if undoCount == undoLog.count {
+                undoLog.append(saved)
+            } else {
+                undoLog[undoCount] = saved
             }
+            undoCount += 1
         }
+        return unsafe address(ofWord: range.lowerBound)
+    }
+
+    @inline(__always) private func address(ofWord index: Int) -> UnsafeMutableRawPointer {
+        precondition(index < wordCount, "a slot outside the values")
+        return unsafe storage.unsafeMutable.baseAddress.unsafelyUnwrapped + 8 * index
     }
 
     func encode(slot: Int, limit: Int) throws -> Bytes {
@@ -71,11 +92,19 @@ final class DecodedValues {
         return bytes
     }
 
-    func endCall() { while !undoLog.isEmpty { undoLog.removeLast() } }
-    func undoCall() { while let (index, word) = undoLog.popLast() { words[index] = word } }
+    func endCall() { undoCount = 0 }
+
+    func undoCall() {
+        for (index, word) in undoLog[..<undoCount].reversed() {
+            unsafe address(ofWord: index).storeBytes(of: word, as: UInt64.self)
+        }
+        undoCount = 0
+    }
 
     func removeAll() {
-        words = []
+        storage = ByteStorage(capacity: 0)
+        wordCount = 0
+        undoCount = 0
         slots = []
         undoLog = []
     }

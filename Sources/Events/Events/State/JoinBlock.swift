@@ -55,31 +55,23 @@ struct JoinBlock {
 
     mutating func append(_ record: Record) {
         reserve(record.size + 2)
-        write(varint: record.side + (record.isUnmatched ? 2 : 0))
-        memory.overwrite(record.time, at: count)
-        count += 8
-        write(record.key)
-        if let value = record.value { write(value) } else { write(varint: 0) }
+        // It is safe: this block owns the memory, and each write is checked against its size.
+        count = unsafe memory.withUnsafeBytes { [count] whole in
+            let target = unsafe UnsafeMutableRawBufferPointer(mutating: whole)
+            unsafe target.overwrite(UInt8(record.side + (record.isUnmatched ? 2 : 0)), at: count)
+            unsafe target.overwrite(record.time, at: count + 1)
+            let next = unsafe target.write(field: record.key, at: count + 9)
+            guard let value = record.value else { return unsafe target.write(varint: 0, at: next) }
+            return unsafe target.write(field: value, at: next)
+        }
     }
 
     mutating func appendMatch(distance: Int) {
         reserve(Self.markSize)
-        write(varint: 3 + distance)
-    }
-
-    private mutating func write(_ field: Bytes) {
-        write(varint: field.count + 1)
-        memory.overwrite(with: field, at: count)
-        count += field.count
-    }
-
-    private mutating func write(varint number: Int) {
-        var rest = number
-        repeat {
-            memory.overwrite(UInt8(rest & 0x7f) | (rest > 0x7f ? 0x80 : 0), at: count)
-            count += 1
-            rest >>= 7
-        } while rest > 0
+        count = unsafe memory.withUnsafeBytes { [count] in
+            unsafe UnsafeMutableRawBufferPointer(mutating: $0).write(
+                varint: 3 + distance, at: count)
+        }
     }
 
     private mutating func reserve(_ more: Int) {
@@ -87,5 +79,25 @@ struct JoinBlock {
         let larger = Bytes(unwritten: max(count + more, 4 * count, 256))
         larger.overwrite(with: contents, at: 0)
         memory = larger
+    }
+}
+
+/// Each of these returns the position after what it has written.
+extension UnsafeMutableRawBufferPointer {
+    @inline(__always) fileprivate func write(field: Bytes, at position: Int) -> Int {
+        let start = unsafe write(varint: field.count + 1, at: position)
+        unsafe field.withUnsafeBytes { unsafe overwrite(with: $0, at: start) }
+        return start + field.count
+    }
+
+    @inline(__always) fileprivate func write(varint number: Int, at position: Int) -> Int {
+        var rest = number
+        var position = position
+        repeat {
+            unsafe overwrite(UInt8(rest & 0x7f) | (rest > 0x7f ? 0x80 : 0), at: position)
+            position += 1
+            rest >>= 7
+        } while rest > 0
+        return position
     }
 }

@@ -14,16 +14,24 @@ final class JoinBlocks {
         let lifetime: Int64
         /// Records of the sides below this number have a result even without a partner.
         let outerSides: Int
+        private let buckets: TimeDivisor
+
+        init(within: Int64, lifetime: Int64, outerSides: Int) {
+            self.within = within
+            self.lifetime = lifetime
+            self.outerSides = outerSides
+            buckets = TimeDivisor(2 * within + 1)
+        }
 
         /// A record's partners are in at most two buckets of time, however many records its key has.
-        func bucket(of time: Int64) -> Int64 { time / (2 * within + 1) }
+        @inline(__always) func bucket(of time: Int64) -> Int64 { buckets.quotient(of: time) }
     }
 
     private static let blockBytes = 8 << 10
 
     let rules: Rules
     /// Whether all blocks are due, until there is none.
-    var spillsAll = false
+    @safe @exclusivity(unchecked) var spillsAll = false
     private let keys: StateKey
     private let state: PartitionState
     private let capacity: Int
@@ -77,7 +85,15 @@ final class JoinBlocks {
         index.collect(
             Self.hash(hash, side: side, bucket: bucket), from: times.first, through: times.last,
             into: &found)
-        while let number = found.popLast() {
+        if !found.isEmpty { try visitFound(key, side: side, bucket: bucket, visit) }
+    }
+
+    @inline(never) private func visitFound(
+        _ key: Bytes, side: Int, bucket: Int64,
+        _ visit: (_ time: Int64, _ value: Bytes?) throws -> Void
+    ) throws {
+        while !found.isEmpty {
+            let number = found.removeLast()
             let other = try record(number)
             guard other.key == key, other.side == side, rules.bucket(of: other.time) == bucket
             else { continue }

@@ -60,11 +60,14 @@ final class PartitionClock {
         if schedules.isEmpty { return }
         reachedTime = schedules.filter(\.followsInput).map(\.now).max() ?? 0
         latestStreamTime = schedules.map(\.now).max() ?? 0
-        if let stored = try state.get(StateKey.job(.partitionClock)) {
-            try load(stored, now: now, wallTime: wallTime)
-        } else {
+        let stored = try state.get(StateKey.job(.partitionClock))
+        if let stored { try load(stored, now: now, wallTime: wallTime) }
+        // Timers are ahead of the stored clock only if an earlier release has committed since.
+        if stored == nil || reachedTime > time {
             time = latestStreamTime
             plausibleTime = schedules.map(\.now).filter { $0 <= wallTime }.max() ?? 0
+            quiet = (now, 0)
+            for schedule in schedules { schedule.last = nil }
         }
         // An earlier release stores only the stream times.
         for schedule in schedules where schedule.nextTime < .max {
@@ -104,7 +107,7 @@ final class PartitionClock {
     }
 
     private func rewindStreams(after limit: Int64) -> Jump? {
-        let ahead = schedules.filter { !$0.followsInput && $0.now > limit }
+        let ahead = schedules.filter { !$0.followsInput && $0.now > max(limit, $0.closedTime) }
         // Blocks still hold records that have expired, and those must not come back.
         if let blocks = ahead.compactMap(\.blocks).first(where: { !$0.isEmpty }) {
             blocks.spillsAll = true
@@ -113,8 +116,8 @@ final class PartitionClock {
         }
         let jump = ahead.first.map { Jump.back(name: $0.name, from: $0.now) }
         for schedule in ahead {
-            schedule.now = time
-            schedule.last = .init(partitionTime: plausibleTime, streamTime: time)
+            schedule.now = max(time, schedule.closedTime)
+            schedule.last = .init(partitionTime: plausibleTime, streamTime: schedule.now)
         }
         latestStreamTime = limit
         return jump
@@ -191,6 +194,10 @@ final class PartitionClock {
                 target = min(last.streamTime + passed, time)
             }
             guard target > schedule.now else { continue }
+            if isClosing, schedule.now <= max(plausibleTime, schedule.closedTime) {
+                schedule.closedTime = target
+                isChanged = true
+            }
             advance(schedule, to: target)
             return true
         }
@@ -254,6 +261,7 @@ final class PartitionClock {
             writer.write(string: schedule.name, compact: true)
             writer.write(last.partitionTime)
             writer.write(last.streamTime)
+            writer.write(schedule.closedTime)
         }
         try state.set(StateKey.job(.partitionClock), to: writer.finish())
         isChanged = false
@@ -275,7 +283,10 @@ final class PartitionClock {
             let last = Schedule.LastRecord(
                 partitionTime: try reader.readInt64().asEventTime,
                 streamTime: try reader.readInt64().asEventTime)
-            schedules.first { $0.name == name }?.last = last
+            let closedTime = try reader.readInt64().asEventTime
+            guard let schedule = schedules.first(where: { $0.name == name }) else { continue }
+            schedule.last = last
+            schedule.closedTime = closedTime
         }
     }
 }

@@ -24,13 +24,14 @@ final class PartitionState {
     /// The numbers in `cache` of the keys that have changed.
     @safe @exclusivity(unchecked) private var changed: [Int] = []
     /// One for each state that has been scanned.
-    private var sortedKeys: [SortedKeys] = []
+    @safe @exclusivity(unchecked) private var sortedKeys: [SortedKeys] = []
     @safe @exclusivity(unchecked) private(set) var changedBytes = 0
     /// The earlier values of the entries that have changed since `endCall`.
     @safe @exclusivity(unchecked) private var undoLog: [(number: Int, value: Bytes?, slot: Int32)] =
         []
-    /// Where `temporaryKey` writes.
-    @safe @exclusivity(unchecked) private var scratch = Bytes(unwritten: 256)
+    /// Holds the key that `prepareKey` has written last, which has `scratchCount` bytes.
+    @safe @exclusivity(unchecked) private var scratch = ByteStorage(capacity: 256)
+    @safe @exclusivity(unchecked) private var scratchCount = 0
 
     init(_ log: LogPartition, limit: Int, _ memory: Memory) {
         self.log = log
@@ -41,28 +42,35 @@ final class PartitionState {
 
     var cachedBytes: Int { cache.bytes }
 
-    /// A key in the state that needs no allocation. It is valid until the next call of this method.
+    /// Writes a key of the state without an allocation. It replaces the one that was prepared before.
     ///
     /// It is safe: the program's key is copied while the codec lends it.
-    @inline(__always) func temporaryKey<Key, Value>(
+    @inline(__always) func prepareKey<Key, Value>(
         _ keys: StateKey, _ kind: StateKey.Kind, _ number: Int64?, _ key: Key,
         _ codecs: Codecs<Key, Value>
-    ) throws -> Bytes {
-        var count = -1
+    ) throws {
+        scratchCount = -1
         do {
             try unsafe codecs.key.write(key) { source in
                 guard let source = unsafe source else { return }
                 let size = keys.prefixLimit + source.count
-                if size > scratch.count { scratch = Bytes(unwritten: size) }
-                let start = keys.writePrefix(kind, number, to: scratch)
-                unsafe scratch.overwrite(with: source, at: start)
-                count = start + source.count
+                if size > scratch.capacity { scratch = ByteStorage(capacity: size) }
+                scratchCount = unsafe keys.write(kind, number, source, to: scratch.unsafeMutable)
             }
         } catch {
             throw codecs.unencodableKey(error)
         }
-        guard count >= 0 else { throw codecs.nullKey }
-        return scratch.slice(0..<count)
+        if scratchCount < 0 { throw codecs.nullKey }
+    }
+
+    /// It is valid until the next `prepareKey`.
+    var preparedKey: Bytes { scratch.bytes(0..<scratchCount) }
+
+    /// Like `number(of: preparedKey)`. For a key in the cache it counts no references.
+    func numberOfPreparedKey() throws -> Int {
+        let key = unsafe UnsafeRawBufferPointer(rebasing: scratch.unsafeMutable[..<scratchCount])
+        let found = unsafe cache.find(key, hash: UInt32(truncatingIfNeeded: key.tableHash))
+        return try found ?? number(of: preparedKey)
     }
 
     func get(_ key: Bytes) throws -> Bytes? {
@@ -183,8 +191,12 @@ final class PartitionState {
     }
 
     /// What has changed so far can no longer be undone.
-    func endCall() {
+    @inline(__always) func endCall() {
         decoded.endCall()
+        if !undoLog.isEmpty { clearUndoLog() }
+    }
+
+    private func clearUndoLog() {
         if undoLog.count > 64 { undoLog = [] }
         // For the few entries of one call this is much faster than `removeAll`.
         while !undoLog.isEmpty { undoLog.removeLast() }

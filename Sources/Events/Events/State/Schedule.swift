@@ -18,6 +18,8 @@ final class Schedule {
     /// Its stream time.
     @safe @exclusivity(unchecked) var now: Int64
     @safe @exclusivity(unchecked) var last: LastRecord?
+    /// The end of the input has moved its stream time this far. That may be in the future, and it stays.
+    var closedTime: Int64 = 0
     /// What it had before the call with this number changed it.
     @safe @exclusivity(unchecked) private var saved: (call: Int, now: Int64, last: LastRecord?) = (
         -1, 0, nil

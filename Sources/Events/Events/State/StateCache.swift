@@ -5,7 +5,9 @@ internal import ApusPrimitives
 ///
 /// Bytes in a block never change, so slices of it can be handed out. A new value is written after the
 /// others, and the old one stays as garbage until the owner replaces the cache.
-struct StateCache: ~Copyable {
+///
+/// It is safe: `starts` has the address of each block that holds a key, and such a block is never replaced.
+@safe struct StateCache: ~Copyable {
     /// Where a key or a value is.
     private struct Piece {
         static let none = Piece(block: -1, start: 0, count: 0)
@@ -45,6 +47,8 @@ struct StateCache: ~Copyable {
     /// The numbers of entries, or -1. Its size is a power of two, and it is at most half full.
     private var table = [Int32](repeating: -1, count: 16)
     private var blocks: [Bytes] = []
+    /// Lets a search compare keys without counting references.
+    private var starts: [UnsafeRawBufferPointer] = unsafe []
     /// The block that takes small pieces, its number, and how much of it is used.
     private var filling = (memory: Bytes.empty, block: -1, used: 0)
     /// About the memory that it takes.
@@ -63,11 +67,19 @@ struct StateCache: ~Copyable {
 
     /// The number of the key's entry.
     func find(_ key: Bytes, hash: UInt32) -> Int? {
+        unsafe key.withUnsafeBytes { unsafe find($0, hash: hash) }
+    }
+
+    @inline(__always) func find(_ key: UnsafeRawBufferPointer, hash: UInt32) -> Int? {
         let mask = table.count - 1
         var place = Int(hash) & mask
         while table[place] >= 0 {
             let number = Int(table[place])
-            if entries[number].hash == hash, self.key(at: number) == key { return number }
+            if entries[number].hash == hash,
+                unsafe memory(of: entries[number].key).hasSameBytes(as: key)
+            {
+                return number
+            }
             place = (place + 1) & mask
         }
         return nil
@@ -147,10 +159,21 @@ struct StateCache: ~Copyable {
         return blocks[Int(piece.block)].slice(Int(piece.start)..<Int(piece.start + piece.count))
     }
 
+    @inline(__always) private func memory(of key: Piece) -> UnsafeRawBufferPointer {
+        let block = unsafe starts[Int(key.block)]
+        if key.isWholeBlock { return unsafe block }
+        return unsafe .init(rebasing: block[Int(key.start)..<Int(key.start + key.count)])
+    }
+
+    private mutating func add(block: Bytes) {
+        blocks.append(block)
+        unsafe starts.append(block.withUnsafeBytes { unsafe $0 })
+    }
+
     private mutating func store(_ source: Bytes) -> Piece {
         bytes += source.count
         guard source.count <= Self.smallBytes else {
-            blocks.append(source)
+            add(block: source)
             bytes += Self.blockOverhead
             return Piece(block: Int32(blocks.count - 1), start: 0, count: .max)
         }
@@ -158,7 +181,7 @@ struct StateCache: ~Copyable {
             // The first blocks are small, because a job may have thousands of partitions.
             let size = min(max(2 * filling.memory.count, 1 << 10), Self.blockBytes)
             filling = (Bytes(unwritten: size), blocks.count, 0)
-            blocks.append(filling.memory)
+            add(block: filling.memory)
         }
         let range = filling.used..<filling.used + source.count
         filling.memory.overwrite(with: source, at: filling.used)

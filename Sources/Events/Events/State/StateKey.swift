@@ -71,22 +71,27 @@ struct StateKey: Sendable {
     init(name: String) { self.name = Bytes(name) }
 
     func callAsFunction(_ kind: Kind, _ number: Int64? = nil, _ key: Bytes = .empty) -> Bytes {
-        let memory = Bytes(unwritten: prefixLimit + key.count)
-        let start = writePrefix(kind, number, to: memory)
-        memory.overwrite(with: key, at: start)
-        return memory.slice(0..<start + key.count)
+        let storage = ByteStorage(capacity: prefixLimit + key.count)
+        let count = unsafe key.withUnsafeBytes {
+            unsafe write(kind, number, $0, to: storage.unsafeMutable)
+        }
+        return storage.bytes(0..<count)
     }
 
     /// The most bytes that come before the program's key.
     var prefixLimit: Int { name.count + 10 }
 
-    /// Writes what comes before the program's key, and returns its size.
-    @inline(__always) func writePrefix(_ kind: Kind, _ number: Int64?, to memory: Bytes) -> Int {
-        memory.overwrite(with: name, at: 0)
-        memory.overwrite(UInt16(kind.rawValue), at: name.count)
-        guard let number else { return name.count + 2 }
-        memory.overwrite(number, at: name.count + 2)
-        return prefixLimit
+    /// Writes a key, and returns its size.
+    @inline(__always) func write(
+        _ kind: Kind, _ number: Int64?, _ key: UnsafeRawBufferPointer,
+        to memory: UnsafeMutableRawBufferPointer
+    ) -> Int {
+        unsafe name.withUnsafeBytes { unsafe memory.overwrite(with: $0, at: 0) }
+        unsafe memory.overwrite(UInt16(kind.rawValue), at: name.count)
+        if let number { unsafe memory.overwrite(number, at: name.count + 2) }
+        let start = number == nil ? name.count + 2 : prefixLimit
+        unsafe memory.overwrite(with: key, at: start)
+        return start + key.count
     }
 
     /// nil for a key of a later release.

@@ -44,15 +44,26 @@ public struct EventOutput: Sendable {
         }
         if !isKnownUniquelyReferenced(&arena) { arena = Arena() }
         let codecs = topic.codecs
-        var record = NewRecord(nil, headers: headers, timestamp: timestamp)
         do {
-            if let key { record.key = try arena.encode(key, with: codecs.key) }
-            record.value = try arena.encode(value, with: codecs.value)
+            var encodedKey: RecordBytes?
+            if let key { encodedKey = try arena.encode(key, with: codecs.key) }
+            return NewRecord(
+                try arena.encode(value, with: codecs.value), key: encodedKey, headers: headers,
+                timestamp: timestamp)
         } catch {
             throw EventLogError(
                 .encodingFailed, "a record for \(topic.name): \(error)", cause: error)
         }
-        return record
+    }
+
+    /// The bytes of a key, in memory that they share with others.
+    mutating func encode<Key, Value>(key: Key, with codecs: Codecs<Key, Value>) throws
+        -> RecordBytes?
+    {
+        if !isKnownUniquelyReferenced(&arena) { arena = Arena() }
+        do { return try arena.encode(key, with: codecs.key) } catch {
+            throw codecs.unencodableKey(error)
+        }
     }
 
     /// Returns the index of the record's part.
@@ -104,8 +115,8 @@ public struct EventOutput: Sendable {
 /// It is safe to send: an `EventOutput` writes to it only while no copy shares it, and bytes that it has
 /// handed out never change.
 private final class Arena: @unchecked Sendable {
-    private var storage: ByteStorage?
-    private var used = 0
+    @safe @exclusivity(unchecked) private var storage: ByteStorage?
+    @safe @exclusivity(unchecked) private var used = 0
 
     func encode<Value>(_ value: Value, with codec: RecordCodec<Value>) throws -> RecordBytes? {
         var encoded: RecordBytes?
@@ -134,8 +145,12 @@ private final class Arena: @unchecked Sendable {
 }
 
 extension NewRecord {
-    var approximateSize: Int {
-        headers.reduce(32 + (key?.count ?? 0) + (value?.count ?? 0)) {
+    var approximateSize: Int { Self.approximateSize(key: key, value: value, headers: headers) }
+
+    @inline(__always) static func approximateSize(
+        key: RecordBytes?, value: RecordBytes?, headers: [LogHeader]
+    ) -> Int {
+        headers.reduce(32 + (key?.bytes.count ?? 0) + (value?.bytes.count ?? 0)) {
             $0 + 8 + $1.name.utf8.count + ($1.value?.count ?? 0)
         }
     }

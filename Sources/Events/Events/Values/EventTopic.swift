@@ -86,6 +86,10 @@ public struct StopPoint: Sendable, Hashable {
 
     func key(of record: LogRecord) throws -> Key {
         do {
+            if let read = unsafe key.readLent, let memory = unsafe record.lentKey {
+                defer { withExtendedLifetime(record) {} }
+                return try unsafe read(memory)
+            }
             if key.preparation == nil { return try key.read(record.key?.bytes) }
             return try key.read(record.key?.bytes, isKey: true, headers: record.codecHeaders)
         } catch {
@@ -95,6 +99,10 @@ public struct StopPoint: Sendable, Hashable {
 
     func value(of record: LogRecord) throws -> Value {
         do {
+            if let read = unsafe value.readLent, let memory = unsafe record.lentValue {
+                defer { withExtendedLifetime(record) {} }
+                return try unsafe read(memory)
+            }
             if value.preparation == nil { return try value.read(record.value?.bytes) }
             return try value.read(record.value?.bytes, isKey: false, headers: record.codecHeaders)
         } catch {

@@ -8,50 +8,55 @@ final class Inbox {
     /// The records of one partition.
     final class InputQueue {
         let place: Place
-        /// The first chunk, and the index of its next record. It is empty only if all chunks are.
-        private var records: [LogRecord] = []
-        private var index = 0
-        private var recordBytes = 0
-        private var later = Queue<(records: [LogRecord], bytes: Int)>()
+        @safe @exclusivity(unchecked) private(set) var first: LogRecord?
+        /// The records after `first` in its chunk.
+        @safe @exclusivity(unchecked) private var chunk = RecordChunk([])
+        /// The record before `first` in that chunk.
+        @safe @exclusivity(unchecked) private var previous: LogRecord?
+        private var later = Queue<RecordChunk>()
         fileprivate private(set) var bytes = 0
         /// The offset after what has arrived.
-        fileprivate(set) var arrived: Int64 = 0
+        @safe @exclusivity(unchecked) fileprivate(set) var arrived: Int64 = 0
         /// nil before the first commit of the assignment: the first position may be past markers already.
         fileprivate(set) var committed: Int64?
         /// The loop may stop once it has come this far.
-        var target = Int64.max
+        @safe @exclusivity(unchecked) var target = Int64.max
         private(set) var firstArrived: RecordFingerprint?
         private var lastOfFormerChunk: RecordFingerprint?
 
         fileprivate init(_ place: Place) { self.place = place }
 
-        var isEmpty: Bool { records.isEmpty }
-        var first: LogRecord? { records.isEmpty ? nil : records[index] }
+        var isEmpty: Bool { first?.offset == nil }
 
         /// The offset after what has been handled, and after any markers that follow it.
-        var position: Int64 { records.isEmpty ? arrived : records[index].offset }
+        var position: Int64 { first?.offset ?? arrived }
         var isAtTarget: Bool { position >= target }
-
         var lastRemoved: RecordFingerprint? {
-            index > 0 ? RecordFingerprint(records[index - 1]) : lastOfFormerChunk
+            previous.map(RecordFingerprint.init) ?? lastOfFormerChunk
         }
 
-        fileprivate func add(_ new: [LogRecord]) {
-            if new.isEmpty { return }
-            if firstArrived == nil { firstArrived = RecordFingerprint(new[0]) }
-            let size = new.reduce(0) { $0 + 64 + $1.sizeInBytes }
-            if isEmpty { (records, recordBytes) = (new, size) } else { later.append((new, size)) }
-            bytes += size
+        fileprivate func add(_ new: RecordChunk) {
+            later.append(new)
+            bytes += new.bytes
+            if isEmpty { openNextChunk() }
+            if firstArrived == nil { firstArrived = first.map(RecordFingerprint.init) }
         }
 
         /// - Precondition: it is not empty.
-        func removeFirst() {
-            index += 1
-            guard index == records.count else { return }
+        @inline(never) func removeFirst() {
+            swap(&previous, &first)
+            first = chunk.next()
+            if isEmpty { openNextChunk() }
+        }
+
+        private func openNextChunk() {
             lastOfFormerChunk = lastRemoved
-            bytes -= recordBytes
-            (records, recordBytes) = later.popFirst() ?? ([], 0)
-            index = 0
+            previous = nil
+            repeat {
+                bytes -= chunk.bytes
+                chunk = later.popFirst() ?? RecordChunk([])
+                first = chunk.next()
+            } while isEmpty && !later.isEmpty
         }
     }
 

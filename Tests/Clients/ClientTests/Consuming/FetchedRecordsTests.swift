@@ -71,6 +71,38 @@ struct FetchedRecordsTests {
         #expect(none.values.isEmpty && none.next == Offset(6))
     }
 
+    @Test("the rest of a batch is taken at once, up to an end, a limit or damage")
+    func restOfBatch() throws {
+        let damaged = try batch(at: 9, ["9", "10", "11"])
+        // The last record's value now seems longer than the record.
+        damaged.overwrite(UInt8(0x7e), at: damaged.count - 4)
+        let bytes = joined([try batch(at: 5, ["5", "6", "7", "8"]), damaged])
+        for takesWhole in [false, true] {
+            var fetched = try FetchedRecords(
+                partition, from: LogPosition(offset: Offset(5)), bytes,
+                aborted: AbortedTransactions([]))
+            fetched.verifiesChecksums = false
+            func take(before end: Int64 = .max, limit: Int = .max) throws -> Range<Int64> {
+                var records = [try #require(try fetched.next())]
+                var room = Int.max
+                if takesWhole {
+                    _ = fetched.passRestOfBatch(after: &records[0])
+                } else {
+                    fetched.takeRestOfBatch(
+                        before: Offset(end), into: &records, limit: limit, room: &room)
+                }
+                return records[0].place.offset
+                    .rawValue..<records[records.count - 1].next.offset.rawValue
+            }
+            let runs =
+                takesWhole ? [try take()] : [try take(limit: 2), try take(before: 8), try take()]
+            #expect(runs == (takesWhole ? [5..<9] : [5..<7, 7..<8, 8..<9]))
+            let beforeDamage = try take()
+            #expect(beforeDamage == 9..<11)
+            #expect(throws: ClientError.self) { try fetched.next() }
+        }
+    }
+
     @Test("aborted records and markers are passed over; the next transaction is not")
     func aborted() throws {
         let bytes = joined([
