@@ -38,7 +38,8 @@ struct ReplacedDirectoryTests {
         }
         if replacement == .contents {
             for name in try files.list(store.path) where !name.hasPrefix(".") {
-                files.removeEntry(store.path + "/" + name)
+                files.removeTree(store.path + "/" + name)
+                try? files.remove(store.path + "/" + name)
             }
             for name in try files.list(copy) where !name.hasPrefix(".") {
                 try files.rename(copy + "/" + name, to: store.path + "/" + name)

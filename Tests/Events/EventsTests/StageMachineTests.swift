@@ -78,7 +78,7 @@ import Testing
         rounds.wakeUpTime = now.adding(milliseconds: 500)
         #expect(machine.patience(rounds, at: now) == 500)
         #expect(needs(after: 500) == [.fetchEnds, .run])
-        #expect(needs(after: 30_000) == [.trim(parcels), .run])
+        #expect(needs(after: 30_000) == [.fetchEnds, .trim(parcels), .run])
     }
 
     @Test("a run stops only when its steps have checked their inputs")

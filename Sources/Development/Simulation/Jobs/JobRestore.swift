@@ -1,3 +1,5 @@
+internal import ApusEvents
+
 /// Which of a job's topics and positions are put back, and from which backups.
 ///
 /// A *moment* is the number of a backup. The last is taken just before the restore.
@@ -53,9 +55,9 @@ struct JobRestore: CustomStringConvertible {
         return periods.map { Array($0).writes }
     }
 
-    /// Whether the manual allows a refusal: the job has steps whose parts may not fit each other, or an input
-    /// is older than a state.
-    func mayBeRefused(_ plan: JobPlan, _ steps: [JobScript.Step]) -> Bool {
+    /// Whether the manual allows a refusal: the job has steps whose parts may not fit each other, an input
+    /// is older than a state, or the state may have passed only aborted records of a restored partition.
+    func mayBeRefused(_ plan: JobPlan, _ steps: [JobScript.Step], isOnBroker: Bool) -> Bool {
         if topics.isEmpty, case .left = positions { return false }
         let stops = steps.compactMap { if case .backUp(let stops) = $0 { stops } else { nil } }
         let moments = Set((plan.topics.map(\.name) + plan.ownTopics).map(moment))
@@ -63,6 +65,13 @@ struct JobRestore: CustomStringConvertible {
             case .restored(only) = positions
         {
             return false
+        }
+        var begun: Set<Place> = []
+        for write in steps.writes {
+            for record in write.records where topics[record.topic] != nil {
+                let isFirst = begun.insert(Place(record.topic, record.partition)).inserted
+                if isFirst, write.isAborted, isOnBroker { return true }
+            }
         }
         let state = moment(of: JobPlan.state(of: JobPlan.name))
         return plan.stageNames.count > 1 || plan.topics.contains { moment(of: $0.name) < state }

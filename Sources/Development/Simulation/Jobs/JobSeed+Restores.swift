@@ -47,7 +47,8 @@ extension JobSeed {
             }
             ledger.didRestore(
                 outputs: try writer.outputs(), expecting: script.results,
-                mayBeRefused: restore.mayBeRefused(script.plan, script.steps),
+                mayBeRefused: restore.mayBeRefused(
+                    script.plan, script.steps, isOnBroker: script.nodes > 0),
                 hasEmptyState: hasEmptyState)
             writer.observe()
         }
