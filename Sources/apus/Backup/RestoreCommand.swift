@@ -65,6 +65,7 @@ struct RestoreCommand: ClusterCommand {
             let plan = try await choice.plan(
                 from: manifest, in: directory, checksCluster: !onlyChecks, session.forBackups)
             warnOfExpiredRecords(plan, session)
+            warnOfUnreadRecords(plan, session)
             for secret in plan.backup.settings.secrets {
                 session.note("the backup does not have \(secret); set it again after a restore")
             }
@@ -86,6 +87,17 @@ struct RestoreCommand: ClusterCommand {
             session.note(
                 "topic \"\(name)\" has \(count.counted("record")) older than its retention.ms; \(outcome)"
             )
+        }
+    }
+
+    private func warnOfUnreadRecords(_ plan: BackupRestorePlan, _ session: ClusterSession) {
+        for (name, groups) in plan.overtakenGroups.sorted(by: { $0.key < $1.key }) {
+            for group in groups.sorted() {
+                session.note(
+                    "records of topic \"\(name)\" were deleted before group \"\(group.text.printable)\" "
+                        + "had read them; after a restore it goes on without them, and gets no error"
+                )
+            }
         }
     }
 

@@ -26,6 +26,18 @@ internal import Testing
         }
     }
 
+    @Test("a group that retention has overtaken is named, because its new offset hides that")
+    func overtakenGroup() async throws {
+        await source("topic create a")
+        await source("produce a", input: "1\n2\n3\n")
+        await source("group reset-offsets slow --topic a --to-earliest --execute")
+        await source("group reset-offsets fast --topic a --to-offset 2 --execute")
+        await source("topic delete-records a --before 2 --execute")
+        await source("backup \(path)")
+        let errors = await source.run("restore \(path) --check").errors
+        #expect(errors.contains("deleted before group \"slow\"") && !errors.contains("\"fast\""))
+    }
+
     @Test("records that retention would delete are pointed out, and can be kept")
     func expiredRecords() async throws {
         let old = #"{"value":"old","timestamp":1000}"# + "\n"

@@ -2,12 +2,13 @@ import ApusEventsNode
 import Testing
 
 extension StreamJob {
-    /// Adds up each key's values in windows of 100 ms.
+    /// Adds up each key's values in tumbling windows.
     fileprivate mutating func sum(
-        _ input: Numbers, into output: Numbers, grace: Duration = .seconds(1)
+        _ input: Numbers, into output: Numbers, size: Duration = .milliseconds(100),
+        grace: Duration = .seconds(1)
     ) {
         let sums: JobWindows<String, Int64> = windows(
-            "sums", .tumbling(.milliseconds(100)), grace: grace, late: nil, key: .utf8,
+            "sums", .tumbling(size), grace: grace, late: nil, key: .utf8,
             value: .integer, combine: +
         ) { window, context in try context.append(window.value, key: window.key, to: output) }
         on(input) { try $2.add($1, for: $0, to: sums) }
@@ -39,6 +40,26 @@ extension LogTests {
             let rows = try await rig.log.rows(output)
             #expect(rows == [Row("all", 10, at: 99), Row("all", 150, at: 199)])
         }
+    }
+
+    @Test("today's window closes on a broker, and has the records behind an open transaction")
+    func closingToday() async throws {
+        let rig = try Rig(.client)
+        let input = try await rig.topic("in")
+        let output = try await rig.topic("out")
+        var job = StreamJob(rig.name("job"))
+        job.closesWindowsAtEnd = true
+        job.sum(input, into: output, size: .seconds(1_000_000_000))
+        let run = try await #require(rig.kafka).transaction(id: rig.name("open")) { [job] in
+            try await $0.send(
+                1, key: "a", to: KafkaTopic<String, Int64>(input.name, key: .utf8, value: .integer))
+            try await rig.log.append(10, key: "a", to: input)
+            let run = Task { try await rig.log.run(job, until: .end) }
+            try await eventually { job.status.commits > 0 }
+            return run
+        }
+        try await run.value
+        #expect(try await rig.log.rows(output).map(\.value) == [11])
     }
 
     @Test(

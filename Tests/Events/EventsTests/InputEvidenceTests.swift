@@ -64,5 +64,17 @@ import Testing
         check("diverged", committed: nil, id: "b", last: .contradicted)
         check("diverged", committed: nil, id: "b", last: .absent) { $0.firstRecord = Self.first }
         check("0", committed: nil, id: "b", last: .absent)
+        check("5 missesDeleted", committed: nil, id: "b", log: 5..<9, last: .absent)
+        check("5 missesDeleted", committed: (5, .unknown), id: "b", log: 5..<9, last: .absent)
+    }
+
+    @Test("a translated position keeps the last record, by which the next restore is checked")
+    func translated() {
+        let evidence = InputEvidence(
+            stored: Self.stored, committed: CommittedPosition(25, by: Self.same), topicID: "b",
+            start: 0, end: 100, lastRecord: .at(24))
+        let last = RecordFingerprint(offset: 24, timestamp: 9, checksum: 2)
+        let progress = InputProgress(topicID: "b", next: 25, first: Self.first, last: last)
+        #expect(evidence.verdict == .resume(progress))
     }
 }

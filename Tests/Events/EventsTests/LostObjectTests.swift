@@ -53,7 +53,7 @@ import Testing
             let refusal = await #expect(throws: EventLogError.self) {
                 try await log.run(job, until: .end)
             }
-            #expect(refusal?.description.contains("log.reset(job, in:, to:)") == true)
+            #expect(refusal?.description.contains("log.reset(job, in:, partitions:, to:)") == true)
             try await log.reset(job, in: input, to: .offset(30 - left))
         }
         let total: Int64 = isJobsLastRecordLost ? 1 + left : left

@@ -105,7 +105,7 @@ extension LogTests {
         let site = try await Deployment(backend)
         let job = site.job(.step("x", of: "a"))
         try await site.runAndPutBack(["a"], of: job)
-        await site.expectRefusal(of: job, naming: "log.reset(job, in:, to:)")
+        await site.expectRefusal(of: job, naming: "log.reset(job, in:, partitions:, to:)")
         try await site.rig.log.reset(site.name, in: site.topic("a"), to: .latest)
         try await site.finish(job, with: "x 1 3 7")
     }
@@ -182,6 +182,21 @@ extension LogTests {
         #expect(bench.warnings(with: "the job") == [])
         for _ in 0..<2 { try await bench.log.run(job, until: .end) }
         #expect(bench.warnings(with: words).count == 1)
+    }
+
+    @Test("a reset of one partition leaves the job's place in the others")
+    func resetOfOnePartition() async throws {
+        let input = try await bench.rig.topic("two", partitions: 2)
+        var job = StreamJob("parts")
+        job.addUp(input, into: try await bench.rig.topic("sums"))
+        try await bench.log.append(values: 0..<20, to: input)
+        let second = try await bench.log.records(of: input.name).count { $0.partition == 1 }
+        await expect(.invalidArgument) {
+            try await bench.log.reset(job, in: input, partitions: [2], to: .latest)
+        }
+        try await bench.log.reset(job, in: input, partitions: [0], to: .latest)
+        try await bench.log.run(job, until: .end)
+        #expect(job.status.handledRecords == second && second < 20)
     }
 
     @Test("a state with a part of a transaction is refused")

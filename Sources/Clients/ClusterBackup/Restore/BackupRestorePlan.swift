@@ -23,6 +23,8 @@ package struct BackupRestorePlan: Sendable {
     package private(set) var counts: [TopicPartition: Int64] = [:]
     /// How many records are older than their topic's `retention.ms`, for the topics that have any.
     package private(set) var expired: [String: Int64] = [:]
+    /// By topic, the groups whose next records had been deleted. Their new offsets no longer show that.
+    package private(set) var overtakenGroups: [String: Set<ExactString>] = [:]
     /// The new offsets by group, topic and partition.
     private(set) var offsets: [ExactString: [String: [PartitionIndex: CommittedOffset]]] = [:]
     /// The new start offsets by share group.
@@ -50,6 +52,9 @@ package struct BackupRestorePlan: Sendable {
         for (origin, partition) in zip(oldPartitions, backup.userTopics.flatMap(\.partitions)) {
             // The lowest offset is last.
             var waiting = (committed[origin] ?? [:]).sorted { $0.value.offset > $1.value.offset }
+            for (group, old) in waiting where old.offset < backup[partition].start {
+                overtakenGroups[partition.topic, default: []].insert(group)
+            }
             var waitingShares = backup[partition].shareStarts.sorted { $0.value > $1.value }
             var (count, expiredCount) = (Int64(0), Int64(0))
             // A record without a timestamp has -1, and expires by the age of its segment.

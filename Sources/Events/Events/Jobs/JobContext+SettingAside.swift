@@ -9,12 +9,18 @@ extension JobContext {
     /// Copies a late record to the topic for those. Without that topic the record is dropped.
     func setAside(in late: String?, by schedule: Schedule) throws {
         effects.counts.late += 1
-        if schedule.now > roundStart + Self.clockSkewMilliseconds {
+        if schedule.now > max(roundStart + Self.clockSkewMilliseconds, schedule.closedTime) {
             warnings.warn(
                 .future,
                 "the job \(job.name) treats records as late from offset \(current.offset) of "
                     + "\(source)-\(current.partition) on, because its stream time is \(schedule.now), "
                     + "in the future; to bring it back, set the job's futureTolerance, or lower it")
+        } else if schedule.now == schedule.closedTime {
+            warnings.warn(
+                .future,
+                "the job \(job.name) treats records as late from offset \(current.offset) of "
+                    + "\(source)-\(current.partition) on, because closesWindowsAtEnd has closed their windows"
+            )
         }
         if let late { try copy(to: late, at: timestamp) }
     }

@@ -13,6 +13,7 @@ public final class JobContext {
 
     /// The time of the event, in milliseconds since 1970: the record's timestamp or what `eventTime` has
     /// found, the later one of a join's two, the last millisecond of a window, or the time of a timer.
+    /// A window that `closesWindowsAtEnd` closes before it is over has the present time.
     @safe @exclusivity(unchecked) public internal(set) var timestamp: Int64 = 0
 
     let job: StreamJob

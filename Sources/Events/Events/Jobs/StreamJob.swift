@@ -100,7 +100,8 @@ public struct StreamJob: Sendable {
     /// their results, once it has read its input. That includes those of its re-key steps. Timers do not fire.
     ///
     /// Use it for input that is complete: a later record for one of those windows is late. On a cluster, such
-    /// a run returns only when the instances that share the job have closed their steps' windows too.
+    /// a run waits for open transactions in its input, and until the instances that share the job have closed
+    /// their steps' windows too.
     public var closesWindowsAtEnd = false
 
     /// How many threads run the handlers, from 1 to 256. Each re-key step has as many.

@@ -146,7 +146,11 @@ final class WindowRules<Key, Value>: Sendable {
     func close(_ key: Bytes, _ value: Bytes?, start: Int64, end: Int64, _ context: JobContext)
         throws
     {
-        try context.handleDue(key, value, at: end - 1, of: name) { record in
+        // A result must not be from the future, which brokers refuse and which moves later windows.
+        let isEarly =
+            context.owned?.clock.isClosing == true && advance != nil && start <= context.roundStart
+        let time = isEarly ? min(end - 1, context.roundStart) : end - 1
+        try context.handleDue(key, value, at: time, of: name) { record in
             let window = ClosedWindow(
                 key: try codecs.key(of: record), value: try codecs.value(stored: value),
                 start: start, end: end)

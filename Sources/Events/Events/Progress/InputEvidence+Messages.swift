@@ -12,6 +12,9 @@ extension InputEvidence.Warning {
         case .emptyState:
             "the job \(job) goes on in the middle of \(topic), and its state is empty, so its output lacks "
                 + "the earlier records; if the state topic was created again, start again with log.reset(job)"
+        case .missesDeleted:
+            "the job \(job) reads \(topic) from its earliest record, because that topic was created again, "
+                + "and its output lacks the records that have been deleted from it since"
         case .mayBeCopy:
             "the job \(job) reads \(topic) from its beginning, because that topic was created again, "
                 + "and repeats any of its records that were restored; if some were, start again with log.reset(job)"
@@ -40,7 +43,8 @@ extension InputEvidence.Refusal {
                 .offsetOutOfRange,
                 "the job \(job) cannot find its place in \(places.listed), which has lost records or was "
                     + "restored from another moment than the job's state; start again with log.reset(job), "
-                    + "or keep the state and name the first new record with log.reset(job, in:, to:)"
+                    + "or keep the state and name the first new record of each of those partitions with "
+                    + "log.reset(job, in:, partitions:, to:)"
             )
         }
     }

@@ -9,7 +9,14 @@ extension InputEvidence {
             if let last = stored.last, start <= last.offset, last.offset < end {
                 try await check(last, at: place, backend)
             }
-        } else if !isCommittedWithState, start < end {
+        } else if isCommittedWithState {
+            // A later restore is checked by that record too, if it is still there.
+            if var last = stored.last, let offset = committed?.offset, start < offset, offset <= end
+            {
+                last.offset = offset - 1
+                try await check(last, at: place, backend)
+            }
+        } else if start < end {
             firstRecord = try await backend.firstRecord(in: start..<end, of: place)
             if let last = stored.last { try await search(for: last, at: place, backend) }
             guard case .at(let offset) = lastRecord else { return }

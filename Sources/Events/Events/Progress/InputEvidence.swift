@@ -17,6 +17,8 @@ struct InputEvidence {
         case emptyState
         /// The topic is new, but its records are no later than those that were handled.
         case mayBeCopy
+        /// The topic is new, and its first records were deleted before the job came to it.
+        case missesDeleted
     }
 
     enum Refusal {
@@ -69,6 +71,7 @@ struct InputEvidence {
             return isOfStep ? resume(fresh, at: end) : .refuse(.diverged)
         }
         let next = max(located.next, firstWanted)
+        if located.next == 0, missesDeleted { return resume(located, at: start, .missesDeleted) }
         guard let offset = committed?.offset, offset > next else {
             if located.next == 0, committed == nil {
                 return resume(located, at: start, mayBeCopy ? .mayBeCopy : nil)
@@ -117,6 +120,12 @@ struct InputEvidence {
         return reset.offset
     }
 
+    /// A store's cursor begins at the start of a new topic, and a group has no offset there.
+    private var missesDeleted: Bool {
+        !isOfStep && stored?.next ?? 0 > 0 && start > firstWanted && reset == nil
+            && committed?.offset ?? start == start && !isCommittedWithState && !mayBeCopy
+    }
+
     private var mayBeCopy: Bool {
         guard !isOfStep, let firstRecord, let last = stored?.last else { return false }
         return firstRecord.timestamp <= last.timestamp
@@ -136,7 +145,8 @@ struct InputEvidence {
         if isCommittedWithState, let committed {
             // The restore has translated the offset.
             progress.next = committed.offset
-            progress.last = nil
+            progress.last?.offset = committed.offset - 1
+            if lastRecord != .at(committed.offset - 1) { progress.last = nil }
             return progress
         }
         if case .at(let offset) = lastRecord {

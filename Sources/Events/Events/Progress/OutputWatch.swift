@@ -6,21 +6,6 @@ internal import LogCore
 ///
 /// Bound: it follows `topicLimit` topics.
 struct OutputWatch {
-    enum Finding {
-        case older, mayBeNewer
-
-        func message(job: String, topic: String) -> String {
-            switch self {
-            case .older:
-                "\(topic) lacks results that the job \(job) has written, because it has lost records, "
-                    + "or was restored or created again; to write all results again, call log.reset(job)"
-            case .mayBeNewer:
-                "the state of the job \(job) has been restored, so the job repeats any results that "
-                    + "it has written to \(topic) since that backup"
-            }
-        }
-    }
-
     private static let topicLimit = 8
     /// A search for the last result gives up after so many records of a partition.
     private static let searchLimit: Int64 = 100_000
@@ -38,26 +23,21 @@ struct OutputWatch {
     init(_ backend: any EventBackend) { self.backend = backend }
 
     /// Holds what the state has stored against the topic, and from then on expects what the topic has.
-    mutating func check(_ topic: String, against stored: OutputProgress) async -> Finding? {
-        guard hasRoom(for: topic), let (id, ends) = try? await measure(topic) else { return nil }
+    /// Returns whether the topic is known to lack results.
+    mutating func check(_ topic: String, against stored: OutputProgress) async -> Bool {
+        guard hasRoom(for: topic), let (id, ends) = try? await measure(topic) else { return false }
         let size = ends.reduce(0, &+)
-        var finding: Finding?
-        if id == stored.topicID {
-            // The last commit has added a marker.
-            finding = size < stored.size ? .older : size - 1 > stored.size ? .mayBeNewer : nil
-        } else if let last = stored.last {
-            finding = .mayBeNewer
+        var isOlder = id == stored.topicID && size < stored.size
+        if id != stored.topicID, let last = stored.last {
             let mayBeGone = stored.endsWithTombstone ? try? await backend.isCompacted(topic) : false
-            if mayBeGone == false, (try? await lacks(last, in: topic, before: ends)) == true {
-                finding = .older
+            if mayBeGone == false {
+                isOlder = (try? await lacks(last, in: topic, before: ends)) == true
             }
         }
-        let isReplaced = id != stored.topicID || finding == .older
         outputs[topic] = OutputProgress(
-            topicID: id, size: isReplaced ? size : stored.size,
-            last: finding == .older ? nil : stored.last, endsWithTombstone: stored.endsWithTombstone
-        )
-        return finding
+            topicID: id, size: id != stored.topicID || isOlder ? size : stored.size,
+            last: isOlder ? nil : stored.last, endsWithTombstone: stored.endsWithTombstone)
+        return isOlder
     }
 
     /// Counts records that are about to be committed.

@@ -12,7 +12,7 @@ extension EventLog {
     public func reset<Key, Value>(
         _ name: String, in topic: EventTopic<Key, Value>, to position: ReadPosition
     ) async throws {
-        let offsets = try await existingOffsets(of: topic.name, at: position)
+        let offsets = try await existingOffsets(of: topic.name, in: nil, at: position)
         try await move(try await readers(of: topic.name, under: name), in: topic.name, to: offsets)
     }
 
@@ -23,13 +23,31 @@ extension EventLog {
     public func reset<Key, Value>(
         _ job: StreamJob, in topic: EventTopic<Key, Value>, to position: ReadPosition
     ) async throws {
+        try await reset(job, in: topic.name, partitions: nil, to: position)
+    }
+
+    /// Like the form without `partitions`. The job keeps its place in all others.
+    ///
+    /// - Throws: also `invalidArgument` for a partition that the topic does not have.
+    public func reset<Key, Value>(
+        _ job: StreamJob, in topic: EventTopic<Key, Value>, partitions: [Int],
+        to position: ReadPosition
+    ) async throws {
+        try await reset(job, in: topic.name, partitions: partitions, to: position)
+    }
+
+    private func reset(
+        _ job: StreamJob, in topic: String, partitions: [Int]?, to position: ReadPosition
+    )
+        async throws
+    {
         try job.validate()
-        let offsets = try await existingOffsets(of: topic.name, at: position)
+        let offsets = try await existingOffsets(of: topic, in: partitions, at: position)
         let stages = try await JobStage(job, isStep: false, backend).all.filter {
-            $0.ordinaryInputs.contains(topic.name)
+            $0.ordinaryInputs.contains(topic)
         }
         if stages.isEmpty {
-            throw EventLogError(.invalidArgument, "the job \(job.name) does not read \(topic.name)")
+            throw EventLogError(.invalidArgument, "the job \(job.name) does not read \(topic)")
         }
         for stage in stages where stage.hasState {
             try await backend.ensure(
@@ -40,7 +58,7 @@ extension EventLog {
         let readers = stages.map {
             Reader(name: $0.job.name, statePartitions: states[$0.job.name] ?? 0)
         }
-        try await move(readers, in: topic.name, to: offsets)
+        try await move(readers, in: topic, to: offsets)
     }
 
     /// Lets a consumer, a transform or a job go on without the records that were deleted before it had
@@ -57,7 +75,9 @@ extension EventLog {
             }
             // The state may be older than the positions, or the positions may have expired.
             let starts = try await backend.offsets(of: topic.name, at: .earliest)
-            try await noteReset(of: reader, in: topic.name, to: starts, skipsOnlyDeleted: true)
+            try await noteReset(
+                of: reader, in: topic.name, to: Dictionary(zip(0..., starts)) { $1 },
+                skipsOnlyDeleted: true)
         }
     }
 
@@ -82,21 +102,30 @@ extension EventLog {
         }
     }
 
-    private func existingOffsets(of topic: String, at position: ReadPosition) async throws
-        -> [Int64]
+    /// - Parameter partitions: nil for all.
+    private func existingOffsets(of topic: String, in partitions: [Int]?, at position: ReadPosition)
+        async throws -> [Int: Int64]
     {
-        if case .offset(let offset) = position {
-            let starts = try await backend.offsets(of: topic, at: .earliest)
+        var exact: Int64?
+        if case .offset(let offset) = position { exact = offset }
+        let offsets = try await backend.offsets(of: topic, at: exact == nil ? position : .earliest)
+        let numbers = partitions ?? Array(offsets.indices)
+        if let missing = numbers.first(where: { !offsets.indices.contains($0) }) {
+            throw EventLogError(.invalidArgument, "\(topic) has no partition \(missing)")
+        }
+        if let exact {
             let ends = try await backend.offsets(of: topic, at: .latest)
-            guard zip(starts, ends).allSatisfy({ $0 <= offset && offset <= $1 }) else {
+            for (number, (start, end)) in zip(offsets, ends).enumerated()
+            where numbers.contains(number) && (exact < start || exact > end) {
                 throw EventLogError(
-                    .offsetOutOfRange, "a partition of \(topic) has no offset \(offset)")
+                    .offsetOutOfRange, "a partition of \(topic) has no offset \(exact)")
             }
         }
-        return try await backend.offsets(of: topic, at: position)
+        return Dictionary(numbers.map { ($0, exact ?? offsets[$0]) }) { $1 }
     }
 
-    private func move(_ readers: [Reader], in topic: String, to offsets: [Int64]) async throws {
+    private func move(_ readers: [Reader], in topic: String, to offsets: [Int: Int64]) async throws
+    {
         for reader in readers {
             try await backend.setPositions(of: reader.name, in: topic, to: offsets)
             try await noteReset(of: reader, in: topic, to: offsets, skipsOnlyDeleted: false)
@@ -105,12 +134,12 @@ extension EventLog {
 
     /// Tells a job's state that these offsets were chosen on purpose.
     private func noteReset(
-        of reader: Reader, in topic: String, to offsets: [Int64], skipsOnlyDeleted: Bool
+        of reader: Reader, in topic: String, to offsets: [Int: Int64], skipsOnlyDeleted: Bool
     ) async throws {
         if reader.statePartitions == 0 { return }
         let id = try await backend.describe(topic).id
         var output = EventOutput()
-        for (number, offset) in offsets.prefix(reader.statePartitions).enumerated() {
+        for (number, offset) in offsets.sorted(by: <) where number < reader.statePartitions {
             let reset = InputReset(topicID: id, offset: offset, skipsOnlyDeleted: skipsOnlyDeleted)
             output.append(
                 [NewRecord(RecordBytes(reset.stored), key: StoredProgress.key(.reset, topic))],

@@ -54,6 +54,7 @@ final class JobRunner: Worker, @unchecked Sendable {
     // MARK: Worker
 
     var patience: Int64? { machine.patience(summary, at: now) }
+    var waitsForTransactions: Bool { stage.job.closesWindowsAtEnd }
     var stamps: [Place: String] { ledger?.stamps ?? [:] }
 
     func hasWork(in inbox: Inbox) -> Bool { needsRound }
@@ -236,7 +237,7 @@ final class JobRunner: Worker, @unchecked Sendable {
     private nonisolated(nonsending) func fetchTargets(from feed: any WorkFeed) async throws {
         let places = stage.isStep ? rounds?.watchedPlaces ?? [] : stage.upstreamPlaces
         let time = run.runtime.wallTime
-        let targets = try await feed.ends(of: places, includingOpen: false)
+        let targets = try await feed.ends(of: places, includingOpen: waitsForTransactions)
         for one in rounds?.all ?? [] {
             if stage.isStep {
                 one.closingOffsets = targets

@@ -110,18 +110,20 @@ final class ProgressLedger {
         }
         let newest = Dictionary(all) { $0.size < $1.size ? $1 : $0 }
         var warnings: [String] = []
-        var mayRepeat = false
         for (topic, output) in newest.sorted(by: { $0.key < $1.key }) {
-            let finding = await watch.check(topic, against: output)
+            let isOlder = await watch.check(topic, against: output)
             if watch.outputs[topic] != output { rewritesAll = true }
-            guard let finding, finding == .older || isStateRestored else { continue }
-            warnings.append(finding.message(job: run.job.name, topic: topic))
-            if finding == .mayBeNewer { mayRepeat = true }
-        }
-        // The job may have written to other topics since the backup, which the state cannot know.
-        if isStateRestored, !mayRepeat {
+            guard isOlder else { continue }
             warnings.append(
-                OutputWatch.Finding.mayBeNewer.message(job: run.job.name, topic: "its outputs"))
+                "\(topic) lacks results that the job \(run.job.name) has written, because it has lost "
+                    + "records, or was restored or created again; if the inputs still have all their "
+                    + "records, log.reset(job) makes it write all results again")
+        }
+        // The state cannot know which topics the job has written to since.
+        if isStateRestored {
+            warnings.append(
+                "the state of the job \(run.job.name) has been restored, so the job repeats any "
+                    + "results that it has written since that backup")
         }
         return warnings
     }

@@ -45,7 +45,8 @@ final class PartitionClock {
     @safe @exclusivity(unchecked) private var call = 0
     /// If this is false, `nextDue` would return nil.
     @safe @exclusivity(unchecked) private(set) var mayBeDue: Bool
-    private var isClosing = false
+    /// Whether the end of the input is closing its windows.
+    private(set) var isClosing = false
 
     init(
         _ schedules: [Schedule], quietAfter: Int64?, in state: PartitionState, now: MonotonicTime,

@@ -6,6 +6,8 @@ protocol Worker {
     var drainsFeed: Bool { get }
     /// The milliseconds that the loop may wait for records before it calls the worker; nil for no limit.
     var patience: Int64? { get }
+    /// Whether a stop point lies past open transactions, and the records that they hide.
+    var waitsForTransactions: Bool { get }
     /// What a group keeps beside the positions of the next commit.
     var stamps: [Place: String] { get }
 
@@ -21,6 +23,7 @@ protocol Worker {
 
 extension Worker {
     var stamps: [Place: String] { [:] }
+    var waitsForTransactions: Bool { false }
 }
 
 /// Works in rounds: receive records, handle some, and commit the output with the positions.
@@ -83,7 +86,8 @@ struct WorkLoop {
                 stop.isAtEnd && ($0.target == .max || !targeted.contains($0.place.topic))
             }
             if !queues.isEmpty {
-                let ends = try await feed.ends(of: queues.map(\.place), includingOpen: false)
+                let ends = try await feed.ends(
+                    of: queues.map(\.place), includingOpen: worker.waitsForTransactions)
                 for queue in queues { queue.target = ends[queue.place] ?? 0 }
                 targeted.formUnion(queues.map(\.place.topic))
             }

@@ -137,7 +137,7 @@ extension CatalogLog {
 extension PersistentQuery {
     /// Replaces the advice in a message of the query's job.
     fileprivate func advisingRestart(after message: String) -> String {
-        let ending = isInsert ? "TERMINATE \(id)" : "DROP \(sink.title)"
+        let ending = isInsert ? "TERMINATE \(id)" : sink.removal
         return "\(message.prefix { $0 != ";" }); to begin again, \(ending) and repeat its statement"
     }
 }
