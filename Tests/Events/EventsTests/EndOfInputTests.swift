@@ -1,4 +1,5 @@
 import ApusEventsNode
+import ApusTestSupport
 import Testing
 
 extension StreamJob {
