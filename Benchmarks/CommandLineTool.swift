@@ -85,12 +85,16 @@ enum CommandLineTool {
 
     /// Returns the exit status: 0, 1 when a scenario could not be carried out or fails, 2 for a wrong call.
     static func run(_ arguments: [String]) -> CInt {
-        if ["serve", KeysScenario.command, MeasuredJob.command].contains(arguments.first) {
+        if ["serve", KeysScenario.command, MeasuredJob.command, JobLoop.command].contains(
+            arguments.first)
+        {
             do throws(BenchmarkFailed) {
                 if arguments.first == "serve" {
                     try LimitServer.run(Array(arguments.dropFirst()))
                 } else if arguments.first == MeasuredJob.command {
                     try MeasuredJob.run(Array(arguments.dropFirst()))
+                } else if arguments.first == JobLoop.command {
+                    try JobLoop.run(Array(arguments.dropFirst()))
                 } else {
                     try KeysScenario.runStore(Array(arguments.dropFirst()))
                 }

@@ -41,8 +41,6 @@ enum LimitServer {
         case ("embedded", 3):
             try StoreLoop.run(
                 in: arguments[1], appends: numbers[0], reads: numbers[1], loans: numbers[2])
-        case ("jobs", 2):
-            try JobLoop.run(in: arguments[1], counts: numbers[0] > 0, joins: numbers[1] > 0)
         default: throw BenchmarkFailed("no such limit loop: \(arguments)")
         }
     }

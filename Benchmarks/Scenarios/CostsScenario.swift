@@ -50,8 +50,8 @@ struct CostsScenario: Scenario {
             case .lend: [1600, 0.1, 2800]
             case .read: [7150, 5.1, 8800]
             // Several threads work for a job, so the margin is a tenth.
-            case .count: [9000, 1, 1000]
-            case .join: [19000, 1, 2000]
+            case .count: [4350, 0.1, 110]
+            case .join: [9500, 0.21, 570]
             }
         }
 
@@ -268,9 +268,8 @@ struct CostsScenario: Scenario {
         let counts = (isJob ? Operation.jobs : Operation.embedded).map {
             "\($0 == operation ? blocks * Self.blockSize : 0)"
         }
-        let command =
-            [Workbench.executable, "serve", isJob ? "jobs" : "embedded", directory + "/store"]
-            + counts
+        let mode = isJob ? [JobLoop.command] : ["serve", "embedded"]
+        let command = [Workbench.executable] + mode + [directory + "/store"] + counts
         let child = try ChildProcess(
             tool[0], tool.dropFirst() + command, errors: directory + "/log")
         if child.wait() != 0 { throw BenchmarkFailed(readStatusFile(child.errors) ?? "it failed") }

@@ -53,10 +53,10 @@ public final class JobContext {
     /// The partitions of a step's topic.
     private let outputPartitions: Int
 
-    init(_ stage: JobStage, _ warnings: JobWarnings) {
-        job = stage.job
-        isStaged = stage.isStaged
-        outputPartitions = max(stage.outputPartitions, 1)
+    init(_ job: StreamJob, isStaged: Bool, outputPartitions: Int, _ warnings: JobWarnings) {
+        self.job = job
+        self.isStaged = isStaged
+        self.outputPartitions = max(outputPartitions, 1)
         self.warnings = warnings
     }
 

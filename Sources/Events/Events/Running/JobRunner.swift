@@ -215,7 +215,9 @@ final class JobRunner: Worker, @unchecked Sendable {
         let count = max(min(stage.job.threads, numbers.count), 1)
         let all = try (0..<count).map { thread in
             let own = Set(stride(from: thread, to: numbers.count, by: count).map { numbers[$0] })
-            let context = JobContext(stage, run.warnings)
+            let context = JobContext(
+                stage.job, isStaged: stage.isStaged, outputPartitions: stage.outputPartitions,
+                run.warnings)
             context.recordLimits = run.recordLimits(for: stage)
             if !logs.isEmpty, stage.partitions > 1, stage.job.inputs.count > 1 {
                 context.placement = PlacementCheck(

@@ -5,8 +5,17 @@ enum JobLoop {
     /// The records that a job reads, in all of its inputs.
     static let records = 20_000
 
-    /// Fills the same topics whatever the flags are. A job without its flag reads empty ones.
-    static func run(in path: String, counts: Bool, joins: Bool) throws(BenchmarkFailed) {
+    static let command = "run-store-jobs"
+
+    /// The child: DIRECTORY COUNTS JOINS. It always fills the same topics. A job whose number is 0 reads
+    /// empty ones.
+    static func run(_ arguments: [String]) throws(BenchmarkFailed) {
+        guard arguments.count == 3 else {
+            throw BenchmarkFailed("\(command) takes three arguments")
+        }
+        let path = arguments[0]
+        let counts = arguments[1] != "0"
+        let joins = arguments[2] != "0"
         try blocking {
             let store = try await LogStore.open(path)
             var runtime = EventRuntime.system
