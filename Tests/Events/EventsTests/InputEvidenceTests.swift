@@ -51,7 +51,8 @@ import Testing
         check("diverged", last: .contradicted)
         check("diverged", last: .absent)
         check("40", last: .absent) { $0.mayBeCompacted = true }
-        check("40", log: 0..<100_000_030, last: .absent)
+        check("40 lostRecords", log: 0..<100_000_030, last: .absent)
+        check("diverged", log: 0..<100_000_030, last: .absent) { $0.isStateRestored = true }
     }
 
     @Test("a restored topic is told from a new one")

@@ -9,6 +9,8 @@ struct JobBackup {
     /// The committed records by topic and partition. A topic that did not exist yet is missing.
     var topics: [String: [[LogRecord]]] = [:]
     var disk: DiskState?
+    /// The state topics that had no record just before `disk` was copied.
+    var emptyStates: [String] = []
 }
 
 extension JobOperator {

@@ -19,6 +19,9 @@ extension JobSeed {
             scene.trace?(.info, "backup \(moment)")
             var backup = JobBackup(positions: try writer.positions(of: script.plan.stageNames))
             if restore.disk == moment {
+                let states = script.plan.stageNames.map(JobPlan.state)
+                let records = try writer.records(of: states)
+                backup.emptyStates = states.filter { (records[$0] ?? []).joined().isEmpty }
                 backup.disk = (site as? StoreSite)?.content ?? scene.nodes[0].content
             }
             backup.topics = try writer.records(
@@ -42,8 +45,12 @@ extension JobSeed {
             for stage in script.plan.stageNames { try putBackPositions(of: stage, restore) }
             let states = script.plan.stageNames.map(JobPlan.state)
             let hasEmptyState = states.contains { topic in
-                restore.topics[topic].map { (backups[$0].topics[topic] ?? []).joined().isEmpty }
-                    == true
+                if let moment = restore.topics[topic] {
+                    return (backups[moment].topics[topic] ?? []).joined().isEmpty
+                }
+                // A disk that goes back as a whole has the positions of its states.
+                if case .left = restore.positions { return false }
+                return restore.disk.map { backups[$0].emptyStates.contains(topic) } == true
             }
             ledger.didRestore(
                 outputs: try writer.outputs(), expecting: script.results,

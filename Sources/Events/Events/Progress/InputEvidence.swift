@@ -19,6 +19,8 @@ struct InputEvidence {
         case mayBeCopy
         /// The topic is new, and its first records were deleted before the job came to it.
         case missesDeleted
+        /// The log has lost records that the state has, as by a power cut, and has skipped their offsets.
+        case lostRecords
     }
 
     enum Refusal {
@@ -42,7 +44,7 @@ struct InputEvidence {
     }
 
     /// After a power cut a leader skips more offsets than this, so it uses none of them twice.
-    private static let leastGap: Int64 = 50_000_000
+    static let leastGap: Int64 = 50_000_000
 
     var stored: InputProgress?
     var reset: InputReset?
@@ -76,7 +78,7 @@ struct InputEvidence {
             if located.next == 0, committed == nil {
                 return resume(located, at: start, mayBeCopy ? .mayBeCopy : nil)
             }
-            return resume(located, at: next)
+            return resume(located, at: next, hasLostLastRecord ? .lostRecords : nil)
         }
         guard isCommittedByJob else {
             return resume(
@@ -126,6 +128,10 @@ struct InputEvidence {
             && committed?.offset ?? start == start && !isCommittedWithState && !mayBeCopy
     }
 
+    private var hasLostLastRecord: Bool {
+        isSameTopic && lastRecord == .absent && !mayBeCompacted
+    }
+
     private var mayBeCopy: Bool {
         guard !isOfStep, let firstRecord, let last = stored?.last else { return false }
         return firstRecord.timestamp <= last.timestamp
@@ -165,7 +171,8 @@ struct InputEvidence {
 
     private func isInLog(_ progress: InputProgress) -> Bool {
         guard progress.next <= end, lastRecord != .contradicted else { return false }
-        return lastRecord != .absent || mayBeCompacted || end - progress.next > Self.leastGap
+        // A power cut must not stop a job. With a restored state, the input is rather from another backup.
+        return !hasLostLastRecord || (end - progress.next > Self.leastGap && !isStateRestored)
     }
 
     private func resume(_ progress: InputProgress, at offset: Int64, _ warning: Warning? = nil)

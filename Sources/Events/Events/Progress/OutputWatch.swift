@@ -28,14 +28,16 @@ struct OutputWatch {
         guard hasRoom(for: topic), let (id, ends) = try? await measure(topic) else { return false }
         let size = ends.reduce(0, &+)
         var isOlder = id == stored.topicID && size < stored.size
-        if id != stored.topicID, let last = stored.last {
+        // After a loss a leader skips offsets, so the size no longer says what the topic has.
+        let isReplaced = id != stored.topicID || size &- stored.size > InputEvidence.leastGap
+        if isReplaced, let last = stored.last {
             let mayBeGone = stored.endsWithTombstone ? try? await backend.isCompacted(topic) : false
             if mayBeGone == false {
                 isOlder = (try? await lacks(last, in: topic, before: ends)) == true
             }
         }
         outputs[topic] = OutputProgress(
-            topicID: id, size: id != stored.topicID || isOlder ? size : stored.size,
+            topicID: id, size: isReplaced || isOlder ? size : stored.size,
             last: isOlder ? nil : stored.last, endsWithTombstone: stored.endsWithTombstone)
         return isOlder
     }
@@ -88,13 +90,14 @@ struct OutputWatch {
     {
         let starts = try await backend.offsets(of: topic, at: .time(last.timestamp))
         for (number, (start, end)) in zip(starts, ends).enumerated() where start < end {
-            if end - start > Self.searchLimit { return false }
             var isFound = false
+            var left = Self.searchLimit
             let isRead = try await backend.scan(start..<end, of: Place(topic, number)) { record in
                 isFound = RecordFingerprint(record).checksum == last.checksum
-                return !isFound
+                left -= 1
+                return !isFound && left > 0
             }
-            if isFound || !isRead { return false }
+            if isFound || left == 0 || !isRead { return false }
         }
         return true
     }
