@@ -9,7 +9,7 @@ struct JobBackup {
     /// The committed records by topic and partition. A topic that did not exist yet is missing.
     var topics: [String: [[LogRecord]]] = [:]
     var disk: DiskState?
-    /// The state topics that had no record just before `disk` was copied.
+    /// The state topics that had an empty partition just before `disk` was copied.
     var emptyStates: [String] = []
 }
 

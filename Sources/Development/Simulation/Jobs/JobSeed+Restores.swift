@@ -21,7 +21,7 @@ extension JobSeed {
             if restore.disk == moment {
                 let states = script.plan.stageNames.map(JobPlan.state)
                 let records = try writer.records(of: states)
-                backup.emptyStates = states.filter { (records[$0] ?? []).joined().isEmpty }
+                backup.emptyStates = states.filter { records[$0]?.contains { $0.isEmpty } ?? true }
                 backup.disk = (site as? StoreSite)?.content ?? scene.nodes[0].content
             }
             backup.topics = try writer.records(
