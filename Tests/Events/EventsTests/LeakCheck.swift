@@ -60,7 +60,11 @@ final class LeakProbe: Sendable {
         case .isCancelled:
             try await eventually(name) { wasReached.value }
             task.cancel()
-            do { try await task.value } catch is CancellationError {}
+            do { try await task.value } catch is CancellationError {} catch let error as KafkaError
+                where error.kind == .cancelled
+            {
+                // The cancellation has met a commit, whose outcome is unknown.
+            }
         }
     }
 }
