@@ -120,7 +120,7 @@ final class OwnInputs {
         }
     }
 
-    /// It remembers the last topic that is no input, which spares most records the hash of their topic's name.
+    /// It remembers the last topic that was not an input, so most records need no dictionary lookup.
     private func isInput(_ part: Int, of effects: RoundEffects) -> Bool {
         let topic = effects.output.parts[part].topic
         if topic == lastOutput { return false }
