@@ -15,7 +15,7 @@ struct RecordOrigin {
 /// The state of one aggregate in one group.
 struct Accumulator {
     /// The distinct values, in the order in which they came, with their counts.
-    private final class Entries {
+    final class Entries {
         var values: [SQLValue] = []
         var counts: [SQLValue: Int64] = [:]
         /// Of the packed values, if they are stored.
@@ -35,11 +35,11 @@ struct Accumulator {
         }
     }
 
-    private var count: Int64 = 0
+    var count: Int64 = 0
     /// The sum, or the value that is kept.
-    private var value = SQLValue.null
-    private var origin = RecordOrigin()
-    private var entries: Entries?
+    var value = SQLValue.null
+    var origin = RecordOrigin()
+    var entries: Entries?
 
     /// Returns by how many bytes the state has grown. If it throws, the state is unchanged.
     mutating func add(_ new: SQLValue, to call: AggregateCall, from place: RecordOrigin)
@@ -135,55 +135,6 @@ struct Accumulator {
                 (entries?.values ?? []).map {
                     SQLMember($0.description, .integer(entries?.counts[$0] ?? 0))
                 })
-        }
-    }
-}
-
-/// For persistent queries, in which the order of arrival says which value is later.
-extension Accumulator {
-    init(from reader: inout ByteReader) throws(DecodeError) {
-        (count, value) = (try reader.readVarlong(), try PackedValues.read(from: &reader))
-        guard case let entryCount = try PackedValues.count(from: &reader), entryCount > 0 else {
-            return
-        }
-        let entries = Entries()
-        for _ in 0..<entryCount {
-            let before = reader.remaining
-            let value = try PackedValues.read(from: &reader)
-            entries.bytes += before - reader.remaining
-            let times = try reader.readVarlong()
-            entries.values.append(value)
-            if times > 0 { entries.counts[value] = times }
-        }
-        self.entries = entries
-    }
-
-    func write(to writer: inout ByteWriter) {
-        writer.writeVarlong(count)
-        PackedValues.write(value, to: &writer)
-        guard let entries else { return writer.writeVarlong(0) }
-        writer.writeVarlong(Int64(entries.values.count))
-        for value in entries.values {
-            PackedValues.write(value, to: &writer)
-            writer.writeVarlong(entries.counts[value] ?? 0)
-        }
-    }
-
-    /// Takes in the stored state of a later session. If it throws, it has taken in all that there is room for.
-    mutating func merge(_ later: Accumulator, as call: AggregateCall) throws(Failure) {
-        if let theirs = later.entries {
-            var failure: Failure?
-            for value in theirs.values {
-                do throws(Failure) { _ = try add(value, to: call, from: origin) } catch {
-                    failure = error
-                }
-                entries?.counts[value]? &+= (theirs.counts[value] ?? 1) - 1
-            }
-            if let failure { throw failure }
-        } else if later.count > 0 || !later.value.isNull {
-            let total = count &+ later.count
-            _ = try add(later.value, to: call, from: origin)
-            count = total
         }
     }
 }

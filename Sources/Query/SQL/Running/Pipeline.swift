@@ -5,15 +5,15 @@ internal import ApusPrimitives
 /// The right sides of the joins come first, each to its end, and then the first source. Rows gather in `results`
 /// until the caller takes them.
 struct Pipeline {
-    private let evaluation: Evaluation
-    private let plan: Plan
+    let evaluation: Evaluation
+    let plan: Plan
     private let isStopped: () -> Bool
-    private var readers: [RecordReader]
-    private var row: Row
+    var readers: [RecordReader]
+    var row: Row
     /// Of the source that is being read, if it is a table.
     private var table = NewestRecords()
     private var joinIndexes: [JoinIndex]
-    private var groups: Groups?
+    var groups: Groups?
     private var stepCount = 0
     private var decoded = Row()
     var schemas: (any SQLSchemas)?
@@ -118,7 +118,7 @@ struct Pipeline {
     /// For a query without FROM.
     mutating func addEmptyRow() throws { try filter(from: RecordOrigin()) }
 
-    private mutating func takeRow(of source: Int, from origin: RecordOrigin) throws {
+    mutating func takeRow(of source: Int, from origin: RecordOrigin) throws {
         evaluation.current = (source, origin)
         plan.rowWork.beginRow()
         if source == 0 { return try join(0, from: origin) }
@@ -170,7 +170,7 @@ struct Pipeline {
         for group in groups?.changed ?? [] { try emit(group) }
     }
 
-    private mutating func explode() throws {
+    mutating func explode() throws {
         guard results.hasValue else { return }
         evaluation.beginRow()
         let arrays = try plan.explosions.map { explosion throws(SQLError) -> [SQLValue] in

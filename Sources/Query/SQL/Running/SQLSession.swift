@@ -1,17 +1,5 @@
 package import ApusPrimitives
 
-/// The topics that statements read: of a cluster, a store or an `EventLog`.
-package protocol SQLTopics {
-    typealias Take = nonisolated(nonsending) ([SQLRecord]) async throws -> Bool
-
-    /// nil if they cannot be listed.
-    nonisolated(nonsending) func names() async throws -> [String]?
-
-    /// Delivers committed records, each partition's in their order, until the scan ends or `take` returns false. It
-    /// may deliver none, so that the query can notice that it is stopped.
-    nonisolated(nonsending) func read(_ scan: SQLScan, _ take: Take) async throws
-}
-
 /// What a statement gives, piece by piece.
 package enum SQLOutput {
     /// Comes first, with the columns that are known before any row.
@@ -28,21 +16,7 @@ package enum SQLOutput {
 package struct SQLSession {
     package typealias Receive = nonisolated(nonsending) (SQLOutput) async throws -> Void
 
-    /// Rows are handed on when they have so many bytes, and after each batch.
-    private static let handOverBytes = 256 << 10
     private static let describedRecords = 1000
-
-    /// Settings of ksqlDB that scripts often have, and that change no result here.
-    private static let needlessSettings = [
-        "cache.max.bytes.buffering": "every change is emitted",
-        "statestore.cache.max.bytes": "every change is emitted",
-        "commit.interval.ms": "results are committed as soon as they are ready",
-        "processing.guarantee": "queries always run exactly once",
-        "max.task.idle.ms": "a join always waits for the records that its inputs have",
-        "num.stream.threads": "each stage of a query has one thread",
-        "ksql.query.pull.table.scan.enabled": "a query may always scan a table",
-        "ksql.suppress.enabled": "EMIT FINAL is always allowed",
-    ]
 
     /// Whether EMIT CHANGES and new persistent queries begin with the earliest records.
     package var followsFromStart = false
@@ -51,10 +25,10 @@ package struct SQLSession {
     /// The caller keeps these two up to date.
     package var catalog = SQLCatalog(named: "")
     package var schemas: (any SQLSchemas)?
-    private let topics: any SQLTopics
+    let topics: any SQLTopics
     private let clock: any Clock
     private let files: any FileSystem
-    private let memory: MemoryBudget
+    let memory: MemoryBudget
     package let isStopped: () -> Bool
 
     /// - Parameters:
@@ -78,30 +52,6 @@ package struct SQLSession {
         if case .select(let select) = statement.kind, try streamPlan(of: statement) == nil {
             _ = try plan(select)
         }
-    }
-
-    /// Returns a warning if the setting has no effect.
-    package mutating func set(_ name: String, to value: String) throws(SQLError) -> String? {
-        try set(name, to: value, at: TextPlace())
-    }
-
-    private mutating func set(_ name: String, to value: String, at place: TextPlace)
-        throws(SQLError) -> String?
-    {
-        let bare = String(name.trimmingPrefix("ksql.streams."))
-        if let reason = Self.needlessSettings[bare] {
-            return "'\(name)' has no effect, because \(reason)"
-        }
-        guard bare == "auto.offset.reset" else {
-            throw .unsupported(
-                "the setting '\(SQLValue.string(name).shortened)'", at: place,
-                "there is only 'auto.offset.reset'")
-        }
-        guard case let value = value.lowercased(), value == "earliest" || value == "latest" else {
-            throw SQLError("'\(name)' is 'earliest' or 'latest'", at: place)
-        }
-        followsFromStart = value == "earliest"
-        return nil
     }
 
     /// Such as "; did you mean orders?", or empty.
@@ -256,13 +206,7 @@ package struct SQLSession {
         try await receive(.columns(plan.columnNames))
         if plan.sources.isEmpty { try pipeline.addEmptyRow() }
         for source in plan.sources.indices.reversed() where !pipeline.results.isComplete {
-            try await topics.read(plan.sources[source].scan) { records in
-                try await feed(records, &pipeline, receive) { try $0.add($1, of: source) }
-                for warning in plan.follows ? pipeline.takeWarnings(isAtEnd: false) : [] {
-                    try await receive(.warning(warning))
-                }
-                return !pipeline.results.isComplete
-            }
+            try await read(source, into: &pipeline, receive)
             try await feed(pipeline.endSource(), &pipeline, receive) {
                 try $0.add(entry: $1, of: source)
             }
@@ -273,34 +217,4 @@ package struct SQLSession {
         for warning in pipeline.takeWarnings(isAtEnd: true) { try await receive(.warning(warning)) }
     }
 
-    private nonisolated(nonsending) func feed<Inputs: Sequence>(
-        _ inputs: Inputs, _ pipeline: inout Pipeline, _ receive: Receive,
-        _ add: (inout Pipeline, Inputs.Element) throws -> Void
-    ) async throws {
-        for input in inputs {
-            if pipeline.results.isComplete { break }
-            try pipeline.step()
-            while true {
-                do {
-                    try add(&pipeline, input)
-                    break
-                } catch let needed as SQLSchemaNeeded {
-                    try await needed.load()
-                }
-            }
-            if pipeline.results.readyWeight >= min(Self.handOverBytes, memory.limit / 4) {
-                try await handOver(&pipeline, receive)
-            }
-        }
-        try await handOver(&pipeline, receive)
-    }
-
-    private nonisolated(nonsending) func handOver(_ pipeline: inout Pipeline, _ receive: Receive)
-        async throws
-    {
-        if isStopped() { throw CancellationError() }
-        if case let rows = try pipeline.results.takeReady(), !rows.isEmpty {
-            try await receive(.rows(rows))
-        }
-    }
 }
