@@ -222,7 +222,8 @@ let sources: [Target] = [
         "Events/EventsNode",
         ["Client", "Events", "EventsClient", "Metrics", "Primitives", "Server"]),
 
-    module("Query/SQL", ["JSONText", "Primitives"]),
+    cModule("Query/CJSONMembers"),
+    module("Query/SQL", ["CJSONMembers", "JSONText", "Primitives"]),
     module(
         "Query/EventsSQL",
         ["Codecs", "Events", "JSONText", "LogCore", "Primitives", "RecordFormat", "SQL"]),

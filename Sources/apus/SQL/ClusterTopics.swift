@@ -7,6 +7,8 @@ internal import ApusSQL
 struct ClusterTopics: SQLTopics {
     /// How often a query that follows a topic looks for new partitions, and whether it is the same topic.
     private static let checkMilliseconds: Int64 = 1000
+    /// A block ends with the record batch that reaches this count.
+    private static let blockRecords = 4096
 
     let session: ClusterSession
     let decoder: SchemaDecoder
@@ -92,12 +94,20 @@ struct ClusterTopics: SQLTopics {
         let clock = session.cluster.clock
         var (count, hasGrown) = (0, false)
         var nextCheck = clock.monotonic().adding(milliseconds: Self.checkMilliseconds)
+        let kafka = Kafka.reader(session.cluster, committed: true)
+        var settings = kafka.settings.consumer
+        settings.takesWholeBatches = true
+        // A query keeps up with its fetches, and small buffers are used again while they are in the processor's cache.
+        settings.readAheadBytes = 4 << 20
+        settings.fetchMaxBytes = 2 << 20
         do {
-            try await Kafka.reader(session.cluster, committed: true).read(
+            try await kafka.read(
                 starts, key: .optional(.bytes), value: .optional(.bytes),
-                until: stops.map { .offsets($0) } ?? .never
+                until: stops.map { .offsets($0) } ?? .never, settings: settings
             ) { source in
-                while !hasGrown, let batch = try await source.nextBatchToPrint() {
+                while !hasGrown,
+                    let batch = try await source.nextBatchToPrint(limit: Self.blockRecords)
+                {
                     // The consumer reports a cluster that stays away, or a topic that is gone.
                     if scan.follows, clock.monotonic() >= nextCheck {
                         let soon = clock.monotonic().adding(milliseconds: Self.checkMilliseconds)
@@ -109,15 +119,16 @@ struct ClusterTopics: SQLTopics {
                         }
                         nextCheck = clock.monotonic().adding(milliseconds: Self.checkMilliseconds)
                     }
-                    guard try await deliver(batch, scan, to: take) else {
+                    let block = FetchedBlock(batch, before: stops, isDeclared: scan.isDeclared)
+                    guard try await take(block) else {
                         hasGrown = false
                         return
                     }
-                    count += batch.count
+                    count += block.count
                     progress.show(scan.topic, read: count, of: total)
                     guard scan.follows else { continue }
-                    for record in batch {
-                        starts[record.topicPartition] = .offset(record.offset + 1)
+                    for run in batch.wholeRuns {
+                        starts[run.partition] = .offset(run.offsets.upperBound)
                     }
                 }
             }
@@ -130,25 +141,9 @@ struct ClusterTopics: SQLTopics {
         return hasGrown
     }
 
-    private nonisolated(nonsending) func deliver(
-        _ batch: ConsumerBatch<KafkaBytes?, KafkaBytes?>, _ scan: SQLScan, to take: Take
+    nonisolated(nonsending) func decode(
+        _ records: [SQLRecord], of scan: SQLScan, _ take: TakeDecoded
     ) async throws -> Bool {
-        var (records, framed) = ([SQLRecord](), [SchemaDecoder.Frames]())
-        records.reserveCapacity(batch.count)
-        for fetched in batch {
-            let (stored, partition) = fetched.stored
-            var record = SQLRecord(
-                partition: Int(partition.partition.rawValue), offset: stored.offset.rawValue,
-                timestamp: stored.timestamp.rawValue, key: stored.key, value: stored.value)
-            if scan.isDeclared {
-                record.headers = stored.headers.map { ($0.key.text ?? "", $0.value) }
-            }
-            let frames = SchemaDecoder.frames(of: record, at: records.count, scan) { name in
-                stored.headers.last { $0.key == Bytes(name) }?.value
-            }
-            if let frames { framed.append(frames) }
-            records.append(record)
-        }
-        return try await decoder.deliver(records, framed, to: take)
+        try await decoder.deliver(records, of: scan, to: take)
     }
 }

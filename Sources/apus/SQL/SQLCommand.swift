@@ -161,6 +161,9 @@ struct SQLCommand: ClusterCommand {
             shell.stop.isMade || !shell.output.isOpen
         }
         sql.session.followsFromStart = followsFromStart
+        // One task fetches and adds up, and cannot keep more threads busy.
+        sql.session.threads = min(PosixProcess.processorCount, 8)
+        sql.session.usesColumns = shell.variables["APUS_SQL_COLUMNS"] != "0"
         var script = SQLScript(
             sql: sql, home: home, printer: RowPrinter(form, session), progress: progress,
             session: session)

@@ -60,9 +60,18 @@ final class SchemaDecoder {
         return key == nil && value == nil ? nil : Frames(index: index, key: key, value: value)
     }
 
+    nonisolated(nonsending) func deliver(
+        _ records: [SQLRecord], of scan: SQLScan, to take: SQLTopics.TakeDecoded
+    ) async throws -> Bool {
+        let framed = records.indices.compactMap {
+            Self.frames(of: records[$0], at: $0, scan, header: records[$0].header)
+        }
+        return try await deliver(records, framed, to: take)
+    }
+
     /// Decodes the records that are framed, and gives all to `take`, in pieces. Returns whether to go on.
     nonisolated(nonsending) func deliver(
-        _ records: [SQLRecord], _ framed: [Frames], to take: SQLTopics.Take
+        _ records: [SQLRecord], _ framed: [Frames], to take: SQLTopics.TakeDecoded
     )
         async throws -> Bool
     {

@@ -45,7 +45,7 @@ struct StoreTopics: SQLTopics {
         /// Returns whether to go on.
         nonisolated(nonsending) func deliver() async throws -> Bool {
             (bytes, count) = (0, count + batch.count)
-            let goesOn = try await self.deliver(exchange(&batch, with: []), scan, to: take)
+            let goesOn = try await take(LogRecordBlock(exchange(&batch, with: []), for: scan))
             progress.show(scan.topic, read: count, of: total)
             return goesOn && (scan.follows || !unfinished.isEmpty)
         }
@@ -67,17 +67,9 @@ struct StoreTopics: SQLTopics {
         }
     }
 
-    private nonisolated(nonsending) func deliver(
-        _ batch: [LogRecord], _ scan: SQLScan, to take: Take
-    )
-        async throws -> Bool
-    {
-        let records = batch.map { SQLRecord($0, withHeaders: scan.isDeclared) }
-        let framed = records.indices.compactMap { index in
-            SchemaDecoder.frames(of: records[index], at: index, scan) {
-                batch[index].hasHeaders ? batch[index].header($0)?.bytes : nil
-            }
-        }
-        return try await decoder.deliver(records, framed, to: take)
+    nonisolated(nonsending) func decode(
+        _ records: [SQLRecord], of scan: SQLScan, _ take: TakeDecoded
+    ) async throws -> Bool {
+        try await decoder.deliver(records, of: scan, to: take)
     }
 }

@@ -80,7 +80,8 @@ struct TidyTests {
                     file.module)
                 && file.path != "Sources/Base/Codecs/CodecPreparation.swift"
                 && file.path != "Sources/Base/Codecs/CodecError.swift"
-                && file.path != "Sources/Query/SQL/Running/SQLSession.swift"
+                && !file.path.hasPrefix("Sources/Query/SQL/Running/SQLSession")
+                && file.path != "Sources/Query/SQL/Running/SQLTopics.swift"
                 && file.path != "Sources/Query/SQL/Formats/SQLSchemas.swift"
                 // The gateway is a program on the client's API.
                 && (file.module != "Gateway" || file.components.contains("Machine"))

@@ -4,7 +4,7 @@ internal import ApusSQL
 
 /// Targets that run SQL. A statement or a record may be refused, but must not stop the process.
 enum SQLTargets {
-    static let all: [FuzzTarget] = [statements, records] + SQLDefinitionTargets.all
+    static let all: [FuzzTarget] = [statements, records, scanner] + SQLDefinitionTargets.all
 
     private static let values = [
         #"{"a":1,"b":"x\u00e9\n","c":[1,2.5e3,null],"d":{"e":true},"t":1700000000000}"#,
@@ -46,6 +46,16 @@ enum SQLTargets {
             {
                 throw FuzzTarget.Broken(description: "a row is not JSON")
             }
+        })
+
+    private static let scanner = FuzzTarget(
+        name: "sql/scanner", about: "find a record's members with vector instructions, without them, and in Swift",
+        examples: {
+            let long = #"{"long":"\#(String(repeating: "é\\\" x", count: 30))","n":[{"a":[]},-0.5],"r":0.12345678901234567}"#
+            return (values + [long, #" { "a" : 1 , "b" : { } } "#]).map { Bytes($0) }
+        },
+        run: { bytes throws(FuzzTarget.Broken) in
+            if case .wrong(let reason) = ScannerCheck.run(on: bytes) { throw FuzzTarget.Broken(description: reason) }
         })
 
     private static let records = FuzzTarget(

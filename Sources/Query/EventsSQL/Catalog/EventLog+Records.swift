@@ -60,7 +60,7 @@ package struct LogTopics: SQLTopics {
         try await log.readBatches(
             of: scan.topic, from: offsets, until: scan.follows ? .cancelled : .end
         ) { records in
-            try await take(records.map { SQLRecord($0, withHeaders: scan.isDeclared) })
+            try await take(LogRecordBlock(records, for: scan))
         }
     }
 }

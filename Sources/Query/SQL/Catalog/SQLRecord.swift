@@ -10,7 +10,7 @@ package struct SQLRecord: Sendable {
     package var timestamp: Int64
     package var key: Bytes?
     package var value: Bytes?
-    /// Only for a declared source.
+    /// A source without a declaration needs them only if one names a schema.
     package var headers: [(name: String, value: Bytes?)] = []
     /// The key as JSON, if it has a schema.
     package var decodedKey: (json: Bytes, isTyped: Bool)?
@@ -24,7 +24,9 @@ package struct SQLRecord: Sendable {
         (self.key, self.value) = (key, value)
     }
 
-    func header(_ name: String) -> Bytes? { headers.last { $0.name.exact == name.exact }?.value }
+    package func header(_ name: String) -> Bytes? {
+        headers.last { $0.name.exact == name.exact }?.value
+    }
 
     func schemaHeader(isKey: Bool) -> Bytes? {
         headers.isEmpty ? nil : header(Self.schemaHeaders[isKey ? 0 : 1])

@@ -31,7 +31,7 @@ struct LikePattern {
     }
 
     /// After a mismatch it returns only to the last `%`, so the time is at most the product of the lengths.
-    private func matches(_ text: some RandomAccessCollection<UInt8>) -> Bool {
+    func matches(_ text: some RandomAccessCollection<UInt8>) -> Bool {
         func afterScalar(at start: Int) -> Int {
             var end = start + 1
             while end < text.count, byte(end) & 0xc0 == 0x80 { end += 1 }

@@ -199,7 +199,7 @@ extension SQLValue {
 final class InnerMember {
     let name: Name
     let place: TextPlace
-    private var wasFound = false
+    var wasFound = false
     /// The names in the first struct that lacked it.
     private var others: [String]?
 

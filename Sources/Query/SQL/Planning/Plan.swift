@@ -6,6 +6,7 @@ struct Clause {
     let place: TextPlace
     /// What it draws on, together with the other clauses of its stage.
     var work = WorkBudget()
+    var inColumns = ColumnExpression.undecided
 }
 
 /// Passes on the failures of parts of expressions, which become null while the rest is computed.

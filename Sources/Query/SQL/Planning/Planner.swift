@@ -78,7 +78,8 @@ final class Planner {
 
     /// Compiles an expression of the columns of records.
     func ofRows(_ expression: Expression) throws(SQLError) -> Clause {
-        try clause(expression, work: rowWork ?? WorkBudget()) { [self] node throws(SQLError) in
+        var compiled = try clause(expression, work: rowWork ?? WorkBudget()) {
+            [self] node throws(SQLError) in
             guard windowBound(node) == nil else {
                 throw SQLError(
                     "a window's bounds are known only in SELECT, HAVING and ORDER BY",
@@ -86,6 +87,8 @@ final class Planner {
             }
             return try columns.lookUp(node)
         }
+        compiled.inColumns = ColumnExpression(expression, columns)
+        return compiled
     }
 
     /// 0 for WINDOWSTART and 1 for WINDOWEND, in a query with windows.
@@ -261,7 +264,9 @@ final class Planner {
         let argument = try ofRows(node.operands.first ?? Expression(literal: true, at: node.place))
         return Plan.Grouping.Call(
             written: node, aggregate: call,
-            argument: Clause(evaluate: argument.evaluate, place: node.place, work: argument.work))
+            argument: Clause(
+                evaluate: argument.evaluate, place: node.place, work: argument.work,
+                inColumns: argument.inColumns))
     }
 
     // MARK: The result's columns

@@ -1,17 +1,21 @@
 internal import ApusPrimitives
+internal import CApusJSONMembers
 
 /// The groups of a query, in the order in which they first had a row.
 ///
-/// Invariant: group `i` has the key `keys[i]`, and its accumulators begin at `i * calls.count`. With windows, a key
-/// ends with its window's start.
+/// Invariant: the accumulators of group `i` begin at `i * calls.count`. With windows, a key ends with its window's start.
 struct Groups {
     private let grouping: Plan.Grouping
     private let evaluation: Evaluation
-    private var indexes: [[SQLValue]: Int] = [:]
-    private var keys: [[SQLValue]] = []
+    private var table = GroupTable()
+    /// The numbers that stand for values such as doubles and arrays in the table's keys.
+    private var numbers: [SQLValue: Int] = [:]
+    /// By group, the keys that the table cannot give back.
+    private var keptKeys: [Int: [SQLValue]] = [:]
     private var accumulators: [Accumulator] = []
     /// Kept from row to row, so that a row of a known group allocates nothing.
     private var key: [SQLValue] = []
+    private var keyWords = GroupKeys()
     private var arguments: [SQLValue] = []
     /// The groups that the last row went into.
     private(set) var changed: [Int] = []
@@ -22,7 +26,7 @@ struct Groups {
         if grouping.keys.isEmpty, grouping.window == nil { _ = try index(of: []) }
     }
 
-    var count: Int { keys.count }
+    var count: Int { table.count }
 
     mutating func add(_ row: Row, from origin: RecordOrigin) throws(SQLError) {
         changed.removeAll(keepingCapacity: true)
@@ -48,35 +52,100 @@ struct Groups {
     }
 
     private mutating func index(of key: [SQLValue]) throws(SQLError) -> Int {
-        if let known = key.isEmpty ? keys.indices.first : indexes[key] { return known }
+        keyWords.truncate(to: 0)
+        var isRecoverable = true
+        for value in key {
+            let isKept = keyWords.append(value) { value in
+                if let number = numbers[value] { return number }
+                numbers[value] = numbers.count
+                return numbers.count - 1
+            }
+            if !isKept { isRecoverable = false }
+        }
+        let range = keyWords.words.indices
+        let hash = keyWords.hash(range)
+        if let known = table.group(of: range, in: keyWords, hash: hash) { return known }
+        if !isRecoverable { keptKeys[count] = key }
+        return try addGroup(range, of: keyWords, hash: hash, weight: key.weight)
+    }
+
+    private mutating func addGroup(
+        _ range: Range<Int>, of keys: GroupKeys, hash: UInt32, weight: Int
+    ) throws(SQLError)
+        -> Int
+    {
+        guard count < GroupTable.mostGroups else {
+            throw SQLError(
+                "a query may have at most \(count) groups", at: evaluation.plan.place, .memoryLimit)
+        }
         // Arrays and tables are partly empty, and are there twice while they grow.
         try evaluation.hold(
-            key.weight + 96 + 2 * grouping.calls.count * MemoryLayout<Accumulator>.stride,
+            weight + 96 + 2 * grouping.calls.count * MemoryLayout<Accumulator>.stride,
             for: "its groups")
-        indexes[key] = keys.count
-        keys.append(key)
+        table.add(range, of: keys, hash: hash)
         accumulators += repeatElement(Accumulator(), count: grouping.calls.count)
-        return keys.count - 1
+        return count - 1
     }
 
     private mutating func addToGroup(from origin: RecordOrigin) throws(SQLError) {
         let group = try index(of: key)
         changed.append(group)
-        var growth = 0
-        for index in grouping.calls.indices {
-            do throws(Failure) {
-                growth += try accumulators[group * grouping.calls.count + index]
-                    .add(arguments[index], to: grouping.calls[index].aggregate, from: origin)
-            } catch {
-                try evaluation.note(error, at: grouping.calls[index].argument.place)
-            }
+        for call in arguments.indices {
+            try add(arguments[call], to: call, of: group, from: origin)
+        }
+    }
+
+    private mutating func add(
+        _ value: SQLValue, to call: Int, of group: Int, from origin: RecordOrigin
+    )
+        throws(SQLError)
+    {
+        let growth: Int
+        do throws(Failure) {
+            growth = try accumulators[group * grouping.calls.count + call]
+                .add(value, to: grouping.calls[call].aggregate, from: origin)
+        } catch {
+            return try evaluation.note(error, at: grouping.calls[call].argument.place)
         }
         if growth != 0 { try evaluation.hold(growth, for: "its aggregates") }
     }
 
+    /// Adds a batch's selected rows from `next` on, up to the first that needs something else.
+    mutating func add(_ batch: ColumnBatch, from next: inout Int) throws(SQLError) {
+        guard let columns = batch.program.grouping else { return }
+        let selected = batch.selected
+        let keys = batch.keys
+        let built = batch.built
+        let places = batch.places
+        let arguments = columns.arguments.map(batch.column)
+        let aggregates = grouping.calls.map(\.aggregate.aggregate)
+        var index = next
+        defer { next = index }
+        while index < selected.count, case let entry = selected[index], entry.need == .grouping {
+            index += 1
+            let row = Int(entry.row)
+            let group: Int
+            if let known = table.group(of: entry.key, in: keys, hash: entry.hash) {
+                group = known
+            } else {
+                let key = columns.keys.compactMap { built.value(of: batch.column($0)[row]) }
+                group = try addGroup(entry.key, of: keys, hash: entry.hash, weight: key.weight)
+            }
+            for call in arguments.indices {
+                let cell = arguments[call][row]
+                if accumulators[group &* arguments.count &+ call].add(cell, to: aggregates[call]) {
+                    continue
+                }
+                evaluation.current = (0, places[row].origin)
+                try add(
+                    built.value(of: cell) ?? .null, to: call, of: group, from: places[row].origin)
+            }
+        }
+    }
+
     /// A group's keys, its window's bounds and its results; nil if it does not satisfy HAVING.
     func row(of group: Int) throws(SQLError) -> Row? {
-        var row = keys[group]
+        var row = keptKeys[group] ?? table.key(of: group)
         if let size = grouping.window?.shape.size {
             row.append(.integer((row.last?.integer ?? 0) + size))
         } else {

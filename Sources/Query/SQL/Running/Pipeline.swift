@@ -164,6 +164,11 @@ struct Pipeline {
 
     private mutating func filter(from origin: RecordOrigin) throws {
         if let filter = plan.filter, try !evaluation.holds(filter, row) { return }
+        try accept(from: origin)
+    }
+
+    /// The row satisfies the filter.
+    mutating func accept(from origin: RecordOrigin) throws {
         if groups == nil { return plan.explosions.isEmpty ? try results.add(row) : try explode() }
         try groups?.add(row, from: origin)
         guard plan.follows else { return }

@@ -48,11 +48,7 @@ struct RecordReader {
             if record.value != nil { noteUnreadable(record, troubles) }
             return
         }
-        if recordCount <= Self.sampledRecords {
-            for member in members.prefix(200) where member.name.count < 100 {
-                sampledNames.insert(Self.name(at: member.name, in: text).text ?? "")
-            }
-        }
+        if recordCount <= Self.sampledRecords { sampleNames(in: text) }
         var isWhole = true
         for index in wanted.indices {
             var value = SQLValue.null
@@ -69,6 +65,30 @@ struct RecordReader {
             row[wanted[index].slot] = value
         }
         if !isWhole { noteUnreadable(record, troubles) }
+    }
+
+    private mutating func sampleNames(in text: Bytes) {
+        for member in members.prefix(200) where member.name.count < 100 {
+            sampledNames.insert(Self.name(at: member.name, in: text).text ?? "")
+        }
+    }
+
+    /// Notes what a batch has read in its place. The batch's other records still come to `read`.
+    mutating func note(_ batch: ColumnBatch) {
+        guard batch.program.layouts.isEmpty else { return }
+        let sampled = batch.places.indices.prefix(
+            wanted.isEmpty ? 0 : max(Self.sampledRecords - recordCount, 0))
+        for row in sampled where !batch.isDeferred[row] {
+            guard let text = batch.block.record(at: batch.firstIndex + row).value else { continue }
+            if MemberScanner.scan(text, into: &members) { sampleNames(in: text) }
+        }
+        for index in wanted.indices where batch.hasMember[index] { wasFound[index] = true }
+    }
+
+    /// Call it after the records of the batch that `read` has got.
+    mutating func count(_ batch: ColumnBatch) {
+        guard batch.program.layouts.isEmpty else { return }
+        recordCount += batch.places.count - batch.selected.count { $0.need == .reading }
     }
 
     /// Of members with the same name the last counts.

@@ -1,17 +1,94 @@
+internal import ApusPrimitives
+
 extension SQLSession {
     /// Rows are handed on when they have so many bytes, and after each batch.
     private static let handOverBytes = 256 << 10
+    /// No batches of other blocks are filled beside those of a larger one, which bounds the memory that they keep.
+    private static let largestSharedBlock = 8 << 20
+
+    private var handOverWeight: Int { min(Self.handOverBytes, memory.limit / 4) }
 
     /// Gives the pipeline the records of one source, and hands on the rows that they make.
     nonisolated(nonsending) func read(
         _ source: Int, into pipeline: inout Pipeline, _ receive: Receive
     ) async throws {
-        let plan = pipeline.plan
-        try await topics.read(plan.sources[source].scan) { records in
-            try await feed(records, &pipeline, receive) { try $0.add($1, of: source) }
-            for warning in plan.follows ? pipeline.takeWarnings(isAtEnd: false) : [] {
+        if usesColumns, let program = ColumnProgram(pipeline.plan, source: source) {
+            return try await read(source, by: program, into: &pipeline, receive)
+        }
+        try await topics.read(pipeline.plan.sources[source].scan) { block in
+            for range in block.batchRanges where !pipeline.results.isComplete {
+                try await feed(range.map(block.record), of: source, &pipeline, receive)
+            }
+            try await handOver(&pipeline, receive)
+            for warning in pipeline.plan.follows ? pipeline.takeWarnings(isAtEnd: false) : [] {
                 try await receive(.warning(warning))
             }
+            return !pipeline.results.isComplete
+        }
+    }
+
+    /// Other tasks fill batches ahead, and this one takes them in their order. So the result is the same with any number
+    /// of threads.
+    private nonisolated(nonsending) func read(
+        _ source: Int, by program: ColumnProgram, into pipeline: inout Pipeline, _ receive: Receive
+    ) async throws {
+        var filling: [Task<ColumnBatch, Never>] = []
+        var spare: [ColumnBatch] = []
+        // A short query needs no second thread.
+        var isFirst = true
+        nonisolated(nonsending) func takeFilled(leaving count: Int) async throws {
+            while filling.count > count, !pipeline.results.isComplete {
+                let batch = await filling.removeFirst().value
+                try await feed(batch, of: source, &pipeline, receive)
+                spare.append(batch)
+            }
+        }
+        try await topics.read(pipeline.plan.sources[source].scan) { block in
+            let isAlone = threads == 1 || block.byteCount > Self.largestSharedBlock
+            if isAlone || block.count == 0 { try await takeFilled(leaving: 0) }
+            for range in block.batchRanges where !pipeline.results.isComplete {
+                let batch = spare.popLast() ?? ColumnBatch(program)
+                if exchange(&isFirst, with: false) || isAlone {
+                    batch.fill(range, of: block)
+                    try await feed(batch, of: source, &pipeline, receive)
+                    spare.append(batch)
+                    continue
+                }
+                filling.append(
+                    Task.detached {
+                        batch.fill(range, of: block)
+                        return batch
+                    })
+                try await takeFilled(leaving: 2 * threads)
+            }
+            try await handOver(&pipeline, receive)
+            return !pipeline.results.isComplete
+        }
+        try await takeFilled(leaving: 0)
+    }
+
+    private nonisolated(nonsending) func feed(
+        _ batch: ColumnBatch, of source: Int, _ pipeline: inout Pipeline, _ receive: Receive
+    ) async throws {
+        pipeline.begin(batch, of: source)
+        var next = 0
+        while next < batch.selected.count, !pipeline.results.isComplete {
+            let records = try pipeline.add(batch, from: &next, of: source, upTo: handOverWeight)
+            if !records.isEmpty { try await feed(records, of: source, &pipeline, receive) }
+            if pipeline.results.readyWeight >= handOverWeight {
+                try await handOver(&pipeline, receive)
+            }
+        }
+        pipeline.readers[source].count(batch)
+        batch.empty()
+        try await handOver(&pipeline, receive)
+    }
+
+    private nonisolated(nonsending) func feed(
+        _ records: [SQLRecord], of source: Int, _ pipeline: inout Pipeline, _ receive: Receive
+    ) async throws {
+        _ = try await topics.decode(records, of: pipeline.plan.sources[source].scan) { decoded in
+            try await feed(decoded, &pipeline, receive) { try $0.add($1, of: source) }
             return !pipeline.results.isComplete
         }
     }
@@ -31,7 +108,7 @@ extension SQLSession {
                     try await needed.load()
                 }
             }
-            if pipeline.results.readyWeight >= min(Self.handOverBytes, memory.limit / 4) {
+            if pipeline.results.readyWeight >= handOverWeight {
                 try await handOver(&pipeline, receive)
             }
         }
@@ -45,5 +122,14 @@ extension SQLSession {
         if case let rows = try pipeline.results.takeReady(), !rows.isEmpty {
             try await receive(.rows(rows))
         }
+    }
+}
+
+extension SQLRecordBlock {
+    /// Its records in pieces of about the same size that fit a batch.
+    var batchRanges: some Sequence<Range<Int>> {
+        let count = count
+        let pieces = (count + CellColumn.capacity - 1) / CellColumn.capacity
+        return (0..<pieces).lazy.map { $0 * count / pieces..<($0 + 1) * count / pieces }
     }
 }

@@ -20,6 +20,10 @@ package struct SQLSession {
 
     /// Whether EMIT CHANGES and new persistent queries begin with the earliest records.
     package var followsFromStart = false
+    /// How many threads may fill batches of columns. With 1, a query starts no task.
+    package var threads = 1
+    /// Without columns, the row evaluator reads every record. Tests compare the two ways.
+    package var usesColumns = true
     /// Whether errors may name this topic, and what is declared on it.
     package var mayDescribe: (String) -> Bool = { _ in true }
     /// The caller keeps these two up to date.

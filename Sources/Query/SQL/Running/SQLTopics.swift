@@ -1,6 +1,7 @@
 /// The topics that statements read: of a cluster, a store or an `EventLog`.
 package protocol SQLTopics {
-    typealias Take = nonisolated(nonsending) ([SQLRecord]) async throws -> Bool
+    typealias Take = nonisolated(nonsending) (any SQLRecordBlock) async throws -> Bool
+    typealias TakeDecoded = nonisolated(nonsending) ([SQLRecord]) async throws -> Bool
 
     /// nil if they cannot be listed.
     nonisolated(nonsending) func names() async throws -> [String]?
@@ -8,4 +9,18 @@ package protocol SQLTopics {
     /// Delivers committed records, each partition's in their order, until the scan ends or `take` returns false. It
     /// may deliver none, so that the query can notice that it is stopped.
     nonisolated(nonsending) func read(_ scan: SQLScan, _ take: Take) async throws
+
+    /// Turns those of a scan's records that have a schema into JSON, and delivers all in their order. Returns false as
+    /// soon as `take` does.
+    nonisolated(nonsending) func decode(
+        _ records: [SQLRecord], of scan: SQLScan, _ take: TakeDecoded
+    ) async throws -> Bool
+}
+
+extension SQLTopics {
+    package nonisolated(nonsending) func decode(
+        _ records: [SQLRecord], of scan: SQLScan, _ take: TakeDecoded
+    ) async throws -> Bool {
+        try await take(records)
+    }
 }

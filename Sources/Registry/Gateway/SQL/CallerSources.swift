@@ -29,7 +29,7 @@ struct CallerTopics: SQLTopics {
         let ends = try await kafka.log.backend.offsets(of: scan.topic, at: .latest)
         following()
         try await kafka.log.readBatches(of: scan.topic, from: ends, until: .cancelled) { records in
-            try await take(records.map { SQLRecord($0, withHeaders: scan.isDeclared) })
+            try await take(LogRecordBlock(records, for: scan))
         }
     }
 }

@@ -1,0 +1,122 @@
+internal import ApusPrimitives
+internal import CApusJSONMembers
+
+/// One value in a column. It owns nothing: its text lies in a record or in the `ColumnBatch`, which keeps both alive.
+///
+/// Beyond the kinds that the scanner gives, it may be:
+/// - `decimal`: a constant with a point, as the double that equals it.
+/// - `built`: the index of a value in the batch's `BuiltValues`.
+/// - `undecided`: only the row evaluator knows the value. This includes each failure and each cause for a warning.
+///
+/// `met_null` marks a condition that is false or true because a comparison had a null operand.
+typealias ColumnCell = apus_cell
+
+extension ColumnCell {
+    @inline(__always) init(_ kind: apus_cell_kind, _ bits: UInt64 = 0, count: Int = 0) {
+        self.init(bits: bits, count: UInt32(truncatingIfNeeded: count), kind: kind, met_null: false)
+    }
+
+    @inline(__always) init(flag: Bool, metNull: Bool = false) {
+        self.init(bits: flag ? 1 : 0, count: 0, kind: .boolean, met_null: metNull)
+    }
+
+    @inline(__always) init(integer: Int64) { self.init(.integer, UInt64(bitPattern: integer)) }
+
+    /// No cell is infinite or NaN.
+    @inline(__always) init(double: Double) {
+        self.init(double.isFinite ? .double : .undecided, double.bitPattern)
+    }
+
+    init(text: SQLRecordPlace.Part) { self.init(.text, UInt64(text.address), count: text.count) }
+
+    @inline(__always) static var null: Self { Self(.null) }
+    @inline(__always) static var undecided: Self { Self(.undecided) }
+
+    @inline(__always) var isNull: Bool { kind == .null }
+    @inline(__always) var isUndecided: Bool { kind == .undecided }
+    @inline(__always) var isInteger: Bool { kind == .integer }
+    @inline(__always) var isDouble: Bool { kind == .double }
+    @inline(__always) var isText: Bool { kind == .text }
+    @inline(__always) var integer: Int64 { Int64(bitPattern: bits) }
+    @inline(__always) var double: Double { Double(bitPattern: bits) }
+
+    /// As a condition, which null does not satisfy. nil if it is undecided, or is not a condition.
+    @inline(__always) var truth: Bool? { kind == .boolean || isNull ? bits != 0 : nil }
+
+    /// The bytes of text or JSON. They are valid while the cell's batch is not filled again.
+    @inline(__always) var memory: UnsafeRawBufferPointer {
+        unsafe UnsafeRawBufferPointer(
+            start: UnsafeRawPointer(bitPattern: UInt(bits)), count: Int(count))
+    }
+}
+
+/// Keeps what cells refer to and no record has, such as a string whose escapes have been replaced.
+struct BuiltValues {
+    private var values: [SQLValue] = []
+    private var texts: [Bytes] = []
+    /// About how many bytes it holds.
+    private(set) var weight = 0
+
+    mutating func removeAll() {
+        values.removeAll(keepingCapacity: true)
+        texts.removeAll(keepingCapacity: true)
+        weight = 0
+    }
+
+    mutating func cell(for value: SQLValue) -> ColumnCell {
+        weight += value.weight
+        switch value {
+        case .null: return .null
+        case .boolean(let flag): return ColumnCell(flag: flag)
+        case .integer(let number): return ColumnCell(integer: number)
+        case .double(let number) where number.isFinite: return ColumnCell(double: number)
+        case .string(let text):
+            let bytes = Bytes(text)
+            texts.append(bytes)
+            // The memory of `Bytes` never moves, and `texts` keeps it.
+            return unsafe bytes.withUnsafeBytes { ColumnCell(text: unsafe SQLRecordPlace.Part($0)) }
+        default:
+            values.append(value)
+            return ColumnCell(.built, UInt64(values.count - 1))
+        }
+    }
+
+    /// nil unless `cell.hasValue`.
+    func value(of cell: ColumnCell) -> SQLValue? {
+        // A cell's memory is only read, and its batch is alive.
+        switch cell.kind {
+        case .null: .null
+        case .boolean: .boolean(cell.bits != 0)
+        case .integer: .integer(cell.integer)
+        case .double: .double(cell.double)
+        case .text: .string(unsafe String(decoding: cell.memory, as: UTF8.self))
+        case .nested: MemberScanner.parse(unsafe Bytes(copying: cell.memory), isTyped: false)
+        case .built: values[Int(cell.bits)]
+        case .missing, .raw, .decimal, .undecided: nil
+        }
+    }
+}
+
+extension ColumnCell {
+    /// Whether it stands for exactly one `SQLValue`.
+    @inline(__always) var hasValue: Bool { !isUndecided && kind != .decimal }
+}
+
+/// The cells of one column of a batch. It is a view, which is used only while its batch is alive.
+@safe struct CellColumn {
+    /// The rows of a batch. Its columns and its records then fit a processor's second cache.
+    static var capacity: Int { 2048 }
+
+    let base: UnsafeMutablePointer<ColumnCell>
+
+    subscript(row: Int) -> ColumnCell {
+        @inline(__always) get {
+            precondition(UInt(bitPattern: row) < Self.capacity, "row outside the column")
+            return unsafe base[row]
+        }
+        @inline(__always) nonmutating set {
+            precondition(UInt(bitPattern: row) < Self.capacity, "row outside the column")
+            unsafe base[row] = newValue
+        }
+    }
+}

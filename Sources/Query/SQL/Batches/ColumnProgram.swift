@@ -1,0 +1,179 @@
+internal import ApusPrimitives
+internal import CApusJSONMembers
+
+/// What a `ColumnBatch` computes for the records of one source. It is immutable, so threads share it.
+///
+/// Invariant: the wanted members have the first columns, and each step writes the column after those before it.
+struct ColumnProgram: Sendable {
+    /// Operands are columns.
+    enum Step: Sendable {
+        case partition, offset, timestamp
+        /// The key of a topic without a declaration.
+        case bareKey
+        /// A key in the format KAFKA.
+        case declaredKey(SQLType)
+        case constant(ColumnCell)
+        case comparison(Expression.Comparison, Int, Int)
+        case arithmetic(Expression.Arithmetic, Int, Int, ClosedRange<Int64>)
+        case decidedBy(Bool, Int, Int)
+        case not(Int)
+        case isNull(Int)
+        case isIn(Int, [ColumnCell])
+        case like(Int, LikePattern, length: Int)
+        case member(WantedMembers, of: Int, TextPlace)
+        case choice(when: Int, then: Int, otherwise: Int)
+        case coalesce(Int, Int)
+    }
+
+    struct Grouping: Sendable {
+        let keys: [Int]
+        let arguments: [Int]
+    }
+
+    /// Bounds the memory of a batch, and the work for one row.
+    private static let mostColumns = 256
+
+    private(set) var members = WantedMembers()
+    /// For a declared source, the type of each member. It is empty for a topic.
+    private(set) var layouts: [TypeLayout] = []
+    private(set) var steps: [Step] = []
+    /// The slot of each of the source's fields, and its column.
+    private(set) var inputs: [(slot: Int, column: Int)] = []
+    private(set) var filter: Int?
+    /// nil unless a row that satisfies the filter can go straight into a group.
+    private(set) var grouping: Grouping?
+    /// It keeps the texts of the constants.
+    private var constants = BuiltValues()
+
+    var columnCount: Int { members.count + steps.count }
+
+    /// nil if the source is read row by row.
+    init?(_ plan: Plan, source index: Int) {
+        let source = plan.sources[index]
+        guard !plan.follows, !source.written.isTable, source.fields.count <= Self.mostColumns / 2
+        else { return nil }
+        if let declared = source.coder?.source {
+            guard addInputs(source.fields, of: declared) else { return nil }
+        } else {
+            addInputs(source.fields)
+        }
+        guard index == 0, plan.joins.isEmpty else { return }
+        let reading = self
+        filter = plan.filter.map { column(for: $0.inColumns) }
+        if columnCount > Self.mostColumns {
+            self = reading
+            filter = add(.constant(.undecided))
+        }
+        let filtering = self
+        if let written = plan.grouping, written.window == nil {
+            grouping = Grouping(
+                keys: written.keys.map { column(for: $0.inColumns) },
+                arguments: written.calls.map { column(for: $0.argument.inColumns) })
+        }
+        if columnCount > Self.mostColumns { self = filtering }
+    }
+
+    // MARK: Inputs
+
+    private mutating func addInputs(_ fields: [Field]) {
+        for field in fields {
+            guard case .member(let name) = field.kind else { continue }
+            inputs.append((field.slot, members.count))
+            members.add(name.text.text, ignoresCase: !name.isQuoted)
+        }
+        for field in fields {
+            if case .member = field.kind { continue }
+            inputs.append((field.slot, add(Self.step(reading: field.kind))))
+        }
+    }
+
+    /// A record must fit all its columns, so all are read. Returns false unless the values are plain JSON.
+    private mutating func addInputs(_ fields: [Field], of source: DeclaredSource) -> Bool {
+        let keys = source.columns.indices.filter { source.columns[$0].role == .key }
+        let values = source.columns.indices.filter { source.columns[$0].role == .value }
+        guard source.valueFormat.kind == .json, keys.isEmpty || source.keyFormat.kind == .kafka,
+            keys.count + values.count == source.columns.count, !values.isEmpty,
+            source.window == nil,
+            source.timeColumn == nil
+        else { return false }
+        members.needsASCIINames = true
+        for index in values {
+            let field = source.columns[index].field
+            let isPlain = [.string, .int, .bigint, .double, .boolean].contains(field.type)
+            inputs.append((fields[index].slot, members.count))
+            layouts.append(TypeLayout(field.type, isAvro: false))
+            // A member matches exactly, or else in upper case.
+            let hasLowerCase = field.name.utf8.contains { $0 &- 0x61 < 26 }
+            members.add(field.name, ignoresCase: !hasLowerCase, staysRaw: !isPlain)
+        }
+        for index in keys {
+            inputs.append((fields[index].slot, add(.declaredKey(source.columns[index].field.type))))
+        }
+        for field in fields.dropFirst(source.columns.count) {
+            inputs.append((field.slot, add(Self.step(reading: field.kind))))
+        }
+        return true
+    }
+
+    private static func step(reading kind: Field.Kind) -> Step {
+        switch kind {
+        case .partition: .partition
+        case .offset: .offset
+        case .time: .timestamp
+        case .key: .bareKey
+        case .value, .all, .member, .declared: .constant(.undecided)
+        }
+    }
+
+    // MARK: Expressions
+
+    private mutating func add(_ step: Step) -> Int {
+        steps.append(step)
+        return columnCount - 1
+    }
+
+    private mutating func column(for expression: ColumnExpression) -> Int {
+        // The caller drops a program that has grown too large.
+        if columnCount > Self.mostColumns { return 0 }
+        if case .slot(let slot) = expression, let input = inputs.first(where: { $0.slot == slot }) {
+            return input.column
+        }
+        return add(step(for: expression))
+    }
+
+    private mutating func step(for expression: ColumnExpression) -> Step {
+        switch expression {
+        case .undecided, .slot: return .constant(.undecided)
+        case .constant(let value): return .constant(cell(for: value))
+        case .comparison(let comparison, let left, let right):
+            return .comparison(comparison, column(for: left), column(for: right))
+        case .arithmetic(let sign, let left, let right, let range):
+            return .arithmetic(sign, column(for: left), column(for: right), range)
+        case .decidedBy(let decisive, let left, let right):
+            return .decidedBy(decisive, column(for: left), column(for: right))
+        case .not(let operand): return .not(column(for: operand))
+        case .isNull(let operand): return .isNull(column(for: operand))
+        case .isIn(let operand, let list):
+            return .isIn(column(for: operand), list.map { cell(for: $0) })
+        case .like(let operand, let pattern, let length):
+            return .like(column(for: operand), pattern, length: length)
+        case .member(let name, let whole, let place):
+            var wanted = WantedMembers()
+            wanted.add(name.text.text, ignoresCase: !name.isQuoted)
+            return .member(wanted, of: column(for: whole), place)
+        case .choice(let when, let then, let otherwise):
+            return .choice(
+                when: column(for: when), then: column(for: then), otherwise: column(for: otherwise))
+        case .coalesce(let first, let second):
+            return .coalesce(column(for: first), column(for: second))
+        }
+    }
+
+    private mutating func cell(for constant: SQLValue) -> ColumnCell {
+        if case .decimal(let number) = constant, constant == .double(number.double) {
+            return ColumnCell(.decimal, number.double.bitPattern)
+        }
+        let cell = constants.cell(for: constant)
+        return cell.kind == .built ? .undecided : cell
+    }
+}
