@@ -154,6 +154,10 @@ INLINE const uint8_t *after_nested(walk *w, const uint8_t *p, bool is_portable) 
     }
 }
 
+INLINE const uint8_t *after_value(walk *w, const uint8_t *p, bool is_portable) {
+    return (*p | 0x20) == '{' ? after_nested(w, p, is_portable) : after_scalar(w, p, is_portable);
+}
+
 static bool is_utf8(const uint8_t *p, const uint8_t *end) {
     while (p < end) {
         const uint8_t lead = *p++;
@@ -185,53 +189,83 @@ INLINE bool matches(const uint8_t *name, const uint8_t *wanted, size_t count, bo
     return true;
 }
 
-// The cell of a value that the walk has passed.
-INLINE apus_cell cell_of(const uint8_t *p, const uint8_t *end, bool has_escapes, bool may_be_high, bool stays_raw) {
-    if (*p == 'n') return (apus_cell){.kind = apus_cell_null};
-    apus_cell cell = {.bits = (uintptr_t)p, .count = (uint32_t)(end - p), .kind = apus_cell_raw};
-    if (stays_raw || has_escapes || (may_be_high && !is_utf8(p, end))) return cell;
-    if (*p == '"') return (apus_cell){.bits = cell.bits + 1, .count = cell.count - 2, .kind = apus_cell_text};
-    if (*p == 't' || *p == 'f') return (apus_cell){.bits = *p == 't', .kind = apus_cell_boolean};
-    if (*p <= '9') {
-        after_number(p, &cell);
-    } else if (cell.count <= LARGEST_NESTED) {
-        cell.kind = apus_cell_nested;
+// Passes a value, and sets its cell.
+INLINE const uint8_t *after_wanted(walk *w, const uint8_t *p, apus_cell *cell, bool stays_raw, bool is_portable) {
+    if (cell->kind != apus_cell_missing) return NULL;
+    const size_t escapes = w->escapes;
+    const uint8_t first = *p;
+    const bool is_number = first <= '9' && first != '"';
+    const uint8_t *end = is_number ? after_number(p, stays_raw ? NULL : cell) : after_value(w, p, is_portable);
+    if (!end || cell->kind != apus_cell_missing) return end;
+    const uint32_t count = (uint32_t)(end - p);
+    const bool is_plain = !is_number && !stays_raw && w->escapes == escapes && (!w->high || is_utf8(p, end));
+    if (first == 'n') {
+        *cell = (apus_cell){.kind = apus_cell_null};
+    } else if (is_plain && first == '"') {
+        *cell = (apus_cell){.bits = (uintptr_t)p + 1, .count = count - 2, .kind = apus_cell_text};
+    } else if (is_plain && (first == 't' || first == 'f')) {
+        *cell = (apus_cell){.bits = first == 't', .kind = apus_cell_boolean};
+    } else {
+        const bool is_nested = is_plain && count <= LARGEST_NESTED;
+        *cell = (apus_cell){.bits = (uintptr_t)p, .count = count, .kind = is_nested ? apus_cell_nested : apus_cell_raw};
     }
-    return cell;
+    return end;
 }
 
-INLINE bool members(const uint8_t *p, size_t count, const apus_json_wanted *wanted, apus_cell *cells, size_t stride,
+// Compares at least four bytes, and reads no others.
+INLINE bool are_equal(const uint8_t *left, const uint8_t *right, size_t count) {
+    if (count < 8) return !memcmp(left, right, 4) && !memcmp(left + count - 4, right + count - 4, 4);
+    for (size_t i = 0; i + 8 < count; i += 8) {
+        if (memcmp(left + i, right + i, 8)) return false;
+    }
+    return !memcmp(left + count - 8, right + count - 8, 8);
+}
+
+// Reads the gap that begins at `p` with a brace or a comma. Its count is 0 if it declines.
+INLINE apus_json_gap read_gap(walk *w, const uint8_t *p, const apus_json_wanted *wanted, bool is_portable) {
+    const apus_json_gap declined = {0};
+    const size_t escapes = w->escapes;
+    const uint8_t *name = after_space(p + 1), *end, *value;
+    if (*name++ != '"' || !(end = string_end(w, name, is_portable)) || w->escapes != escapes) return declined;
+    const size_t length = (size_t)(end - name);
+    if (!(value = after_colon(end)) || (wanted->needs_ascii_names && !is_ascii(name, length))) return declined;
+    apus_json_gap gap = {p, (uint32_t)(value - p), -1};
+    if (!(wanted->lengths >> length % 64 & 1)) return gap;
+    for (size_t i = 0; i < wanted->count; i++) {
+        const apus_json_name *n = wanted->names + i;
+        if (n->count != length || !matches(name, wanted->bytes + n->start, length, n->ignores_case)) continue;
+        if (gap.name >= 0) return declined;
+        gap.name = (int32_t)i;
+    }
+    return gap;
+}
+
+INLINE bool members(const uint8_t *p, size_t count, apus_json_wanted *wanted, apus_cell *cells, size_t stride,
                     bool is_portable) {
     for (size_t i = 0; i < wanted->count; i++) cells[i * stride] = (apus_cell){.kind = apus_cell_missing};
     while (count > 0 && is_space(p[count - 1])) count--;
     if (count == 0 || count > UINT32_MAX || p[count - 1] != '}' || *after_space(p) != '{') return false;
     walk w = {.first = p, .last = p + count - 1};
     load_window(&w, p, is_portable);
-    p = after_space(after_space(p) + 1);
-    if (p == w.last) return true;
-    for (;;) {
-        const size_t escapes = w.escapes;
-        const uint8_t *name = p + 1, *value;
-        if (*p != '"' || !(p = string_end(&w, name, is_portable)) || w.escapes != escapes) return false;
-        const size_t length = (size_t)(p - name);
-        if (w.high && wanted->needs_ascii_names && !is_ascii(name, length)) return false;
-        if (!(value = after_colon(p))) return false;
-        p = (*value | 0x20) == '{' ? after_nested(&w, value, is_portable) : after_scalar(&w, value, is_portable);
-        if (!p) return false;
-        if (wanted->lengths >> length % 64 & 1) {
-            for (size_t i = 0; i < wanted->count; i++) {
-                const apus_json_name *n = wanted->names + i;
-                if (n->count != length || !matches(name, wanted->bytes + n->start, length, n->ignores_case)) continue;
-                if (cells[i * stride].kind != apus_cell_missing) return false;
-                cells[i * stride] = cell_of(value, p, w.escapes != escapes, w.high != 0, n->stays_raw);
-            }
+    p = after_space(p);
+    if (after_space(p + 1) == w.last) return true;
+    const apus_json_gap *last_gap = wanted->gaps + sizeof wanted->gaps / sizeof *wanted->gaps - 1;
+    for (apus_json_gap *gap = wanted->gaps;; gap += gap != last_gap) {
+        if (gap->count == 0 || gap->count > w.last - p || !are_equal(p, gap->start, gap->count)) {
+            if ((*gap = read_gap(&w, p, wanted, is_portable)).count == 0) return false;
         }
-        if (*(p = after_space(p)) != ',') return p == w.last;
-        p = after_space(p + 1);
+        p = after_space(p + gap->count);
+        if (gap->name < 0) {
+            p = after_value(&w, p, is_portable);
+        } else {
+            p = after_wanted(&w, p, cells + gap->name * stride, wanted->names[gap->name].stays_raw, is_portable);
+        }
+        if (!p) return false;
+        if (*p != ',' && *(p = after_space(p)) != ',') return p == w.last;
     }
 }
 
-bool apus_json_members(const uint8_t *text, size_t count, const apus_json_wanted *wanted, apus_cell *cells,
+bool apus_json_members(const uint8_t *text, size_t count, apus_json_wanted *wanted, apus_cell *cells,
                        size_t stride) {
     if (wanted->is_portable) return members(text, count, wanted, cells, stride, true);
     return members(text, count, wanted, cells, stride, false);

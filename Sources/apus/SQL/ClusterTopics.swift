@@ -97,6 +97,7 @@ struct ClusterTopics: SQLTopics {
         let kafka = Kafka.reader(session.cluster, committed: true)
         var settings = kafka.settings.consumer
         settings.takesWholeBatches = true
+        settings.checksWholeBatches = false
         // A query keeps up with its fetches, and small buffers are used again while they are in the processor's cache.
         settings.readAheadBytes = 4 << 20
         settings.fetchMaxBytes = 2 << 20
@@ -119,7 +120,7 @@ struct ClusterTopics: SQLTopics {
                         }
                         nextCheck = clock.monotonic().adding(milliseconds: Self.checkMilliseconds)
                     }
-                    let block = FetchedBlock(batch, before: stops, isDeclared: scan.isDeclared)
+                    let block = try FetchedBlock(batch, before: stops, isDeclared: scan.isDeclared)
                     guard try await take(block) else {
                         hasGrown = false
                         return

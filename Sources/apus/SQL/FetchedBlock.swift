@@ -10,42 +10,49 @@ struct FetchedBlock: SQLRecordBlock {
     /// They keep the memory that the places refer to.
     private var contents: [Bytes] = []
     private var places: [SQLRecordPlace] = []
-    /// At the indexes of `places`, the encoded headers.
-    private var headers: [SQLRecordPlace.Part] = []
-    private let isDeclared: Bool
+    /// At the indexes of `places`, the encoded headers that the query may need. It is empty if no record has any.
+    private var headers: [SQLRecordPlace.Part?] = []
 
     /// - Parameters:
-    ///   - batch: from a consumer with `takesWholeBatches`.
+    ///   - batch: from a consumer with `takesWholeBatches`. Its records are checked here.
     ///   - stops: the first offsets that are not wanted. A record batch may reach beyond them.
     init(
         _ batch: ConsumerBatch<KafkaBytes?, KafkaBytes?>, before stops: [KafkaPartition: Int64]?,
         isDeclared: Bool
-    ) {
-        self.isDeclared = isDeclared
+    ) throws {
         let runs = batch.wholeRuns
-        // Compaction leaves offsets without records.
-        let expected = runs.reduce(0) { $0 + min($1.offsets.count, $1.batch.content.count / 7) }
+        // Compaction leaves offsets without records, and a record has at least seven bytes.
         var places: [SQLRecordPlace] = []
-        var headers: [SQLRecordPlace.Part] = []
-        places.reserveCapacity(expected)
-        headers.reserveCapacity(expected)
+        places.reserveCapacity(
+            runs.reduce(0) { $0 + min($1.offsets.count, $1.batch.content.count / 7) })
+        var headers: [(index: Int, encoded: SQLRecordPlace.Part)] = []
         for (partition, records, offsets) in runs {
             contents.append(records.content)
-            let end = min(offsets.upperBound, stops?[partition] ?? .max)
-            // The consumer has checked the records within `offsets`, and throws by itself for damage after them.
-            try? records.lend(from: offsets.lowerBound) { offset, timestamp, key, value, encoded in
-                guard offset < end else { return }
-                headers.append(Self.part(encoded))
-                places.append(
-                    SQLRecordPlace(
-                        partition: Int(partition.partition), offset: offset, timestamp: timestamp,
-                        key: Self.part(key), value: Self.part(value),
-                        needsDecoding: !isDeclared && !encoded.isEmpty && Self.namesSchema(encoded))
-                )
+            let end = stops?[partition] ?? .max
+            let number = Int(partition.partition)
+            do {
+                try records.lend(from: offsets.lowerBound) {
+                    offset, timestamp, key, value, encoded in
+                    guard offset < end else { return }
+                    let namesSchema = !isDeclared && !encoded.isEmpty && Self.namesSchema(encoded)
+                    if namesSchema || isDeclared && !encoded.isEmpty {
+                        headers.append((places.count, Self.part(encoded)))
+                    }
+                    places.append(
+                        SQLRecordPlace(
+                            partition: number, offset: offset, timestamp: timestamp,
+                            key: Self.part(key), value: Self.part(value), needsDecoding: namesSchema
+                        ))
+                }
+            } catch {
+                throw ClientError.invalid(
+                    "a record batch of partition \(partition) cannot be read: \(error)")
             }
         }
         self.places = places
-        self.headers = headers
+        if headers.isEmpty { return }
+        self.headers = Array(repeating: nil, count: places.count)
+        for (index, encoded) in headers { self.headers[index] = encoded }
     }
 
     @inline(__always) private static func part(_ span: RawSpan?) -> SQLRecordPlace.Part {
@@ -83,11 +90,7 @@ struct FetchedBlock: SQLRecordBlock {
             partition: Int(place.partition), offset: place.offset, timestamp: place.timestamp,
             key: unsafe place.key.memory.map(Bytes.init(copying:)),
             value: unsafe place.value.memory.map(Bytes.init(copying:)))
-        guard isDeclared || place.needsDecoding, let memory = unsafe headers[index].memory,
-            unsafe !memory.isEmpty
-        else {
-            return record
-        }
+        guard !headers.isEmpty, let memory = unsafe headers[index]?.memory else { return record }
         let encoded = unsafe Bytes(copying: memory)
         var position = 0
         while let (name, value) = ApusRecordFormat.RecordPlace.header(

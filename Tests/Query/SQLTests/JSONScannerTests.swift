@@ -7,6 +7,10 @@ struct JSONScannerTests {
     private let object =
         #"{"a":-12,"é":"x\"y\\","c":[1,{"d":[]},"]}"],"e":{"f":null} , "g" : 2.5e-3,"h":"日本","i":false}"#
 
+    private func check(_ text: Bytes) -> ScannerCheck.Outcome {
+        ScannerCheck.run(on: text, after: Bytes(object))
+    }
+
     @Test("its forms agree with the row evaluator wherever a member lies in the 64 bytes")
     func everyPlace() {
         for length in 0..<140 {
@@ -16,7 +20,7 @@ struct JSONScannerTests {
                 #"{"p":"\#(padding)\\"}"#,
                 String(repeating: " ", count: length) + object + "\n",
             ] {
-                #expect(ScannerCheck.run(on: Bytes(text)) == .accepted, "\(text)")
+                #expect(check(Bytes(text)) == .accepted, "\(text)")
             }
         }
     }
@@ -25,7 +29,7 @@ struct JSONScannerTests {
     func cutOff() {
         let bytes = Array(object.utf8)
         for count in bytes.indices {
-            #expect(ScannerCheck.run(on: Bytes(Array(bytes[..<count]))) == .declined)
+            #expect(check(Bytes(Array(bytes[..<count]))) == .declined)
         }
     }
 
@@ -36,7 +40,7 @@ struct JSONScannerTests {
             for byte in Array(#""\{}[],: 0.e-"#.utf8) + [0, 0x80, 0xc0, 0xed, 0xff] {
                 var bytes = Array(object.utf8)
                 bytes[index] = byte
-                let outcome = ScannerCheck.run(on: Bytes(bytes))
+                let outcome = check(Bytes(bytes))
                 if outcome == .accepted {
                     accepted += 1
                 } else {
@@ -57,7 +61,7 @@ struct JSONScannerTests {
             #"{"\u0061":1}"#,
             #"{"a":\#(String(repeating: "[", count: 70))\#(String(repeating: "]", count: 70))}"#,
         ])
-    func declined(text: String) { #expect(ScannerCheck.run(on: Bytes(text)) == .declined) }
+    func declined(text: String) { #expect(check(Bytes(text)) == .declined) }
 
     @Test("numbers of any length are rounded as the row evaluator rounds them")
     func numbers() {
@@ -71,7 +75,7 @@ struct JSONScannerTests {
             return whole + "." + (0...dice.below(20)).map { _ in "\(dice.below(10))" }.joined()
         }
         for number in edges + drawn {
-            #expect(ScannerCheck.run(on: Bytes(#"{"a":\#(number)}"#)) == .accepted, "\(number)")
+            #expect(check(Bytes(#"{"a":\#(number)}"#)) == .accepted, "\(number)")
         }
     }
 }

@@ -144,8 +144,7 @@ extension ConsumerBatch {
     /// The records, without a copy of their bytes.
     package var runs: [RecordRun] { RecordRun.all(in: records) }
 
-    /// With `takesWholeBatches`: each record batch, and the offsets of its records that were taken. Those
-    /// have been checked.
+    /// With `takesWholeBatches`: each record batch, and the offsets of its records that were taken.
     package var wholeRuns: [(partition: KafkaPartition, batch: Records, offsets: Range<Int64>)] {
         records.map {
             (

@@ -100,8 +100,10 @@ public struct ConsumerSettings: Sendable {
     /// The user data of a classic member's subscription, except with the sticky assignor.
     package var userData: Bytes?
     /// Whether each record of a `ConsumerBatch` stands for the rest of its record batch, which `wholeRuns` gives.
-    /// It is for a consumer without an end and without codecs that wait.
+    /// It is for a consumer without codecs that wait. The last batch may reach beyond the consumer's end.
     package var takesWholeBatches = false
+    /// With `takesWholeBatches`, whether the consumer walks a batch's records to check them. If not, its caller must.
+    package var checksWholeBatches = true
 
     /// For `transform`: see `ConsumerMachine+LoopCommits.swift`.
     var commitsInLoop = false

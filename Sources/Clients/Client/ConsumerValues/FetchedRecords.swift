@@ -80,6 +80,8 @@ struct FetchedRecords: Sendable {
     private var batches: RecordBatches
     private var aborted: AbortedTransactions
     private var batch: OpenBatch?
+    /// The offset after `batch`.
+    private var batchEnd = Offset.zero
     private var cursor: Records?
     /// A record that `next` has returned, and is to return again.
     var putBack: RawRecord?
@@ -168,6 +170,14 @@ struct FetchedRecords: Sendable {
         return count
     }
 
+    /// As `passRestOfBatch`, but it takes the header's word for the records.
+    mutating func skipRestOfBatch(after record: inout RawRecord) -> Int {
+        cursor = nil
+        record.furtherOffsets = batchEnd.rawValue - 1 - record.place.offset.rawValue
+        wanted = batchEnd
+        return Int(record.furtherOffsets)
+    }
+
     /// The next record, in the order of offsets; nil after the last. Control records and those of
     /// aborted transactions are skipped.
     mutating func next() throws(ClientError) -> RawRecord? {
@@ -186,6 +196,7 @@ struct FetchedRecords: Sendable {
                 guard try aborted.admits(next) else { continue }
                 let records = try next.records(decompressionLimit: decompressionLimit)
                 batch = OpenBatch(self, next.header, records)
+                batchEnd = next.header.nextOffset
                 cursor = records
             }
         } catch {

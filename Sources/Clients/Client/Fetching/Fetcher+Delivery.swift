@@ -39,7 +39,11 @@ extension Fetcher {
         if isReady != nil { return }
         let count = records.count
         if settings.takesWholeBatches {
-            limit -= readers[turn].open?.passRestOfBatch(after: &records[count - 1]) ?? 0
+            let passed =
+                settings.checksWholeBatches
+                ? readers[turn].open?.passRestOfBatch(after: &records[count - 1])
+                : readers[turn].open?.skipRestOfBatch(after: &records[count - 1])
+            limit -= passed ?? 0
             room -= records[count - 1].batch.records.content.count
         } else {
             let end = readers[turn].end ?? Offset(.max)

@@ -55,7 +55,7 @@ enum SQLTargets {
             return (values + [long, #" { "a" : 1 , "b" : { } } "#]).map { Bytes($0) }
         },
         run: { bytes throws(FuzzTarget.Broken) in
-            if case .wrong(let reason) = ScannerCheck.run(on: bytes) { throw FuzzTarget.Broken(description: reason) }
+            if case .wrong(let reason) = ScannerCheck.run(on: bytes, after: Bytes(values[0])) { throw FuzzTarget.Broken(description: reason) }
         })
 
     private static let records = FuzzTarget(

@@ -46,6 +46,14 @@ typedef struct {
     bool stays_raw;
 } apus_json_name;
 
+// The text between a value and the next one in an earlier object, such as `,"price":`.
+typedef struct {
+    const uint8_t *start;
+    uint32_t count;
+    // The index of the name that it has; -1 if that is not wanted.
+    int32_t name;
+} apus_json_gap;
+
 typedef struct {
     const uint8_t *bytes;
     const apus_json_name *names;
@@ -56,13 +64,16 @@ typedef struct {
     bool needs_ascii_names;
     // Whether it uses no vector instructions, for comparing the two forms.
     bool is_portable;
+    // Most objects have the members of the one before, so the scanner remembers its first gaps. They start as zeros.
+    // The texts of earlier calls must stay valid as long as this struct is used.
+    apus_json_gap gaps[64];
 } apus_json_wanted;
 
 // Sets `cells[i * stride]` for each name. Returns false, and leaves the cells meaningless, if
 // - the text is not one strict JSON object, or has more than 32 levels,
 // - a member's name has an escape, or
-// - two members match one name.
-bool apus_json_members(const uint8_t *text, size_t count, const apus_json_wanted *wanted, apus_cell *cells,
+// - two members match one name, or one member matches two names.
+bool apus_json_members(const uint8_t *text, size_t count, apus_json_wanted *wanted, apus_cell *cells,
                        size_t stride);
 
 #endif

@@ -73,7 +73,7 @@ extension ColumnBatch {
 
     /// Finds a member of structs. Until one has had it, the row evaluator gets those without it, for its warning.
     func readMember(
-        _ wanted: WantedMembers, of whole: CellColumn, at place: TextPlace, into target: CellColumn
+        _ wanted: ScannedMembers, of whole: CellColumn, at place: TextPlace, into target: CellColumn
     ) {
         let isDeferred = isDeferred
         wanted.scan(

@@ -20,7 +20,7 @@ struct ColumnProgram: Sendable {
         case isNull(Int)
         case isIn(Int, [ColumnCell])
         case like(Int, LikePattern, length: Int)
-        case member(WantedMembers, of: Int, TextPlace)
+        case member(ScannedMembers, of: Int, TextPlace)
         case choice(when: Int, then: Int, otherwise: Int)
         case coalesce(Int, Int)
     }
@@ -33,7 +33,7 @@ struct ColumnProgram: Sendable {
     /// Bounds the memory of a batch, and the work for one row.
     private static let mostColumns = 256
 
-    private(set) var members = WantedMembers()
+    private(set) var members = ScannedMembers()
     /// For a declared source, the type of each member. It is empty for a topic.
     private(set) var layouts: [TypeLayout] = []
     private(set) var steps: [Step] = []
@@ -158,7 +158,7 @@ struct ColumnProgram: Sendable {
         case .like(let operand, let pattern, let length):
             return .like(column(for: operand), pattern, length: length)
         case .member(let name, let whole, let place):
-            var wanted = WantedMembers()
+            var wanted = ScannedMembers()
             wanted.add(name.text.text, ignoresCase: !name.isQuoted)
             return .member(wanted, of: column(for: whole), place)
         case .choice(let when, let then, let otherwise):

@@ -8,15 +8,15 @@ package enum ScannerCheck {
         case wrong(String)
     }
 
-    /// Scans the text for the first of its own members.
-    package static func run(on text: Bytes) -> Outcome {
+    /// Scans the text for the first of its own members. One form gets `earlier` first, which must change nothing.
+    package static func run(on text: Bytes, after earlier: Bytes) -> Outcome {
         var members: [MemberScanner.Member] = []
         let isObject = MemberScanner.scan(text, into: &members)
         let named = members.prefix(20).compactMap { member in
             text.slice(member.name).text.map { (name: $0, value: member.value) }
         }
-        let vector = cells(named.map(\.name), in: text, isPortable: false)
-        let portable = cells(named.map(\.name), in: text, isPortable: true)
+        let vector = cells(named.map(\.name), in: [earlier, text], isPortable: false)
+        let portable = cells(named.map(\.name), in: [text], isPortable: true)
         guard let vector, let portable else {
             return vector == nil && portable == nil ? .declined : .wrong("only one form accepts it")
         }
@@ -44,20 +44,25 @@ package enum ScannerCheck {
         return found.typeName == wanted.typeName && found.json.exact == wanted.json.exact
     }
 
-    private static func cells(_ names: [String], in text: Bytes, isPortable: Bool) -> [ColumnCell]?
+    /// The cells of the last text; nil if it is declined.
+    private static func cells(_ names: [String], in texts: [Bytes], isPortable: Bool)
+        -> [ColumnCell]?
     {
-        var wanted = WantedMembers()
+        var wanted = ScannedMembers()
         wanted.isPortable = isPortable
         for name in names { wanted.add(name, ignoresCase: false) }
-        // Each name has a column, whose first cell the scanner sets. The caller keeps the text.
+        // Each name has a column, in which the scanner sets a cell for each text. The caller keeps the last text.
         let cells = UnsafeMutablePointer<ColumnCell>.allocate(
             capacity: max(names.count, 1) * CellColumn.capacity)
         defer { unsafe cells.deallocate() }
-        let part = unsafe text.withUnsafeBytes { unsafe SQLRecordPlace.Part($0) }
-        var isAccepted = true
+        defer { withExtendedLifetime(texts) {} }
+        let parts = texts.map { unsafe $0.withUnsafeBytes { unsafe SQLRecordPlace.Part($0) } }
+        let last = texts.count - 1
+        var declined = -1
         wanted.scan(
-            rows: 1, into: unsafe CellColumn(base: cells), text: { _ in part },
-            declined: { _ in isAccepted = false })
-        return isAccepted ? names.indices.map { unsafe cells[$0 * CellColumn.capacity] } : nil
+            rows: parts.count, into: unsafe CellColumn(base: cells), text: { parts[$0] },
+            declined: { declined = $0 })
+        return declined == last
+            ? nil : names.indices.map { unsafe cells[$0 * CellColumn.capacity + last] }
     }
 }

@@ -13,14 +13,14 @@ package protocol SQLRecordBlock: Sendable {
 }
 
 /// Where the parts of a record are. It keeps no memory alive: its block does.
-package struct SQLRecordPlace: Sendable {
+@usableFromInline package struct SQLRecordPlace: Sendable {
     /// The address and the length of a key or a value.
-    package struct Part: Sendable {
-        package let address: UInt
+    @usableFromInline package struct Part: Sendable {
+        @usableFromInline package let address: UInt
         /// -1 for null.
-        package let count: Int
+        @usableFromInline package let count: Int
 
-        package init(_ memory: UnsafeRawBufferPointer?) {
+        @inlinable package init(_ memory: UnsafeRawBufferPointer?) {
             address = UInt(bitPattern: unsafe memory?.baseAddress)
             count = unsafe memory?.count ?? -1
         }
@@ -36,15 +36,15 @@ package struct SQLRecordPlace: Sendable {
         }
     }
 
-    package let partition: Int32
+    @usableFromInline package let partition: Int32
     /// Whether its bytes alone do not say what it means, as with a header that names a schema.
-    package let needsDecoding: Bool
-    package let offset: Int64
-    package let timestamp: Int64
-    package let key: Part
-    package let value: Part
+    @usableFromInline package let needsDecoding: Bool
+    @usableFromInline package let offset: Int64
+    @usableFromInline package let timestamp: Int64
+    @usableFromInline package let key: Part
+    @usableFromInline package let value: Part
 
-    package init(
+    @inlinable package init(
         partition: Int, offset: Int64, timestamp: Int64, key: Part, value: Part, needsDecoding: Bool
     ) {
         self.partition = Int32(truncatingIfNeeded: partition)

@@ -1,7 +1,7 @@
 internal import CApusJSONMembers
 
 /// The members that a query wants of JSON objects, in the form that the scanner in C takes.
-struct WantedMembers: Sendable {
+struct ScannedMembers: Sendable {
     private var bytes: [UInt8] = []
     private var names: [apus_json_name] = []
     private var lengths: UInt64 = 0
@@ -31,13 +31,16 @@ struct WantedMembers: Sendable {
         declined: (Int) -> Void
     ) {
         precondition(rows <= CellColumn.capacity, "more rows than a column has")
-        // The scanner reads only within each text, writes one cell in each name's column, and keeps no pointer.
+        // The scanner reads only within the texts, which all outlive this call, and writes one cell in each name's column.
         unsafe bytes.withUnsafeBufferPointer { bytes in
             unsafe names.withUnsafeBufferPointer { names in
-                var wanted = unsafe apus_json_wanted(
-                    bytes: bytes.baseAddress, names: names.baseAddress, count: names.count,
-                    lengths: lengths,
-                    needs_ascii_names: needsASCIINames, is_portable: isPortable)
+                var wanted = unsafe apus_json_wanted()
+                unsafe wanted.bytes = bytes.baseAddress
+                unsafe wanted.names = names.baseAddress
+                unsafe wanted.count = names.count
+                unsafe wanted.lengths = lengths
+                unsafe wanted.needs_ascii_names = needsASCIINames
+                unsafe wanted.is_portable = isPortable
                 for row in 0..<rows {
                     guard let text = text(row) else { continue }
                     let isAccepted = unsafe apus_json_members(
