@@ -35,9 +35,12 @@ package final class SourceCoder: Sendable {
         }
         timeIndex = source.columns.firstIndex { $0.name.exact == source.timeColumn?.exact }
         do throws(Failure) {
-            key = try ColumnCoder(source.keyFormat, fields: keys, isKey: true)
-            value = try ColumnCoder(source.valueFormat, fields: values, isKey: false)
-            timePattern = try source.timePattern.map(TimePattern.init)
+            key = try ColumnCoder(
+                source.keyFormat, fields: keys, isKey: true)
+            value = try ColumnCoder(
+                source.valueFormat, fields: values, isKey: false)
+            timePattern = try source.timePattern.map { text throws(Failure) in try TimePattern(text)
+            }
         } catch {
             throw SQLError("\(source.title): \(error.reason)", at: place)
         }
@@ -93,7 +96,12 @@ package final class SourceCoder: Sendable {
     package func time(in row: ArraySlice<SQLValue>) throws -> Int64? {
         guard let timeIndex else { return nil }
         let value = row[row.startIndex + timeIndex]
-        let time = value.string.map { timePattern?.parse($0, in: .utc) } ?? (try? value.instant())
+        let time =
+            if let timePattern, let text = value.string {
+                timePattern.parse(text, in: .utc)
+            } else {
+                try? value.instant()
+            }
         guard let time, time >= 0 else {
             throw Failure(
                 "the column \(source.columns[timeIndex].name) must have a time since 1970, and is \(value.sample)"

@@ -30,7 +30,7 @@ extension Function {
 
     private static func formatting(_ type: SQLType) -> Function {
         withPattern(for: type, .of(type, .string, gives: .string)) {
-            value, pattern, zone throws(Failure) in
+            value, pattern, zone, _ throws(Failure) in
             if type == .time, case .time(let time) = try type.cast(value) {
                 return .string(pattern.format(time, in: .utc))
             }
@@ -39,10 +39,11 @@ extension Function {
     }
 
     private static func parsing(_ type: SQLType) -> Function {
-        withPattern(for: type, .of(.string, gives: type)) { value, pattern, zone throws(Failure) in
+        withPattern(for: type, .of(.string, gives: type), type == .date ? .simpleDate : .formatter)
+        {
+            value, pattern, zone, surroundings throws(Failure) in
             guard
-                let milliseconds = pattern.parse(
-                    try value.text(), in: zone, isLenient: type == .date)
+                let milliseconds = pattern.parse(try value.text(), in: zone, now: surroundings.now)
             else {
                 throw Failure("\(value.sample) does not fit the pattern")
             }
@@ -52,15 +53,16 @@ extension Function {
 
     /// A function of a value, a pattern and maybe a zone. A date or a time of day has no zone.
     private static func withPattern(
-        for type: SQLType, _ signature: Signature,
+        for type: SQLType, _ signature: Signature, _ dialect: TimePattern.Dialect = .formatter,
         _ body:
-            @escaping @Sendable (SQLValue, TimePattern, TimeZoneRules) throws(Failure) -> SQLValue
+            @escaping @Sendable (SQLValue, TimePattern, TimeZoneRules, Surroundings) throws(Failure)
+            -> SQLValue
     ) -> Function {
-        let letters = type == .date ? "y u M d E" : type == .time ? "H h m s S a" : nil
+        let letters = type == .date ? "y u M L d D E" : type == .time ? "H k K h m s S a" : nil
         return Function(letters == nil ? 2...3 : 2...2, signature) {
             literals, surroundings throws(Failure) in
             let patterns = LastResult<TimePattern> { text throws(Failure) in
-                let pattern = try TimePattern(text)
+                let pattern = try TimePattern(text, dialect)
                 if let letters, !pattern.hasOnly(letters) {
                     throw Failure("a pattern for a \(type) has only the letters \(letters)")
                 }
@@ -73,7 +75,7 @@ extension Function {
             }
             return { values throws(Failure) in
                 let zone = values.count == 3 ? try zones.value(for: values[2]) : .utc
-                return try body(values[0], patterns.value(for: values[1]), zone)
+                return try body(values[0], patterns.value(for: values[1]), zone, surroundings)
             }
         }
     }
