@@ -261,10 +261,10 @@ extension Decider {
                 "there is no column \(name.declared)\(text.hint(among: names))", at: place)
         }
         let type = source.columns[index].type
-        guard source.timePattern == nil ? type == .bigint || type == .timestamp : type == .string
+        guard type == .string || source.timePattern == nil && [.bigint, .timestamp].contains(type)
         else {
             throw SQLError(
-                "the column for TIMESTAMP is a BIGINT, a TIMESTAMP, or a STRING with a TIMESTAMP_FORMAT",
+                "the column for TIMESTAMP is a BIGINT, a TIMESTAMP, or a STRING with a TIMESTAMP_FORMAT or in ISO 8601",
                 at: place)
         }
         source.timeColumn = names[index]
