@@ -9,6 +9,13 @@ internal import ApusSchemas
 /// - An array of Kafka Connect's map entries is a map.
 /// - Times in units other than milliseconds, and local timestamps, are plain numbers unless they are declared as times.
 struct AvroColumns {
+    /// No declared type reaches this deep, so what lies below is not converted.
+    private static let mostLevels = 40
+    private static let unnamedTypes = Dictionary(
+        uniqueKeysWithValues: [
+            AvroType.Kind.boolean, .int, .long, .float, .double, .bytes, .string, .array, .map,
+        ].map { ($0, WrittenType($0.rawValue)) })
+
     let schema: AvroSchema
 
     func type(of index: AvroSchema.Index, _ walk: TypeWalk) throws -> SQLType {
@@ -50,68 +57,86 @@ struct AvroColumns {
         }
     }
 
-    func value(_ written: AvroValue, of index: AvroSchema.Index) throws -> SQLValue {
-        let type = schema[index]
-        guard case .union(let branch, let inner) = written else {
-            return try bare(written, of: type)
+    func value(_ written: AvroValue, of index: AvroSchema.Index, level: Int = 0) throws
+        -> WrittenValue
+    {
+        var (written, type) = (written, schema[index])
+        var branches: [String] = []
+        if case .union(let branch, let inner) = written {
+            if schema.isChoice(type) {
+                branches = type.parts.children.map { schema[$0].branchName }
+            }
+            written = inner
+            type = schema[type.parts.children[branch]]
         }
-        let chosen = schema[type.parts.children[branch]]
-        let found = try bare(inner, of: chosen)
-        if found.isNull || !schema.isChoice(type) { return found }
-        return .object([SQLMember(chosen.branchName, found)])
+        guard level <= Self.mostLevels, type.kind != .null else { return .null }
+        return WrittenValue(
+            try content(of: written, type, level: level + 1),
+            of: (branches.isEmpty ? Self.unnamedTypes[type.kind] : nil)
+                ?? WrittenType(type.branchName, aliases: type.shortAliases, branches: branches))
     }
 
-    /// Anything but a union. With one function for both, 100 levels need over 512 KiB of stack.
-    private func bare(_ written: AvroValue, of type: AvroType) throws -> SQLValue {
+    /// - Parameter level: that of its parts.
+    private func content(of written: AvroValue, _ type: AvroType, level: Int) throws
+        -> WrittenValue.Content
+    {
         switch written {
         case .record(let values):
-            return .object(
-                try zip(type.parts.fields, values).map {
-                    SQLMember($0.name, try value($1, of: $0.type))
+            return .record(
+                try zip(type.parts.fields, values).map { field, written in
+                    var member = WrittenMember(
+                        field.name, try value(written, of: field.type, level: level))
+                    member.aliases = field.aliases
+                    return member
                 })
         case .map(let entries):
-            return .object(
-                try entries.map { SQLMember($0.key, try value($0.value, of: type.element)) })
+            return .map(
+                try entries.map {
+                    WrittenMember($0.key, try value($0.value, of: type.element, level: level))
+                })
         case .array(let items):
-            let elements = try items.map { try value($0, of: type.element) }
-            return schema.mapEntry(of: type) == nil
-                ? .array(elements) : .object(try elements.map(Self.entry))
+            guard let types = schema.mapEntry(of: type) else {
+                return .array(try items.map { try value($0, of: type.element, level: level) })
+            }
+            return .map(try items.map { try entry($0, types, level: level) })
         default: return Self.scalar(written, of: type)
         }
     }
 
-    private static func entry(_ record: SQLValue) throws -> SQLMember {
-        guard case .object(let members) = record else {
+    private func entry(
+        _ record: AvroValue, _ types: (key: AvroSchema.Index, value: AvroSchema.Index), level: Int
+    ) throws -> WrittenMember {
+        guard case .record(let values) = record else {
             throw SQLSchemaProblem("an entry of a map is not a record")
         }
-        switch members[0].value {
-        case .string, .integer, .boolean:
-            return SQLMember(members[0].value.description, members[1].value)
+        let key: String
+        switch try value(values[0], of: types.key, level: min(level, Self.mostLevels)).content {
+        case .scalar(.string(let text)), .symbol(let text, _): key = text
+        case .scalar(.integer(let number)): key = String(number)
+        case .scalar(.boolean(let flag)): key = String(flag)
         default: throw SQLSchemaProblem("a key of a map is not a string, an integer or a boolean")
         }
+        return WrittenMember(key, try value(values[1], of: types.value, level: level))
     }
 
     /// A date or a time stays a number. The declared type says what it means.
-    private static func scalar(_ written: AvroValue, of type: AvroType) -> SQLValue {
-        switch written {
-        case .boolean(let flag): .boolean(flag)
-        case .integer(let number):
-            switch type.logical {
-            case .time(6)?, .timestamp(6, _)?: .fineTime(number, perMillisecond: 1000)
-            case .timestamp(9, _)?: .fineTime(number, perMillisecond: 1_000_000)
-            default: .integer(number)
-            }
-        case .float(let number): .double(Double(number))
-        case .double(let number): .double(number)
-        case .string(let text): .string(text)
-        case .symbol(let position): .string(type.parts.symbols[position])
-        case .bytes(let bytes):
-            if case .decimal(_, let scale)? = type.logical {
-                SQLValue(unscaled: bytes, scale: scale)
-            } else {
-                .bytes(bytes.array)
-            }
-        case .null, .array, .map, .record, .union: .null
+    private static func scalar(_ written: AvroValue, of type: AvroType) -> WrittenValue.Content {
+        switch (written, type.logical) {
+        case (.boolean(let flag), _): .scalar(.boolean(flag))
+        case (.integer(let number), .time(6)?), (.integer(let number), .timestamp(6, _)?):
+            .fineTime(number, perMillisecond: 1000)
+        case (.integer(let number), .timestamp(9, _)?): .fineTime(number, perMillisecond: 1_000_000)
+        case (.integer(let number), _): .scalar(.integer(number))
+        case (.float(let number), _): .scalar(.double(Double(number)))
+        case (.double(let number), _): .scalar(.double(number))
+        case (.string(let text), _): .scalar(.string(text))
+        case (.symbol(let position), _): .symbol(type.parts.symbols[position], number: nil)
+        case (.bytes(let bytes), .decimal(_, let scale)?):
+            .scalar(SQLValue(unscaled: bytes, scale: scale))
+        case (.bytes(let bytes), .uuid?):
+            .uuid(bytes.array, text: SchemaGUID(bytes: bytes.array)?.description ?? "")
+        case (.bytes(let bytes), _): .binary(bytes.array)
+        default: .scalar(.null)
         }
     }
 }
@@ -119,6 +144,8 @@ struct AvroColumns {
 extension AvroType {
     /// The member that stands for it as a branch of a union.
     var branchName: String { parts.name?.short ?? kind.rawValue }
+    /// That name, and then the former ones.
+    var branchNames: [String] { [branchName] + shortAliases }
 }
 
 extension AvroSchema {

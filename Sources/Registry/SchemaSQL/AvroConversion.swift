@@ -59,18 +59,23 @@ struct AvroConversion {
         return members
     }
 
-    /// For each name, the field that has it exactly, or else without case. A field is used once.
-    private mutating func positions(of names: [String], among fields: [SQLField]) throws -> [Int?] {
-        try budget.spend(fields.count)
+    /// For each list of a name and its aliases, the field that has the name exactly, or else without case, or
+    /// else has an alias. A field is used once.
+    private mutating func positions(of names: [[String]], among fields: [SQLField]) throws -> [Int?]
+    {
+        try budget.spend(fields.count + names.joined().count)
         var found = [Int?](repeating: nil, count: names.count)
-        for isExact in [true, false] {
+        for (isExact, usesAliases) in [(true, false), (false, false), (false, true)] {
             func key(_ name: String) -> ExactString { (isExact ? name : name.uppercased()).exact }
             let used = Set(found)
             let unused = fields.indices.filter { !used.contains($0) }
             var free = Dictionary(unused.map { (key(fields[$0].avroName), $0) }) { first, _ in first
             }
-            for index in names.indices where found[index] == nil {
-                found[index] = free.removeValue(forKey: key(names[index]))
+            for index in names.indices {
+                for name in usesAliases ? names[index].dropFirst() : names[index].prefix(1)
+                where found[index] == nil {
+                    found[index] = free.removeValue(forKey: key(name))
+                }
             }
         }
         return found
@@ -85,7 +90,8 @@ struct AvroConversion {
 
     /// A field gets its default if it has no column, or if it cannot be null and its column is.
     private mutating func record(from fields: [SQLField], to avro: AvroType) throws -> Step {
-        let sources = try positions(of: avro.parts.fields.map(\.name), among: fields)
+        let sources = try positions(
+            of: avro.parts.fields.map { [$0.name] + $0.aliases }, among: fields)
         var makers: [@Sendable ([SQLMember]) throws -> AvroValue] = []
         for (field, source) in zip(avro.parts.fields, sources) {
             let (preset, null) = (
@@ -131,7 +137,7 @@ struct AvroConversion {
             }
         }
         guard case .structure(let fields) = type else { throw Self.misfit(type, avro) }
-        let sources = try positions(of: branches.map { schema[$0].branchName }, among: fields)
+        let sources = try positions(of: branches.map { schema[$0].branchNames }, among: fields)
         var choices: [Int: (branch: Int, convert: Step)] = [:]
         for case (let branch, let source?) in sources.enumerated() {
             choices[source] = (branch, try step(from: fields[source].type, to: branches[branch]))
@@ -153,12 +159,13 @@ struct AvroConversion {
             (.timestamp, .timestamp(3, _)?):
             true
         case (_, .decimal?): false
-        case (.int, _), (.bigint, _), (.date, nil), (.time, nil), (.timestamp, nil):
+        case (.int, _), (.bigint, _): [.int, .long, .float, .double].contains(avro.kind)
+        case (.date, nil), (.time, nil), (.timestamp, nil):
             avro.kind == .int || avro.kind == .long
         case (.boolean, _): avro.kind == .boolean
         case (.double, _): avro.kind == .double || avro.kind == .float
-        case (.string, _): avro.kind == .string || avro.kind == .enumeration
-        case (.bytes, _): avro.kind == .bytes || avro.kind == .fixed
+        case (.string, _): [.string, .enumeration, .bytes].contains(avro.kind)
+        case (.bytes, _): [.bytes, .fixed, .string].contains(avro.kind)
         default: false
         }
     }
@@ -166,6 +173,8 @@ struct AvroConversion {
     private static func scalar(_ value: SQLValue, as avro: AvroType) -> AvroValue? {
         switch (value, avro.kind) {
         case (.boolean(let flag), .boolean): .boolean(flag)
+        case (.integer(let number), .float): .float(Float(number))
+        case (.integer(let number), .double): .double(Double(number))
         case (.integer(let number), _), (.date(let number), _), (.time(let number), _),
             (.timestamp(let number), _):
             avro.kind == .long || avro.kind == .int && Int32(exactly: number) != nil
@@ -176,6 +185,8 @@ struct AvroConversion {
         case (.decimal(let number), _):
             AvroDecimal(number.description)?.bytes(as: avro).map(AvroValue.bytes)
         case (.string(let text), .string): .string(text)
+        case (.string(let text), .bytes): .bytes(Bytes(text))
+        case (.bytes(let bytes), .string): Bytes(bytes).text.map(AvroValue.string)
         case (.string(let text), .enumeration):
             avro.parts.positions[text.exact].map(AvroValue.symbol)
         case (.bytes(let bytes), .bytes): .bytes(Bytes(bytes))

@@ -41,11 +41,12 @@ struct ProtobufColumns {
     // MARK: Types
 
     func structure(of message: MessageLayout, _ walk: TypeWalk) throws -> SQLType {
-        let groups = Dictionary(grouping: message.declaredFields, by: \.oneof)
-        let oneofs = message.oneofs.enumerated().map { ("\($1)_\($0)", groups[$0] ?? []) }
-        return try walk.structure(oneofs + (groups[nil] ?? []).map { ($0.name, [$0]) }) { fields in
-            if let field = fields.first, field.oneof == nil { return try type(of: field, walk) }
-            return try walk.structure(fields.map { ($0.name, $0) }) { try type(of: $0, walk) }
+        try walk.structure(message.members.map { ($0.name, $0) }) { member in
+            switch member {
+            case .field(let field): try type(of: field, walk)
+            case .oneof(_, let fields):
+                try walk.structure(fields.map { ($0.name, $0) }) { try type(of: $0, walk) }
+            }
         }
     }
 
@@ -88,67 +89,85 @@ struct ProtobufColumns {
 
     // MARK: Values
 
-    /// A message, without the members that are null.
+    /// A message. Of a oneof it has only the field that is set.
     mutating func structure(_ pieces: [Bytes], as message: MessageLayout, depth: Int) throws
-        -> SQLValue
+        -> WrittenValue
     {
         // An empty message has two bytes, and becomes a member for each field.
         try budget.spend(4 * message.fields.count)
         let contents = try types.contents(of: pieces, as: message, &budget)
         let present = Dictionary(contents.fields.map { ($0.number, $1) }) { first, _ in first }
-        var members: [SQLMember] = []
+        var members: [WrittenMember] = []
         for field in message.fields {
-            guard
-                let values = present[field.number]
-                    ?? (field.omitsZero || field.isRepeated ? [] : nil)
-            else { continue }
-            let member = SQLMember(
+            let values = present[field.number] ?? (field.omitsZero || field.isRepeated ? [] : nil)
+            if values == nil, field.oneof != nil { continue }
+            var member = WrittenMember(
                 field.name,
-                try SchemaError.within(field.name) { try value(values, of: field, depth: depth) })
-            members.append(
-                field.oneof.map { SQLMember("\(message.oneofs[$0])_\($0)", .object([member])) }
-                    ?? member)
+                try SchemaError.within(field.name) {
+                    guard let values else { return .null }
+                    return try value(values, of: field, depth: depth)
+                })
+            member.number = field.number
+            member.oneof = field.oneof.map(message.name(ofOneof:))
+            members.append(member)
         }
-        return .object(members)
+        return WrittenValue(.record(members), of: WrittenType(message.name))
     }
 
     /// A whole field. Without values that is its default.
     private mutating func value(_ values: [WireField], of field: FieldLayout, depth: Int) throws
-        -> SQLValue
+        -> WrittenValue
     {
         try budget.check(depth: depth)
         guard field.isMessage else {
             return try field.isRepeated
-                ? .array(values.map { try scalar($0, of: field) }) : scalar(values.last, of: field)
+                ? WrittenValue(.array(values.map { try leaf($0, of: field) }))
+                : leaf(values.last, of: field)
         }
         let message = try types.message(of: field)
         guard field.isRepeated else {
             return try value(values.map(\.bytes), as: message, depth: depth + 1)
         }
         guard message.isMapEntry else {
-            return .array(try values.map { try value([$0.bytes], as: message, depth: depth + 1) })
+            return WrittenValue(
+                .array(try values.map { try value([$0.bytes], as: message, depth: depth + 1) }))
         }
-        return .object(
-            try values.map { entry in
-                let contents = try types.contents(of: [entry.bytes], as: message, &budget)
-                let key = try scalar(contents[1].last, of: message.fields[0]).description
-                return SQLMember(
-                    key, try value(contents[2], of: message.fields[1], depth: depth + 1))
-            })
+        return WrittenValue(.map(try values.map { try entry($0, as: message, depth: depth + 1) }))
+    }
+
+    private mutating func entry(_ wire: WireField, as message: MessageLayout, depth: Int) throws
+        -> WrittenMember
+    {
+        let contents = try types.contents(of: [wire.bytes], as: message, &budget)
+        let key =
+            switch try leaf(contents[1].last, of: message.fields[0]).content {
+            case .scalar(let value): value.description
+            case .unsigned(let number): String(number)
+            default: throw SchemaError(.invalidData, "a key of a map is not a scalar")
+            }
+        return WrittenMember(key, try value(contents[2], of: message.fields[1], depth: depth))
     }
 
     private mutating func value(_ pieces: [Bytes], as message: MessageLayout, depth: Int) throws
-        -> SQLValue
+        -> WrittenValue
     {
         guard let known = Known(message) else {
             return try structure(pieces, as: message, depth: depth)
         }
         let contents = try types.contents(of: pieces, as: message, &budget)
+        guard let scalar = try Self.scalar(known, contents) else {
+            return try value(contents[1], of: message.fields[0], depth: depth)
+        }
+        return WrittenValue(.scalar(scalar))
+    }
+
+    /// nil for a wrapper.
+    private static func scalar(_ known: Known, _ contents: MessageContents) throws -> SQLValue? {
         func int(_ number: Int32) -> Int64 {
             Int64(Int32(truncatingIfNeeded: contents[number].last?.bits ?? 0))
         }
         switch known {
-        case .wrapper: return try value(contents[1], of: message.fields[0], depth: depth)
+        case .wrapper: return nil
         case .decimal:
             return SQLValue(unscaled: contents[1].last?.bytes ?? .empty, scale: Int(int(3)))
         case .time:
@@ -170,27 +189,62 @@ struct ProtobufColumns {
         }
     }
 
-    private func scalar(_ wire: WireField?, of field: FieldLayout) throws -> SQLValue {
+    private func leaf(_ wire: WireField?, of field: FieldLayout) throws -> WrittenValue {
+        guard let scalar = field.scalar else {
+            let symbols = types.enums[field.typeName]
+            let number = wire.map { Int32(truncatingIfNeeded: $0.bits) } ?? symbols?.first ?? 0
+            return WrittenValue(
+                .symbol(symbols?.names[number] ?? String(number), number: number),
+                of: WrittenType(field.typeName))
+        }
+        return WrittenValue(try Self.content(of: wire, as: scalar))
+    }
+
+    private static func content(of wire: WireField?, as scalar: ProtobufScalar) throws
+        -> WrittenValue.Content
+    {
         let (bits, bytes) = (wire?.bits ?? 0, wire?.bytes ?? .empty)
         let low = UInt32(truncatingIfNeeded: bits)
-        switch field.scalar {
-        case .bool: return .boolean(bits != 0)
-        case .double: return .double(Double(bitPattern: bits))
-        case .float: return .double(Double(Float(bitPattern: low)))
-        case .int32, .sfixed32: return .integer(Int64(Int32(bitPattern: low)))
-        case .uint32, .fixed32: return .integer(Int64(low))
-        case .int64, .sfixed64, .uint64, .fixed64: return .integer(Int64(bitPattern: bits))
-        case .sint32: return .integer(Int64(low >> 1) ^ -Int64(low & 1))
-        case .sint64: return .integer(Int64(bits >> 1) ^ -Int64(bits & 1))
-        case .bytes: return .bytes(bytes.array)
+        switch scalar {
+        case .bool: return .scalar(.boolean(bits != 0))
+        case .double: return .scalar(.double(Double(bitPattern: bits)))
+        case .float: return .scalar(.double(Double(Float(bitPattern: low))))
+        case .int32, .sfixed32: return .scalar(.integer(Int64(Int32(bitPattern: low))))
+        case .uint32, .fixed32: return .scalar(.integer(Int64(low)))
+        case .int64, .sfixed64: return .scalar(.integer(Int64(bitPattern: bits)))
+        case .uint64, .fixed64:
+            return Int64(exactly: bits).map { .scalar(.integer($0)) } ?? .unsigned(bits)
+        case .sint32: return .scalar(.integer(Int64(low >> 1) ^ -Int64(low & 1)))
+        case .sint64: return .scalar(.integer(Int64(bits >> 1) ^ -Int64(bits & 1)))
+        case .bytes: return .binary(bytes.array)
         case .string:
             guard let text = bytes.text else {
                 throw SchemaError(.invalidData, "a string is not UTF-8")
             }
-            return .string(text)
-        case nil:
-            let number = Int32(bitPattern: low)
-            return .string(types.enums[field.typeName]?.names[number] ?? String(number))
+            return .scalar(.string(text))
         }
     }
+}
+
+extension MessageLayout {
+    /// What becomes one member of a message's struct.
+    enum Member {
+        case field(FieldLayout)
+        case oneof(name: String, [FieldLayout])
+
+        var name: String {
+            switch self {
+            case .field(let field): field.name
+            case .oneof(let name, _): name
+            }
+        }
+    }
+
+    var members: [Member] {
+        let groups = Dictionary(grouping: declaredFields, by: \.oneof)
+        return oneofs.indices.map { .oneof(name: name(ofOneof: $0), groups[$0] ?? []) }
+            + (groups[nil] ?? []).map(Member.field)
+    }
+
+    func name(ofOneof position: Int) -> String { "\(oneofs[position])_\(position)" }
 }

@@ -9,7 +9,7 @@ package struct RegistrySchemas: SQLSchemas {
 
     package init(_ registry: SchemaRegistry) { self.registry = registry }
 
-    package func decode(_ bytes: Bytes, header: Bytes?, format: SQLFormat) throws -> SQLValue {
+    package func decode(_ bytes: Bytes, header: Bytes?, format: SQLFormat) throws -> WrittenValue {
         guard let frame = SchemaFrame(bytes, header: header) else {
             throw SQLSchemaProblem("the bytes do not begin with a schema's id")
         }
@@ -18,7 +18,7 @@ package struct RegistrySchemas: SQLSchemas {
         }
     }
 
-    private func decode(_ frame: SchemaFrame, format: SQLFormat) throws -> SQLValue {
+    private func decode(_ frame: SchemaFrame, format: SQLFormat) throws -> WrittenValue {
         let identifier = frame.identifier
         guard let schema = try registry.cachedSchema(identifier)?.get() else {
             throw SQLSchemaNeeded { _ = try await registry.schema(identifier) }
@@ -61,6 +61,28 @@ package struct RegistrySchemas: SQLSchemas {
             }
             return try TypeWalk.declarable(fields)
         }
+    }
+
+    package func hints(for type: SQLType, subject: String, format: SQLFormat) async throws
+        -> SchemaHints?
+    {
+        guard let schema = try await latest(of: subject)?.schema else { return nil }
+        var reader = ReaderHints()
+        let hints: SchemaHints
+        if format.kind == .avro, let avro = schema.format as? AvroSchema {
+            hints = try reader.hints(for: type, avro, at: avro.root)
+        } else if format.kind == .protobuf, let protobuf = schema.format as? ProtobufSchema,
+            case .structure(let fields) = type
+        {
+            hints = try reader.hints(
+                for: fields, protobuf.types, message: Self.message(of: protobuf, format))
+        } else {
+            throw Self.mismatch(schema, format)
+        }
+        guard hints.storedSize <= SchemaHints.mostBytes else {
+            throw SQLSchemaProblem("they take more than \(SchemaHints.mostBytes >> 10) KiB")
+        }
+        return hints
     }
 
     package func encoder(
@@ -109,12 +131,18 @@ package struct RegistrySchemas: SQLSchemas {
         guard format.kind == .protobuf, let protobuf = schema.format as? ProtobufSchema else {
             throw mismatch(schema, format)
         }
+        return try ProtobufColumns(types: protobuf.types).structure(
+            of: message(of: protobuf, format), walk)
+    }
+
+    private static func message(of protobuf: ProtobufSchema, _ format: SQLFormat) throws
+        -> MessageLayout
+    {
         guard let path = format.schemaName.map(protobuf.messagePath) ?? [0] else {
             throw SQLSchemaProblem(
                 "the schema has no message \((format.schemaName ?? "").abridged)")
         }
-        return try ProtobufColumns(types: protobuf.types).structure(
-            of: protobuf.message(at: path), walk)
+        return try protobuf.message(at: path)
     }
 
     private static func mismatch(_ schema: ParsedSchema, _ format: SQLFormat) -> SQLSchemaProblem {

@@ -115,6 +115,7 @@ extension DeclaredSource {
             "keyFormat": keyFormat.json, "valueFormat": valueFormat.json, "window": window ?? .null,
             "timeColumn": .optional(timeColumn), "timePattern": .optional(timePattern),
             "skipsSchemaErrors": .bool(skipsSchemaErrors),
+            "keyHints": keyHints.json, "valueHints": valueHints.json,
             "text": .string(text),
         ]
     }
@@ -136,6 +137,8 @@ extension DeclaredSource {
                 size: window.read("size", \.int64))
         }
         skipsSchemaErrors = json["skipsSchemaErrors"]?.flag ?? false
+        keyHints = SchemaHints(json: json["keyHints"] ?? .null)
+        valueHints = SchemaHints(json: json["valueHints"] ?? .null)
         (timeColumn, timePattern) = (json["timeColumn"]?.text, json["timePattern"]?.text)
     }
 }

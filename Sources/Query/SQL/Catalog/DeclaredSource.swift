@@ -37,6 +37,9 @@ package struct DeclaredSource: Sendable, Equatable {
     var timePattern: String?
     /// Whether a `SQLSchemaMismatch` makes a dead letter. Otherwise it stops a persistent query.
     package var skipsSchemaErrors = false
+    /// They are empty unless its subjects had Avro or Protobuf schemas when it was declared.
+    var keyHints = SchemaHints()
+    var valueHints = SchemaHints()
     /// The statement that has created it.
     package var text: String
 
@@ -65,6 +68,19 @@ package struct DeclaredSource: Sendable, Equatable {
 
     package func subject(isKey: Bool) -> String { topic + (isKey ? "-key" : "-value") }
 
+    /// The type and the format of its key or its value; nil unless each record's own schema decodes that.
+    package func resolvedPart(isKey: Bool) throws -> (type: SQLType, format: SQLFormat)? {
+        let format = isKey ? keyFormat : valueFormat
+        guard format.kind == .avro || format.kind == .protobuf else { return nil }
+        return try SourceCoder(self, at: TextPlace()).schemaType(isKey: isKey).map { ($0, format) }
+    }
+
+    package func hints(isKey: Bool) -> SchemaHints { isKey ? keyHints : valueHints }
+
+    package mutating func setHints(_ hints: SchemaHints, isKey: Bool) {
+        if isKey { keyHints = hints } else { valueHints = hints }
+    }
+
     /// Whether it reads the other's records as the other does, with further columns at most.
     func extends(_ other: DeclaredSource) -> Bool {
         var shortened = self
@@ -72,6 +88,8 @@ package struct DeclaredSource: Sendable, Equatable {
             Array(columns.prefix(other.columns.count)), other.text
         )
         shortened.skipsSchemaErrors = other.skipsSchemaErrors
+        shortened.keyHints = other.keyHints
+        shortened.valueHints = other.valueHints
         let mayGrow = valueFormat.kind != .delimited && keyCount == other.keyCount
         return shortened == other && (mayGrow || columns.count == other.columns.count)
     }

@@ -36,9 +36,9 @@ package final class SourceCoder: Sendable {
         timeIndex = source.columns.firstIndex { $0.name.exact == source.timeColumn?.exact }
         do throws(Failure) {
             key = try ColumnCoder(
-                source.keyFormat, fields: keys, isKey: true)
+                source.keyFormat, fields: keys, isKey: true, hints: source.keyHints)
             value = try ColumnCoder(
-                source.valueFormat, fields: values, isKey: false)
+                source.valueFormat, fields: values, isKey: false, hints: source.valueHints)
             timePattern = try source.timePattern.map { text throws(Failure) in try TimePattern(text)
             }
         } catch {

@@ -13,11 +13,14 @@ struct ColumnCoder: Sendable {
     var wireType: SQLType { layout.type }
 
     /// Refuses what the format cannot hold. A key without fields is ignored, and written as null.
-    init(_ format: SQLFormat, fields: [SQLField], isKey: Bool) throws(Failure) {
+    init(_ format: SQLFormat, fields: [SQLField], isKey: Bool, hints: SchemaHints = SchemaHints())
+        throws(Failure)
+    {
         (self.format, self.fields, self.isKey) = (format, fields, isKey)
         isUnwrapped = isKey && fields.count == 1 && format.unwrapsKeys
         layout = TypeLayout(
-            isUnwrapped ? fields[0].type : .structure(fields), isAvro: format.kind == .avro)
+            isUnwrapped ? fields[0].type : .structure(fields), isAvro: format.kind == .avro,
+            hints: hints)
         jsonPrefixes = isUnwrapped ? nil : JSONColumns.prefixes(of: fields)
         try check()
     }
@@ -131,7 +134,7 @@ struct ColumnCoder: Sendable {
         _ bytes: Bytes, _ header: Bytes?, _ schemas: (any SQLSchemas)?, into row: inout [SQLValue]
     ) throws -> Bool {
         guard let schemas else { throw registryNeeded }
-        let value: SQLValue
+        let value: WrittenValue
         do { value = try schemas.decode(bytes, header: header, format: format) } catch {
             if error is SQLSchemaMismatch { throw SQLSchemaMismatch("the \(part): \(error)") }
             throw error is SQLSchemaNeeded ? error : Misfit("\(error)")
@@ -139,8 +142,7 @@ struct ColumnCoder: Sendable {
         var allowance = MemberAllowance(for: bytes)
         if isUnwrapped { return try appendSingle(to: &row) { try layout.adapt(value, &allowance) } }
         if value.isNull { return false }
-        guard case .object(let members) = value else { throw Misfit(value, as: wireType) }
-        try layout.adapt(members, into: &row, &allowance)
+        try layout.adapt(value, into: &row, &allowance)
         return true
     }
 

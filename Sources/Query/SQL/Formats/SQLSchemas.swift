@@ -10,10 +10,13 @@ package protocol SQLSchemas: Sendable {
     /// - Parameter header: the record's last `__key_schema_id` or `__value_schema_id`.
     /// - Throws: `SQLSchemaNeeded` if the schema is not cached, and `SQLSchemaMismatch`. Any other
     ///   error is about the bytes.
-    func decode(_ bytes: Bytes, header: Bytes?, format: SQLFormat) throws -> SQLValue
+    func decode(_ bytes: Bytes, header: Bytes?, format: SQLFormat) throws -> WrittenValue
 
     /// The columns of the subject's latest version; nil if the subject does not exist.
     func fields(ofSubject: String, format: SQLFormat, isKey: Bool) async throws -> [SQLField]?
+
+    /// What the subject's latest Avro or Protobuf schema says about a type; nil if the subject does not exist.
+    func hints(for: SQLType, subject: String, format: SQLFormat) async throws -> SchemaHints?
 
     /// Derives an Avro schema from the type, and registers it.
     ///

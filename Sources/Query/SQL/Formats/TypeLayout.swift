@@ -11,21 +11,25 @@ final class TypeLayout: Sendable {
     let children: [TypeLayout]
     /// What one such struct takes of a `MemberAllowance`.
     let cost: Int
+    let isAvro: Bool
+    let hints: HintTables?
 
     private let names: [[UInt8]]
     private let positions: [ExactString: Int]
     /// Positions by the hash of their names, with linear probing. -1 is free, and most slots are.
     private let slots: [Int]
 
-    init(_ type: SQLType, isAvro: Bool) {
+    init(_ type: SQLType, isAvro: Bool, hints: SchemaHints = SchemaHints()) {
         self.type = type
+        self.isAvro = isAvro
+        let parts: [SQLType]
         switch type {
-        case .structure(let members):
-            (fields, children) = (members, members.map { TypeLayout($0.type, isAvro: isAvro) })
-        case .array(let inner), .map(let inner):
-            (fields, children) = ([], [TypeLayout(inner, isAvro: isAvro)])
-        default: (fields, children) = ([], [])
+        case .structure(let members): (fields, parts) = (members, members.map(\.type))
+        case .array(let inner), .map(let inner): (fields, parts) = ([], [inner])
+        default: (fields, parts) = ([], [])
         }
+        children = parts.enumerated().map { TypeLayout($1, isAvro: isAvro, hints: hints[part: $0]) }
+        self.hints = HintTables(hints, for: type, fieldCount: fields.count)
         cost = fields.reduce(0) { $0 + 1 + $1.nameSize }
         let texts = fields.map { isAvro ? $0.avroName : $0.name }
         names = texts.map { Array($0.utf8) }

@@ -52,6 +52,7 @@ package struct AvroField: Sendable {
     let order: String?
     let notes: AvroNotes
 
+    package var aliases: [String] { notes.aliases }
     var hasDefault: Bool { defaultValue != nil }
 }
 
@@ -103,6 +104,9 @@ package final class AvroType: Sendable {
 
     /// The full name, or else the kind. It names the type as a union's branch.
     package var label: String { parts.name?.full ?? kind.rawValue }
+
+    /// Its aliases without their namespaces.
+    package var shortAliases: [String] { parts.notes.aliases.map { AvroName($0, in: "").short } }
 
     /// For messages: "long", or "record shop.Order".
     package var title: String {

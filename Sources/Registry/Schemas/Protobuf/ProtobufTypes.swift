@@ -208,7 +208,7 @@ package final class EnumLayout: Sendable {
     package let names: [Int32: String]
     let numbers: [ExactString: Int32]
     /// The first value, which is the default.
-    let first: Int32
+    package let first: Int32
 
     init(_ enumeration: ProtoEnum) {
         let values = enumeration.values
