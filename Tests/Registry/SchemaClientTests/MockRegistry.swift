@@ -29,6 +29,10 @@ final class MockRegistry: Sendable {
 
     struct Contents {
         var schemas: [String] = []
+        /// By id. Avro is the default.
+        var types: [Int: SchemaType] = [:]
+        /// By subject: the id that `add` has given last.
+        var latest: [String: Int] = [:]
         /// The response to every request.
         var failure: (HTTPStatus, String)?
         var log: [String] = []
@@ -43,10 +47,17 @@ final class MockRegistry: Sendable {
                 return (.ok, "{\"id\":\((schemas.firstIndex(of: text) ?? 0) + 1)}")
             }
             let last = request.segments?.last ?? ""
-            guard let id = Int(last) ?? SchemaGUID(text: last).map({ Int(clamping: $0.value) }),
+            let subject = last == "latest" ? request.segments?.dropFirst().first : nil
+            guard
+                let id = subject.flatMap({ latest[$0] }) ?? Int(last)
+                    ?? SchemaGUID(text: last).map({ Int(clamping: $0.value) }),
                 schemas.indices.contains(id - 1)
             else { return (.notFound, "{\"error_code\":40403,\"message\":\"Schema not found\"}") }
-            return (.ok, JSONValue.object(["schema": .string(schemas[id - 1])]).compact)
+            let response: JSONValue = [
+                "schema": .string(schemas[id - 1]), "id": .integer(id), "version": .integer(id),
+                "schemaType": .string((types[id] ?? .avro).rawValue),
+            ]
+            return (.ok, response.compact)
         }
     }
 
@@ -84,6 +95,27 @@ final class MockRegistry: Sendable {
     }
 
     var contents: Contents { state.contents.withLock { $0 } }
+
+    /// Makes a schema the latest version of a subject.
+    ///
+    /// - Returns: what frames and encodes a value of it, given as JSON with single quotes.
+    func add(_ text: String, _ type: SchemaType = .avro, to subject: String) throws
+        -> (String) throws -> [UInt8]
+    {
+        var budget = SchemaBudget()
+        let schema = try ParsedSchema(SchemaSource(type: type, text: json(text)), budget: &budget)
+        let id = state.contents.withLock { contents in
+            contents.schemas.append(json(text))
+            contents.types[contents.schemas.count] = type
+            contents.latest[subject] = contents.schemas.count
+            return contents.schemas.count
+        }
+        return { value in
+            var budget = SchemaBudget()
+            return try schema.encode(
+                JSONValue(parsing: json(value)), framedWith: .id(Int32(id)), budget: &budget)
+        }
+    }
 
     /// Also empties the log.
     func fail(with failure: (HTTPStatus, String)?) {

@@ -33,7 +33,8 @@ extension SQLConnection {
                         continue
                     }
                 }
-                let own = try await prepare(&decision, of: statement)
+                var own = try await prepare(&decision, of: statement)
+                own += try await addHints(to: &decision, in: catalog)
                 guard let entry = decision.entry else { return (decision, warnings + own) }
                 guard try await catalogLog.append(entry) else { continue }
                 warnings += try await own + finish(decision, entry)

@@ -47,7 +47,7 @@ final class CallerSchemas: SQLSchemas {
 
     private var all: RegistrySchemas { RegistrySchemas(registry.client) }
 
-    func decode(_ bytes: Bytes, header: Bytes?, format: SQLFormat) throws -> SQLValue {
+    func decode(_ bytes: Bytes, header: Bytes?, format: SQLFormat) throws -> WrittenValue {
         try all.decode(bytes, header: header, format: format)
     }
 
@@ -56,6 +56,11 @@ final class CallerSchemas: SQLSchemas {
     {
         try await registry.require(.read, subject, rights)
         return try await all.fields(ofSubject: subject, format: format, isKey: isKey)
+    }
+
+    func hints(for type: SQLType, subject: String, format: SQLFormat) async throws -> SchemaHints? {
+        try await registry.require(.read, subject, rights)
+        return try await all.hints(for: type, subject: subject, format: format)
     }
 
     func encoder(
