@@ -19,6 +19,13 @@ final class SchemaDecoder {
         let index: Int
         let key: SchemaFrame?
         let value: SchemaFrame?
+        /// What the query wants of the value; nil for all of it.
+        let members: WantedMembers?
+    }
+
+    private enum Lookup {
+        case found(QueryDecoder)
+        case failed(String)
     }
 
     private enum Outcome {
@@ -30,7 +37,13 @@ final class SchemaDecoder {
     private static let mostUnknownSchemas = 100
     /// A few bytes can decode to very many.
     private static let pieceBytes = 1 << 20
+    /// Each decoder keeps its schema in memory.
+    private static let mostDecoders = 32
 
+    /// They are prepared for `members`.
+    private var decoders: [SchemaIdentifier: QueryDecoder] = [:]
+    private var members: WantedMembers?
+    private var valueCount = 0
     /// The schemas that keys have named. Once too many of them were unknown, no new one is tried.
     private var keySchemas: Set<SchemaIdentifier> = []
     private var unknownCount = 0
@@ -42,7 +55,10 @@ final class SchemaDecoder {
         (self.options, self.shell) = (options, shell)
     }
 
-    func beginTopic() { (keySchemas, unknownCount) = ([], 0) }
+    func beginTopic() {
+        (keySchemas, unknownCount) = ([], 0)
+        valueCount = 0
+    }
 
     /// nil if there is nothing to decode.
     ///
@@ -57,7 +73,8 @@ final class SchemaDecoder {
             scan.needsValues
             ? record.value.flatMap { SchemaFrame($0, header: header(SchemaFrame.valueHeader)) }
             : nil
-        return key == nil && value == nil ? nil : Frames(index: index, key: key, value: value)
+        return key == nil && value == nil
+            ? nil : Frames(index: index, key: key, value: value, members: scan.members)
     }
 
     /// Decodes the records that are framed, and gives all to `take`, in pieces. Returns whether to go on.
@@ -71,7 +88,8 @@ final class SchemaDecoder {
         for index in records.indices {
             var record = records[index]
             if rest.first?.index == index {
-                try await decode(&record, rest.removeFirst())
+                let frames = rest.removeFirst()
+                if !decodeIfKnown(&record, frames) { try await decode(&record, frames) }
                 bytes += (record.value?.count ?? 0) + (record.decodedKey?.json.count ?? 0)
             }
             piece.append(record)
@@ -82,34 +100,78 @@ final class SchemaDecoder {
         return try await take(piece)
     }
 
+    /// Returns false, and leaves the record alone, unless the decoders of its schemas are at hand.
+    private func decodeIfKnown(_ record: inout SQLRecord, _ frames: Frames) -> Bool {
+        if frames.members !== members {
+            members = frames.members
+            decoders = [:]
+            valueCount = 0
+        }
+        let key = frames.key.flatMap { decoders[$0.identifier] }
+        let value = frames.value.flatMap { decoders[$0.identifier] }
+        guard frames.key == nil || key != nil, frames.value == nil || value != nil else {
+            return false
+        }
+        if let key, let frame = frames.key { decodeKey(of: &record, frame, .found(key)) }
+        if let value, let frame = frames.value { decodeValue(of: &record, frame, .found(value)) }
+        return true
+    }
+
     private nonisolated(nonsending) func decode(_ record: inout SQLRecord, _ frames: Frames)
         async throws
     {
         if let key = frames.key,
             keySchemas.contains(key.identifier) || unknownCount < Self.mostUnknownSchemas
         {
-            let isNew = keySchemas.insert(key.identifier).inserted
-            if case .decoded(let json, let isTyped) = try await decode(key) {
-                record.decodedKey = (json, isTyped)
-            } else if isNew {
-                unknownCount += 1
-                if unknownCount == Self.mostUnknownSchemas, case .connected = state {
-                    shell.errors.write(
-                        "apus: warning: keys seem to name \(unknownCount) unknown schemas, so those with "
-                            + "further ones stay undecoded\n")
-                }
+            decodeKey(of: &record, key, try await lookUp(key.identifier))
+        }
+        if let value = frames.value {
+            decodeValue(of: &record, value, try await lookUp(value.identifier))
+        }
+    }
+
+    private func decodeKey(of record: inout SQLRecord, _ frame: SchemaFrame, _ lookup: Lookup) {
+        let isNew = keySchemas.insert(frame.identifier).inserted
+        if case .decoded(let json, let isTyped) = decode(frame, lookup, isWhole: true) {
+            record.decodedKey = (json, isTyped)
+        } else if isNew {
+            unknownCount += 1
+            if unknownCount == Self.mostUnknownSchemas, case .connected = state {
+                shell.errors.write(
+                    "apus: warning: keys seem to name \(unknownCount) unknown schemas, so those with "
+                        + "further ones stay undecoded\n")
             }
         }
-        guard let value = frames.value else { return }
-        switch try await decode(value) {
+    }
+
+    private func decodeValue(of record: inout SQLRecord, _ frame: SchemaFrame, _ lookup: Lookup) {
+        valueCount += 1
+        let isWhole = members == nil || valueCount <= WantedMembers.sampledValues
+        switch decode(frame, lookup, isWhole: isWhole) {
         case .decoded(let json, let isTyped): (record.value, record.isTyped) = (json, isTyped)
         // This is how Java writes a small BIGINT.
-        case .failed where value.identifier == .id(0) && record.value?.count == 8: break
+        case .failed where frame.identifier == .id(0) && record.value?.count == 8: break
         case .failed(let reason): record.problem = reason
         }
     }
 
-    private nonisolated(nonsending) func decode(_ frame: SchemaFrame) async throws -> Outcome {
+    private func decode(_ frame: SchemaFrame, _ lookup: Lookup, isWhole: Bool) -> Outcome {
+        switch lookup {
+        case .failed(let reason): return .failed(reason)
+        case .found(let decoder):
+            do {
+                let json = try isWhole ? decoder.whole(frame) : decoder.wantedPart(frame)
+                return .decoded(json, isTyped: decoder.schema.type != .json)
+            } catch {
+                return .failed("it does not fit \(frame.identifier): \(error)")
+            }
+        }
+    }
+
+    private nonisolated(nonsending) func lookUp(_ identifier: SchemaIdentifier) async throws
+        -> Lookup
+    {
+        if let known = decoders[identifier] { return .found(known) }
         if case .unused = state {
             state = try options.connectIfAny(shell).map(State.connected) ?? .absent
         }
@@ -117,14 +179,17 @@ final class SchemaDecoder {
             return .failed("it seems to have a schema; add --registry URL")
         }
         do {
-            switch try await registry.json(of: frame, unions: .bare, isForQueries: true) {
-            case .success(let (json, type)):
-                return .decoded(Bytes(json), isTyped: type != .json)
+            switch try await registry.schema(identifier) {
             case .failure(let error): return .failed("\(error)")
+            case .success(let schema):
+                if decoders.count == Self.mostDecoders { decoders = [:] }
+                let decoder = QueryDecoder(schema) { [members] in members?.contains($0) ?? true }
+                decoders[identifier] = decoder
+                return .found(decoder)
             }
         } catch is SchemaRegistryError where !isNamed {
             state = .absent
-            return try await decode(frame)
+            return try await lookUp(identifier)
         }
     }
 }

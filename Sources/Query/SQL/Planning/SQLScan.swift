@@ -16,6 +16,8 @@ package struct SQLScan: Sendable {
     /// Whether the keys and the values are looked at, and so have to be decoded.
     package var needsKeys = false
     package var needsValues = false
+    /// The members of the values that are looked at. nil if a value is wanted as a whole.
+    package var members: WantedMembers?
     /// Whether the records are wanted as they are stored, with their headers.
     package var isDeclared = false
     /// The declared table, if the read ends. Only each key's newest row matters then.
@@ -24,4 +26,29 @@ package struct SQLScan: Sendable {
     package var keys: [Bytes]?
 
     package var isTable: Bool { table != nil }
+}
+
+/// The members that a query names in the values of one topic. It is a class so that a reader can tell by its
+/// identity whether what it has prepared still holds.
+package final class WantedMembers: Sendable {
+    /// So many values at the start of a read lend their members' names to suggestions, and have to be whole.
+    package static let sampledValues = 100
+
+    private let names: [Name]
+
+    /// nil if one of the fields needs the whole value.
+    init?(_ fields: [Field]) {
+        var names: [Name] = []
+        for field in fields {
+            switch field.kind {
+            case .member(let name): names.append(name)
+            case .key, .time, .partition, .offset: break
+            default: return nil
+            }
+        }
+        self.names = names
+    }
+
+    /// It has each spelling that a name may mean, so that the query still sees if that is ambiguous.
+    package func contains(_ member: String) -> Bool { names.contains { $0.resembles(member) } }
 }

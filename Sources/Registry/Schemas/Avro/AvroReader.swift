@@ -84,7 +84,7 @@ struct AvroReader {
     }
 
     /// The number of elements in the next block; nil after the last.
-    private mutating func nextBlock(depth: Int) throws(SchemaError) -> Int? {
+    mutating func nextBlock(depth: Int) throws(SchemaError) -> Int? {
         let written = try long()
         // A negative count is followed by the block's size.
         if written < 0 { _ = try long() }
@@ -148,10 +148,15 @@ struct AvroReader {
     }
 
     private mutating func text() throws(SchemaError) -> String {
-        guard let text = try bytes(long()).text else { throw invalid("a string is not UTF-8") }
+        guard let text = try bytes(long()).text else { throw invalid(Self.notText) }
         return text
     }
 
+    mutating func skipText() throws(SchemaError) {
+        guard try bytes(long()).isUTF8 else { throw invalid(Self.notText) }
+    }
+
+    private static let notText = "a string is not UTF-8"
     private static let cutOff = "the data ends too early"
 
     private func invalid(_ message: String) -> SchemaError { SchemaError(.invalidData, message) }

@@ -50,6 +50,22 @@ struct AvroToJSON: ~Copyable {
 
     consuming func finish() -> [UInt8] { output.finish().array }
 
+    /// Some fields of the root record.
+    consuming func json(ofRoot record: AvroValue, keeping isWanted: [Bool]) throws(SchemaError)
+        -> Bytes
+    {
+        let fields = schema[schema.root].parts.fields
+        output.beginObject()
+        if case .record(let values) = record {
+            for position in values.indices where isWanted[position] {
+                output.name(fields[position].name)
+                try write(values[position], of: fields[position].type)
+            }
+        }
+        output.endObject()
+        return output.finish()
+    }
+
     mutating func write(_ value: AvroValue, of index: AvroSchema.Index) throws(SchemaError) {
         var (value, type) = (value, schema[index])
         let isWrapped = enterUnion(&value, &type)

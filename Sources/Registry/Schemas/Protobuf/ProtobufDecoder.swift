@@ -28,10 +28,26 @@ struct ProtobufDecoder: ~Copyable {
             try decoder.message([data], as: type, depth: 0)
             try decoder.checkSize()
         }
+        return decoder.finish().array
+    }
+
+    /// Some fields of a message, for a query.
+    static func json(
+        of fields: [FieldLayout], in data: Bytes, as type: MessageLayout, _ types: ProtobufTypes,
+        _ budget: inout SchemaBudget
+    ) throws(SchemaError) -> Bytes {
+        let contents = try types.contents(of: [data], as: type, keeping: fields, &budget)
+        var decoder = ProtobufDecoder(
+            types: types, isForQueries: true, budget: budget,
+            output: JSONWriter(limit: budget.limits.outputBytes))
+        decoder.output.beginObject()
+        try decoder.write(fields, of: contents, depth: 0)
+        decoder.output.endObject()
+        try decoder.checkSize()
         return decoder.finish()
     }
 
-    private consuming func finish() -> [UInt8] { output.finish().array }
+    private consuming func finish() -> Bytes { output.finish() }
 
     private func checkSize() throws(SchemaError) {
         if output.isOverfull { try budget.check(outputBytes: .max) }
@@ -70,9 +86,15 @@ struct ProtobufDecoder: ~Copyable {
     )
         throws(SchemaError)
     {
-        let present = Dictionary(contents.fields.map { ($0.0.number, $0.1) }) { first, _ in first }
         let extensions = contents.fields.map(\.0).filter { type.fieldsByNumber[$0.number] == nil }
-        for field in type.fields + extensions {
+        try write(type.fields + extensions, of: contents, depth: depth)
+    }
+
+    private mutating func write(_ fields: [FieldLayout], of contents: MessageContents, depth: Int)
+        throws(SchemaError)
+    {
+        let present = Dictionary(contents.fields.map { ($0.0.number, $0.1) }) { first, _ in first }
+        for field in fields {
             try checkSize()
             output.name(field.name)
             guard

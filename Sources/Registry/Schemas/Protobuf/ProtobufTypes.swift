@@ -24,6 +24,14 @@ package struct ProtobufTypes: Sendable {
         message.fieldsByNumber[number] ?? extensionsByNumber[message.name]?[number]
     }
 
+    /// nil if the message lacks the value's number, or declares it with another encoding.
+    func field(of value: WireField, in message: MessageLayout) -> FieldLayout? {
+        guard let field = field(numbered: value.number, of: message),
+            value.kind == field.wireKind || value.kind == .delimited && field.canBePacked
+        else { return nil }
+        return field
+    }
+
     /// The type of a field that is a message or a group.
     package func message(of field: FieldLayout) throws(SchemaError) -> MessageLayout {
         guard let message = messages[field.typeName] else {
@@ -34,9 +42,12 @@ package struct ProtobufTypes: Sendable {
 
     /// Sorts the values of one message by field, with Protobuf's rules for what comes twice.
     ///
-    /// - Parameter pieces: several if the message itself came more than once.
+    /// - Parameters:
+    ///   - pieces: several if the message itself came more than once.
+    ///   - wanted: for an outermost message, the fields to keep. The others are only checked.
     package func contents(
-        of pieces: [Bytes], as message: MessageLayout, _ budget: inout SchemaBudget
+        of pieces: [Bytes], as message: MessageLayout, keeping wanted: [FieldLayout]? = nil,
+        _ budget: inout SchemaBudget
     )
         throws(SchemaError) -> MessageContents
     {
@@ -45,10 +56,8 @@ package struct ProtobufTypes: Sendable {
         var contents = MessageContents()
         for piece in pieces {
             for value in try WireField.all(in: piece, &budget) {
-                guard let field = field(numbered: value.number, of: message),
-                    value.kind == field.wireKind || value.kind == .delimited && field.canBePacked
-                else {
-                    contents.unknown.append(wire: value)
+                guard let field = field(of: value, in: message) else {
+                    if wanted == nil { contents.unknown.append(wire: value) }
                     continue
                 }
                 if let oneof = field.oneof,
@@ -57,7 +66,9 @@ package struct ProtobufTypes: Sendable {
                 {
                     values[other] = nil
                 }
-                if value.kind != field.wireKind {
+                if wanted?.contains(where: { $0 === field }) == false {
+                    try check(value, of: field, depth: 0, &budget)
+                } else if value.kind != field.wireKind {
                     var reader = ByteReader(value.bytes)
                     var element = WireField(number: field.number, kind: field.wireKind)
                     while reader.remaining > 0 {
