@@ -84,6 +84,7 @@ extension Planner {
                 && fields.contains {
                     ![.key, .time, .partition, .offset].contains($0.kind)
                 }
+            scan.members = WantedMembers(fields)
             // A table needs the records that replace those within the bounds, too.
             if plan.sources.isEmpty, !source.isTable {
                 for condition in select.filter?.conjuncts ?? [] { try narrow(&scan, by: condition) }

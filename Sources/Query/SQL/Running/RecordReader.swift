@@ -11,7 +11,7 @@ struct RecordReader {
     }
 
     /// So many records lend their members' names to suggestions.
-    private static let sampledRecords = 100
+    private static let sampledRecords = WantedMembers.sampledValues
 
     let topic: String
     let slots: [Int]
