@@ -15,7 +15,7 @@ final class SchemaDecoder {
     }
 
     /// What a record's key and value seem to be framed with.
-    struct Frames {
+    private struct Frames {
         let index: Int
         let key: SchemaFrame?
         let value: SchemaFrame?
@@ -61,37 +61,26 @@ final class SchemaDecoder {
     }
 
     /// nil if there is nothing to decode.
-    ///
-    /// - Parameter header: finds the record's last header of a name.
-    static func frames(
-        of record: SQLRecord, at index: Int, _ scan: SQLScan, header: (String) -> Bytes?
-    ) -> Frames? {
+    private static func frames(of record: SQLRecord, at index: Int, _ scan: SQLScan) -> Frames? {
         let key =
             scan.needsKeys
-            ? record.key.flatMap { SchemaFrame($0, header: header(SchemaFrame.keyHeader)) } : nil
+            ? record.key.flatMap { SchemaFrame($0, header: record.header(SchemaFrame.keyHeader)) }
+            : nil
         let value =
             scan.needsValues
-            ? record.value.flatMap { SchemaFrame($0, header: header(SchemaFrame.valueHeader)) }
+            ? record.value.flatMap {
+                SchemaFrame($0, header: record.header(SchemaFrame.valueHeader))
+            }
             : nil
         return key == nil && value == nil
             ? nil : Frames(index: index, key: key, value: value, members: scan.members)
     }
 
+    /// Decodes the records that are framed, and gives all to `take`, in pieces. Returns whether to go on.
     nonisolated(nonsending) func deliver(
         _ records: [SQLRecord], of scan: SQLScan, to take: SQLTopics.TakeDecoded
     ) async throws -> Bool {
-        let framed = records.indices.compactMap {
-            Self.frames(of: records[$0], at: $0, scan, header: records[$0].header)
-        }
-        return try await deliver(records, framed, to: take)
-    }
-
-    /// Decodes the records that are framed, and gives all to `take`, in pieces. Returns whether to go on.
-    nonisolated(nonsending) func deliver(
-        _ records: [SQLRecord], _ framed: [Frames], to take: SQLTopics.TakeDecoded
-    )
-        async throws -> Bool
-    {
+        let framed = records.indices.compactMap { Self.frames(of: records[$0], at: $0, scan) }
         if framed.isEmpty { return try await take(records) }
         var (piece, bytes, rest) = ([SQLRecord](), 0, framed[...])
         for index in records.indices {

@@ -18,11 +18,10 @@ extension TypeLayout {
                     }
                 })
         default:
-            if let value = scalar(from: written) { return value }
-            guard case .unsigned(let number) = written.content, type == .bigint else {
+            guard let value = scalar(from: written) else {
                 throw Misfit(written.outline(), as: type)
             }
-            throw Misfit("\(number) is too large for a BIGINT; declare it as DECIMAL(20, 0)")
+            return value
         }
     }
 
@@ -57,6 +56,8 @@ extension TypeLayout {
         case (.binary(let bytes), .bytes), (.uuid(let bytes, _), .bytes): return .bytes(bytes)
         case (.binary(let bytes), .string): return Bytes(bytes).text.map(SQLValue.string)
         case (.uuid(_, let text), .string): return .string(text)
+        // As in ksqlDB, it keeps its bits. Such numbers are mostly hashes, and their records must not be left out.
+        case (.unsigned(let number), .bigint): return .integer(Int64(bitPattern: number))
         case (.unsigned(let number), _) where type != .bytes:
             return ScalarText.value(String(number), as: type)
         case (.fineTime(let number, let units), .time),
