@@ -41,6 +41,7 @@ import Testing
                     "stream/`S`/create"
                 ),
                 (ada, "CREATE TABLE c AS SELECT k, SUM(n) AS n FROM s GROUP BY k", 200, "CTAS_C_1"),
+                (ada, "SHOW QUERIES", 200, #""lag":0,"internalTopics":["_apus-sql-CTAS_C_1-"#),
                 (ada, "DESCRIBE s", 200, "INTEGER"),
                 (ada, "DESCRIBE t", 40001, "statement_error"),
                 (ada, "SELECT * FROM c", 40002, "/query"),

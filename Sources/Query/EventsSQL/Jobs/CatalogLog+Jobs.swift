@@ -58,7 +58,7 @@ extension CatalogLog {
     }
 
     /// The query's job without its output, to ask about its topics.
-    private func outline(of query: PersistentQuery) throws -> StreamJob {
+    func outline(of query: PersistentQuery) throws -> StreamJob {
         var builder = QueryJob(try StreamPlan(query, in: runtime.world)) { _, _ in }
         builder.starts = query.starts
         return builder.job(named: query.job, deadLetters: query.deadLetters)
@@ -89,13 +89,6 @@ extension CatalogLog {
         return
             "\(text.prefix { $0 != ";" }); to go on without those records, stop the instances and run "
             + "apus group reset-offsets \(group) --topic \(topic):\(partitions) --to-earliest --execute"
-    }
-
-    /// How many offsets of its sources the query has not read.
-    func lag(of query: PersistentQuery) async throws -> Int64 {
-        var query = query
-        query.starts = try await starts(of: query)
-        return try await log.lag(of: outline(of: query))
     }
 
     /// Deletes what ended queries have left, apart from dead letters. What is still in use stays for a later call.

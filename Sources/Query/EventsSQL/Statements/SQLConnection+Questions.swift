@@ -36,24 +36,21 @@ extension SQLConnection {
                 try await catalogLog.reports(),
                 ["id", "sink", "state", "instances", "lag", "reason"]
             )
-            var rows: [[SQLValue]] = []
-            for query in queries {
-                rows.append(
-                    await facts(of: query, reports).filter { shown.contains($0.key) }.map(\.value))
+            let rows = zip(queries, await catalogLog.lags(of: queries)).map { query, lag in
+                facts(of: query, reports, lag: lag).filter { shown.contains($0.key) }.map(\.value)
             }
             return Self.table(shown, rows)
         case .query(let query):
-            let facts = await facts(of: query, try await catalogLog.reports())
+            let lag = await catalogLog.lags(of: [query])[0]
+            let facts = facts(of: query, try await catalogLog.reports(), lag: lag)
             return Self.table(["property", "value"], facts.map { [.string($0), $1] })
         }
     }
 
-    private nonisolated(nonsending) func facts(
-        of query: PersistentQuery, _ reports: [InstanceReport]
-    ) async -> KeyValuePairs<String, SQLValue> {
-        let (status, lag) = (
-            QueryStatus(of: query, in: reports), try? await catalogLog.lag(of: query)
-        )
+    private func facts(of query: PersistentQuery, _ reports: [InstanceReport], lag: Int64?)
+        -> KeyValuePairs<String, SQLValue>
+    {
+        let status = QueryStatus(of: query, in: reports)
         return [
             "id": .string(query.id), "sources": .array(query.sources.map { .string($0.name) }),
             "sink": .string(query.sink.name),

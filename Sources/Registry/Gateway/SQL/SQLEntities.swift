@@ -90,7 +90,7 @@ struct SQLEntities {
                     Self.json($0, with: ["isWindowed": .bool($0.window != nil)])
                 })
         case .queries(let queries):
-            (name, value) = ("queries", list(queries, try await catalogLog.reports()))
+            (name, value) = ("queries", try await listWithProgress(queries))
         case .source(let source):
             try rights.require(.describe, [source.topic])
             (name, value) = ("sourceDescription", try await description(of: source))
@@ -146,29 +146,50 @@ struct SQLEntities {
 
     private func list(_ queries: [PersistentQuery], _ reports: [InstanceReport]) -> JSONValue {
         .array(
-            queries.filter(rights.shows).map { query in
-                let status = QueryStatus(of: query, in: reports)
-                return [
-                    "queryString": .string(query.text + ";"), "sinks": [.string(query.sink.name)],
-                    "sinkKafkaTopics": [.string(query.sink.topic)], "id": .string(query.id),
-                    "statusCount": [Self.state(status): .integer(status.instances)],
-                    "queryType": "PERSISTENT",
-                    "state": .string(Self.state(status)),
-                ]
+            queries.filter(rights.shows).map {
+                .object(Self.summary(of: $0, QueryStatus(of: $0, in: reports)))
             })
+    }
+
+    /// It adds members that ksqlDB does not have, and that its clients ignore.
+    private func listWithProgress(_ queries: [PersistentQuery]) async throws -> JSONValue {
+        let shown = queries.filter(rights.shows)
+        let reports = try await catalogLog.reports()
+        return .array(
+            zip(shown, await catalogLog.lags(of: shown)).map { query, lag in
+                let status = QueryStatus(of: query, in: reports)
+                let topics = catalogLog.internalTopics(of: query).filter {
+                    rights.allows(.describe, $0)
+                }
+                var members = Self.summary(of: query, status)
+                members["phase"] = .string(status.state.rawValue)
+                members["error"] = .optional(status.reason.map { disclose($0, of: query) })
+                members["lag"] = lag.map { .integer($0) } ?? .null
+                members["internalTopics"] = .array(topics.map(JSONValue.string))
+                return .object(members)
+            })
+    }
+
+    private static func summary(of query: PersistentQuery, _ status: QueryStatus) -> JSONMembers {
+        [
+            "queryString": .string(query.text + ";"), "sinks": [.string(query.sink.name)],
+            "sinkKafkaTopics": [.string(query.sink.topic)], "id": .string(query.id),
+            "statusCount": [state(status): .integer(status.instances)],
+            "queryType": "PERSISTENT", "state": .string(state(status)),
+        ]
+    }
+
+    /// The texts of failures quote records.
+    private func disclose(_ failure: String, of query: PersistentQuery) -> String {
+        query.sources.allSatisfy { rights.allows(.read, $0.topic) }
+            ? failure : "the reason needs Read on the query's sources"
     }
 
     private func description(of query: PersistentQuery, _ reports: [InstanceReport]) -> JSONValue {
         let status = QueryStatus(of: query, in: reports)
-        // The texts of failures quote records.
-        let mayRead = query.sources.allSatisfy { rights.allows(.read, $0.topic) }
         let errors = [status.reason, status.lastFailure].compactMap(\.self).map {
             text -> JSONValue in
-            [
-                "errorMessage": .string(
-                    mayRead ? text : "the reason needs Read on the query's sources"),
-                "type": "UNKNOWN", "timestamp": 0,
-            ]
+            ["errorMessage": .string(disclose(text, of: query)), "type": "UNKNOWN", "timestamp": 0]
         }
         return [
             "id": .string(query.id), "statementText": .string(query.text + ";"),
