@@ -109,6 +109,8 @@ package struct PersistentQuery: Sendable, Equatable {
     /// How many partitions of a table it writes, so that no key moves if the topic grows.
     package var sinkPartitions: Int?
     var planVersion = Self.planVersion
+    /// How many columns each source had in the query's earlier forms, oldest first. Replaying the catalog finds them.
+    var formerColumnCounts: [[Int]] = []
 
     package var deadLetters: String { job + "-dead-letters" }
 }

@@ -44,7 +44,7 @@ struct Plan {
         /// With the slot of the record's time.
         let window: (shape: Select.Window, time: Int)?
         let calls: [Call]
-        let having: Clause?
+        var having: Clause?
     }
 
     enum Output {

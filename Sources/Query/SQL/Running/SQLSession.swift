@@ -91,7 +91,7 @@ package struct SQLSession {
     }
 
     /// nil if the query reads topics.
-    private func bind(_ select: Select) throws(SQLError) -> Binder? {
+    func bind(_ select: Select) throws(SQLError) -> Binder? {
         let declared = select.sources.compactMap(catalog.source)
         guard let first = declared.first else { return nil }
         if let topic = select.sources.first(where: { catalog.source($0) == nil }) {
@@ -168,7 +168,7 @@ package struct SQLSession {
         return Surroundings(files: files) { [clock] in start ?? clock.wall().rawValue }
     }
 
-    private func plan(_ select: Select) throws(SQLError) -> Plan {
+    func plan(_ select: Select) throws(SQLError) -> Plan {
         try select.requireNoJob()
         if let binder = try bind(select) { return try binder.plan(surroundings(of: select)) }
         if let term = select.partitioning.first {
@@ -178,7 +178,7 @@ package struct SQLSession {
         return try Planner.plan(select, surroundings(of: select))
     }
 
-    private nonisolated(nonsending) func withTopics(_ plan: Plan) async throws -> Plan {
+    nonisolated(nonsending) func withTopics(_ plan: Plan) async throws -> Plan {
         guard !plan.sources.isEmpty else { return plan }
         var plan = plan
         plan.sources[0].scan.startsAtEnd = plan.follows && !plan.hasStart && !followsFromStart

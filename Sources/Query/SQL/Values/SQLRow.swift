@@ -6,6 +6,8 @@ public struct SQLRow: Sendable, CustomStringConvertible {
     public let columns: [String]
     /// One value for each column.
     public let values: [SQLValue]
+    /// Whether it tells that the row with its keys has left the result of a push query.
+    package var isDeletion = false
 
     package init(columns: [String], values: [SQLValue]) {
         (self.columns, self.values) = (columns, values)
