@@ -14,7 +14,6 @@ struct Pipeline {
     private var table = NewestRecords()
     private var joinIndexes: [JoinIndex]
     var groups: Groups?
-    private var stepCount = 0
     private var decoded = Row()
     var schemas: (any SQLSchemas)?
     var results: ResultRows
@@ -32,10 +31,9 @@ struct Pipeline {
         results = ResultRows(evaluation)
     }
 
-    /// Call it for each record or row. Throws soon after the query is stopped.
+    /// Call it for each record or row. Throws if the query is stopped. It asks each time, because one row can be costly.
     mutating func step() throws {
-        stepCount += 1
-        if stepCount.isMultiple(of: 16), isStopped() { throw CancellationError() }
+        if isStopped() { throw CancellationError() }
     }
 
     // MARK: Records
