@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusEventsSQL
@@ -45,6 +46,34 @@ import Testing
         try await shop.write("o", [first, "k x,2"])
         #expect(try await run(shop).contains("created again") == (rows.count == 2))
         #expect(try await shop.changes("A") == rows)
+    }
+
+    @Test("without its catalog an instance goes on, and has a problem until its queries are back")
+    func lostCatalog() async throws {
+        let shop = try await Shop.declared()
+        let declaration =
+            "CREATE STREAM o (k STRING KEY, g STRING, n INT) WITH (KAFKA_TOPIC = 'o', VALUE_FORMAT = 'DELIMITED')"
+        let copy = "CREATE STREAM a AS SELECT k, n FROM o"
+        await shop.execute(copy)
+        let warnings = Watched("")
+        let runner = try QueryRunner(CatalogLog(.log(shop.log), SQLQueryOptions())) { text in
+            warnings.update { $0 += text }
+        }
+        let running = Task { try await runner.run(until: .cancelled) }
+        defer { running.cancel() }
+        try await eventually { runner.statuses.first?.status.state == .running }
+
+        try await shop.log.backend.delete("_apus-sql-catalog")
+        try await eventually { warnings.value.contains("has lost entries") }
+        try #require(runner.problem != nil)
+        try await shop.write("o", ["k x,1"])
+        try await eventually { try await shop.records("A").count == 1 }
+
+        await shop.execute(declaration)
+        try await eventually { runner.statuses.isEmpty }
+        #expect(runner.problem?.contains("CSAS_A_3") == true)
+        await shop.execute(copy)
+        try await eventually { runner.problem == nil }
     }
 
     @Test("a query says once that records were deleted before it first ran")

@@ -44,7 +44,8 @@ package final class CatalogLog: Sendable {
     }
 
     var runtime: EventRuntime { (try? log)?.backend.runtime ?? .system }
-    private var entriesTopic: String { options.catalog + "-catalog" }
+    static func entriesTopic(of catalog: String) -> String { catalog + "-catalog" }
+    private var entriesTopic: String { Self.entriesTopic(of: options.catalog) }
     private var reportsTopic: String { options.catalog + "-status" }
 
     // MARK: Entries

@@ -8,7 +8,8 @@ internal import LogCore
 ///
 /// Inputs: the catalog, which it reads twice a second. Effects: it stops the jobs of queries that have ended or changed,
 /// then starts those that are missing, and then reports the revision. A query that fails is started again after a pause,
-/// and the others go on. While the catalog cannot be read, the jobs stay as they are.
+/// and the others go on. While the catalog cannot be read, the jobs stay as they are. `FollowedCatalog` has the rules for
+/// a catalog that has lost entries.
 package final class QueryRunner: Sendable {
     private struct Slot {
         let query: PersistentQuery
@@ -60,7 +61,7 @@ package final class QueryRunner: Sendable {
     package var statuses: [(id: String, status: QueryStatus)] {
         slots.value.map { ($0.query.id, $0.status) }
     }
-    /// Why the catalog cannot be read at present.
+    /// Why the catalog cannot be read at present, or what it has lost.
     package var problem: String? { catalogProblem.value }
 
     /// Throws if it cannot start. With a stop point it also throws a query's error.
@@ -121,8 +122,11 @@ package final class QueryRunner: Sendable {
     }
 
     private func follow(_ first: SQLCatalog) async throws {
-        var (catalog, running) = (first, [Running]())
+        var followed = FollowedCatalog(first)
+        var running: [Running] = []
+        var isUnreadable = false
         while !Task.isCancelled {
+            let catalog = followed.catalog
             await stop(running.filter { !catalog.queries.contains($0.query) })
             running.removeAll { !catalog.queries.contains($0.query) }
             adopt(catalog)
@@ -132,18 +136,19 @@ package final class QueryRunner: Sendable {
             }
             do {
                 try await runtime.sleep(milliseconds: Self.pollMilliseconds)
-                let next = try await catalogLog.catalog()
-                if next.revision < catalog.revision {
-                    warn("the catalog has lost entries, so their queries stop")
+                followed.update(to: try await catalogLog.catalog())
+                isUnreadable = false
+                let problem = followed.problem
+                if catalogProblem.update({ exchange(&$0, with: problem) }) != problem, let problem {
+                    warn(problem)
                 }
-                catalog = next
-                catalogProblem.update { $0 = nil }
-            } catch {
-                if !Task.isCancelled,
-                    catalogProblem.update({ exchange(&$0, with: "\(error)") }) == nil
-                {
+            } catch  where !Task.isCancelled {
+                catalogProblem.update { $0 = "\(error)" }
+                if !exchange(&isUnreadable, with: true) {
                     warn("cannot read the catalog, and keeps trying: \(error)")
                 }
+            } catch {
+                break
             }
         }
         await stop(running)

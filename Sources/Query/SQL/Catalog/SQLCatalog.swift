@@ -31,6 +31,12 @@ package struct SQLCatalog: Sendable {
         tokens.dropFirst(entry.revision).first == entry.token
     }
 
+    /// Whether its entries begin with all those of the other.
+    package func continues(_ other: SQLCatalog) -> Bool {
+        // Tokens are random, so one that is equal stands for all before it.
+        revision >= other.revision && tokens[..<other.revision].last == other.tokens.last
+    }
+
     package mutating func replay(_ value: Bytes?) throws(Damage) {
         guard let entry = try value.flatMap(CatalogEntry.init(stored:)), entry.revision >= revision
         else { return }
@@ -42,6 +48,7 @@ package struct SQLCatalog: Sendable {
         noteFormer(in: entry)
         retired.removeAll { entry.removedJobs.contains($0.job) }
         retired += queries.filter { entry.endedJobs.contains($0.job) }
+        let replaced = queries.first { $0.job == entry.query?.job }
         queries.removeAll { entry.endedJobs.contains($0.job) || $0.job == entry.query?.job }
         sources.removeAll { $0.name.exact == (entry.source?.name ?? entry.dropped)?.exact }
         if let name = entry.dropped { definedAt[name.exact] = nil }
@@ -50,7 +57,11 @@ package struct SQLCatalog: Sendable {
             updateReaders(of: source)
             definedAt[source.name.exact] = definedAt[source.name.exact] ?? entry.revision
         }
-        if let query = entry.query { queries.append(query) }
+        guard var query = entry.query else { return }
+        query.formerColumnCounts = (replaced?.columnCounts ?? []).filter {
+            $0 != query.sources.map(\.columns.count)
+        }
+        queries.append(query)
     }
 
     private mutating func updateReaders(of source: DeclaredSource) {
@@ -144,4 +155,9 @@ package struct SQLCatalog: Sendable {
             "there is no query \(written.name.text); \(advice)", at: written.place,
             .unknownTopic)
     }
+}
+
+extension PersistentQuery {
+    /// How many columns each source has had, in all forms of the query up to this one.
+    var columnCounts: [[Int]] { formerColumnCounts + [sources.map(\.columns.count)] }
 }

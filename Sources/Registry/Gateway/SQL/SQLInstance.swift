@@ -194,7 +194,9 @@ final class SQLInstance: Sendable {
                     )
                 }),
             metric(
-                "up", "0 while SQL starts, and while its catalog cannot be read.", isWorking ? 1 : 0
+                "up",
+                "0 while SQL starts, and while its catalog cannot be read or has lost queries.",
+                isWorking ? 1 : 0
             ),
             metric("transient_queries", "Push and pull queries under way.", transientQueries.inUse),
             metric(
