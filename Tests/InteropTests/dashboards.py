@@ -4,7 +4,7 @@
 Every query must bring a number: those of docs/operating/grafana-dashboard.json, of Kafka Exporter's dashboard,
 and of Strimzi's for Kafka but for its panels about the JVM and Kubernetes. The rules of
 docs/operating/alerts.yml must be quiet while the cluster is healthy, and notice when nodes are lost.
-ApusSQLDown, of gateway-alerts.yml, is evaluated on made-up series.
+ApusSQLDown and ApusSQLQueryWaiting, of gateway-alerts.yml, are evaluated on made-up series.
 """
 
 import argparse
@@ -167,20 +167,34 @@ def lose_nodes(cluster, prometheus):
     cluster.all_at_once(cluster.nodes[: len(expected)], lambda node: node.start())
 
 
-def check_sql_alert():
-    """It fires after five minutes without SQL, and ends when SQL is back. A slow start is no alert."""
-    values = {"healthy": "1x8", "starting": "0x3 1x4", "down": "0x6 1 1"}
-    firing = 'count by (instance) (ALERTS{alertname="ApusSQLDown",alertstate="firing"})'
-    expected = {"3m": [], "4m": [], "5m": [{"labels": '{instance="down"}', "value": 1}], "8m": []}
+def check_sql_alerts():
+    """Each fires once its fault has lasted, and ends with it. A slow start and a short wait are no alerts."""
+    check_gateway_alert(
+        "ApusSQLDown",
+        'apus_sql_up{instance="%s"}',
+        {"healthy": "1x8", "starting": "0x3 1x4", "faulty": "0x6 1 1"},
+        {"3m": False, "4m": False, "5m": True, "8m": False},
+    )
+    check_gateway_alert(
+        "ApusSQLQueryWaiting",
+        'apus_sql_queries{state="waiting",instance="%s"}',
+        {"healthy": "0x16", "deploying": "1x5 0x10", "faulty": "1x4 0 1x5 0x4"},
+        {"9m": False, "10m": True, "15m": False},
+    )
+
+
+def check_gateway_alert(alert, series, values, fires):
+    """`values` has a value a minute for each instance. `fires` says when the faulty one has the alert."""
+    firing = f'count by (instance) (ALERTS{{alertname="{alert}",alertstate="firing"}})'
+    faulty = [{"labels": '{instance="faulty"}', "value": 1}]
     test = {
         "interval": "1m",
         "input_series": [
-            {"series": f'apus_sql_up{{instance="{name}"}}', "values": series}
-            for name, series in values.items()
+            {"series": series % name, "values": numbers} for name, numbers in values.items()
         ],
         "promql_expr_test": [
-            {"expr": firing, "eval_time": time, "exp_samples": samples}
-            for time, samples in expected.items()
+            {"expr": firing, "eval_time": time, "exp_samples": faulty if is_firing else []}
+            for time, is_firing in fires.items()
         ],
     }
     text = json.dumps({"rule_files": [str(DOCS / "gateway-alerts.yml")], "tests": [test]})
@@ -191,7 +205,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--brokerd", required=True)
     brokerd = parser.parse_args().brokerd
-    check_sql_alert()
+    check_sql_alerts()
     with (
         scratch_folder(keep=False) as folder,
         Context(brokerd, None, folder, short=True).own_cluster(

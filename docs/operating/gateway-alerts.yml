@@ -34,7 +34,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} cannot start SQL, or cannot read its catalog. Its log says why."
+          summary: "{{ $labels.instance }} cannot start SQL, cannot read its catalog, or has lost queries from it. Its log says why."
 
       - alert: ApusSQLQueryFailed
         # A query that keeps failing is not in that state during its retries.
@@ -43,6 +43,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has a persistent query that keeps failing, so its results fall behind. Its log says which one and why."
+
+      - alert: ApusSQLQueryWaiting
+        # It waits for a registry, for an input, or for instances of another deployment. A retry may interrupt that.
+        expr: max_over_time(apus_sql_queries{state="waiting"}[2m]) > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has a persistent query that cannot go on, so its results fall behind. SHOW QUERIES says which one, and what it waits for."
 
       - alert: ApusGatewayErrors
         expr: sum by (job, instance) (rate(apus_gateway_responses_total{status=~"5.."}[5m])) / sum by (job, instance) (rate(apus_gateway_responses_total[5m])) > 0.05
