@@ -187,7 +187,8 @@ import Testing
             "INSERT INTO o SELECT * FROM p": "its own results", "DROP STREAM o": "first TERMINATE",
             "CREATE STREAM u AS SELECT n FROM o": "SELECT must have K",
             "CREATE STREAM u AS SELECT k, m FROM o": "column 30: there is no column M",
-            "CREATE TABLE u AS SELECT g, COUNT(*) FROM c GROUP BY g": "an aggregate of a table",
+            "CREATE TABLE u AS SELECT g, COUNT(*) FROM c WINDOW TUMBLING (SIZE 1 DAY) GROUP BY g":
+                "a window on a table",
             "CREATE STREAM u AS SELECT * FROM o JOIN c ON o.g = c.g": "PRIMARY KEY",
             "CREATE STREAM u AS SELECT * FROM o JOIN c ON o.n = c.k": "the same type",
             "CREATE STREAM u WITH (VALUE_FORMAT = 'AVRO') AS SELECT * FROM o":

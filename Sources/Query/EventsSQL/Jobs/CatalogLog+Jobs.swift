@@ -51,7 +51,7 @@ extension CatalogLog {
             let record = NewRecord(
                 value.map { RecordBytes($0) }, key: key.map { RecordBytes($0) },
                 headers: context.inheritedHeaders, timestamp: time)
-            try context.append(record, to: topic, partition: partition)
+            try QueryJob.append(record, to: topic, partition: partition, context)
         }
         (builder.schemas, builder.starts) = (options.schemas, try await starts(of: query))
         return builder.job(named: query.job, deadLetters: query.deadLetters)

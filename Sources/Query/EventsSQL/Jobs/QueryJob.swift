@@ -10,11 +10,11 @@ internal import LogCore
 /// depend on how producers encode or place their keys, nor on the topics' numbers of partitions.
 struct QueryJob: Sendable {
     typealias Emit = @Sendable (StreamResult, JobContext) throws -> Void
-    private typealias TakeRow =
+    typealias TakeRow =
         @Sendable ([SQLValue], (hasKey: Bool, hasValue: Bool), JobContext) throws -> Void
     private typealias Step = EventTopic<Bytes, Bytes>
 
-    private static let raw = RecordCodec<Bytes>.wrapping({ $0 }, { $0 })
+    static let raw = RecordCodec<Bytes>.wrapping({ $0 }, { $0 })
     /// A store's transaction takes 16 MiB for one partition, and a round ends after 4.
     private static let mostOutputBytes = 15 << 20
 
@@ -24,7 +24,9 @@ struct QueryJob: Sendable {
     /// The topic that has a source's records, by the source's number, and how they are unwrapped.
     var inputs: [String]
     var record: @Sendable (LogRecord) -> SQLRecord = { SQLRecord($0, withHeaders: true) }
-    private let write: Emit
+    /// Once it is true, the job fails at its next record, instead of finishing its round.
+    var isAbandoned: @Sendable () -> Bool = { false }
+    let write: Emit
 
     init(_ plan: StreamPlan, emit: @escaping Emit) {
         (self.plan, write, inputs) = (plan, emit, plan.sources.map(\.source.topic))
@@ -37,6 +39,10 @@ struct QueryJob: Sendable {
         (job.deadLetters, job.skipsFailedRecords, job.futureTolerance) = (
             deadLetters, true, .seconds(3600)
         )
+        if plan.groupsTable {
+            aggregateTable(&job)
+            return job
+        }
         guard plan.isGrouped else {
             addRows(joining: plan.joins.count, to: &job) { row, has, context in
                 try plan.results(of: row, hasKey: has.hasKey, hasValue: has.hasValue) {
@@ -60,12 +66,24 @@ struct QueryJob: Sendable {
     }
 
     private func emit(_ result: StreamResult?, _ context: JobContext) throws {
+        try requireWanted()
         guard let result else { return }
         try write(result, context)
-        try Self.requireRoom(context)
     }
 
-    private static func forward(_ value: Bytes?, as key: Bytes, _ context: JobContext) throws {
+    func requireWanted() throws {
+        if isAbandoned() { throw EventLogError(.closed, "the query has ended") }
+    }
+
+    /// Appends a result. If it throws, it has appended nothing.
+    static func append(
+        _ record: NewRecord, to topic: String, partition: Int? = nil, _ context: JobContext
+    ) throws {
+        try requireRoom(context, adding: record.contentBytes)
+        try context.append(record, to: topic, partition: partition)
+    }
+
+    static func forward(_ value: Bytes?, as key: Bytes, _ context: JobContext) throws {
         try context.rekey(
             NewRecord(
                 value.map { RecordBytes($0) }, key: RecordBytes(key),
@@ -73,8 +91,8 @@ struct QueryJob: Sendable {
         try requireRoom(context)
     }
 
-    private static func requireRoom(_ context: JobContext) throws {
-        if context.outputBytes > mostOutputBytes {
+    private static func requireRoom(_ context: JobContext, adding bytes: Int = 0) throws {
+        if context.outputBytes + bytes > mostOutputBytes {
             throw EventLogError(.tooLarge, "the results of this one record have more than 11 MiB")
         }
     }
@@ -84,6 +102,7 @@ struct QueryJob: Sendable {
     private func read(_ stored: LogRecord, of source: Int, into row: inout [SQLValue]) throws -> (
         hasKey: Bool, hasValue: Bool
     ) {
+        try requireWanted()
         do { return try plan.sources[source].read(record(stored), schemas, into: &row) } catch let
             needed as SQLSchemaNeeded
         {
@@ -102,7 +121,7 @@ struct QueryJob: Sendable {
         }
     }
 
-    private func addSource(_ number: Int, to job: inout StreamJob, _ take: @escaping TakeRow) {
+    func addSource(_ number: Int, to job: inout StreamJob, _ take: @escaping TakeRow) {
         let (coder, topic) = (plan.sources[number], inputs[number])
         let isTable = coder.source.isTable
         if !isTable, let start = starts.first(where: { $0.topic == topic }) {
@@ -145,6 +164,7 @@ struct QueryJob: Sendable {
         }
         let joined: @Sendable (Bytes, Bytes, Bytes?, JobContext) throws -> Void = {
             _, row, partner, context in
+            try requireWanted()
             if partner != nil || join.isLeft {
                 try take(plan.row(joining: row, partner, in: index), (true, true), context)
             }
@@ -265,5 +285,14 @@ extension JobContext {
             .invalidArgument,
             "the time \(time) is more than an hour ahead of the clock; a time is in milliseconds since 1970"
         )
+    }
+}
+
+extension NewRecord {
+    /// About what it takes in a batch.
+    var contentBytes: Int {
+        headers.reduce(32 + (key?.count ?? 0) + (value?.count ?? 0)) {
+            $0 + $1.name.utf8.count + ($1.value?.count ?? 0)
+        }
     }
 }

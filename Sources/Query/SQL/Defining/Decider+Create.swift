@@ -41,13 +41,7 @@ extension Decider {
         if let binder {
             let plan = try StreamPlan(binder, sink: source, Surroundings(world))
             try plan.sink?.requireWritable(at: place)
-            if let oldQuery,
-                let difference = plan.difference(from: try StreamPlan(oldQuery, in: world))
-            {
-                throw SQLError(
-                    "OR REPLACE keeps a query's state, so it cannot change \(difference); first \(source.removal), or use another name",
-                    at: place)
-            }
+            if let oldQuery { try requireSameState(binder, plan, as: oldQuery, at: place) }
             let id =
                 oldQuery?.id
                 ?? "\(source.isTable ? "CTAS" : "CSAS")_\(Self.plain(source.name))_\(catalog.revision)"
@@ -92,6 +86,20 @@ extension Decider {
     }
 
     // MARK: Queries
+
+    private func requireSameState(
+        _ binder: Binder, _ plan: StreamPlan, as old: PersistentQuery, at place: TextPlace
+    ) throws(SQLError) {
+        let difference =
+            try plan.difference(from: StreamPlan(old, in: world))
+            ?? binder.joinedTable(readBeyond: old.columnCounts[0]).map {
+                "what it reads of \($0.title), whose stored rows lack the newer columns"
+            }
+        guard let difference else { return }
+        throw SQLError(
+            "OR REPLACE keeps a query's state, so it cannot change \(difference); first \(old.sink.removal), or use another name",
+            at: place)
+    }
 
     private func bind(_ select: Select) throws(SQLError) -> Binder {
         guard select.source != nil, select.limit == nil else {

@@ -30,6 +30,17 @@ extension Accumulator {
         }
     }
 
+    /// Takes one occurrence of a value out of a list or a histogram, if it has one.
+    mutating func removeEntry(_ old: SQLValue) {
+        guard let entries, let index = entries.values.lastIndex(of: old) else { return }
+        if let times = entries.counts[old], times > 1 {
+            entries.counts[old] = times - 1
+            return
+        }
+        entries.counts[old] = nil
+        entries.bytes -= PackedValues.pack(CollectionOfOne(entries.values.remove(at: index))).count
+    }
+
     /// Takes in the stored state of a later session. If it throws, it has taken in all that there is room for.
     mutating func merge(_ later: Accumulator, as call: AggregateCall) throws(Failure) {
         if let theirs = later.entries {

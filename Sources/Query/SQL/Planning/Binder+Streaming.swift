@@ -12,7 +12,7 @@ extension Binder {
         let refused: KeyValuePairs = [
             "ORDER BY": !written.orderings.isEmpty, "DISTINCT": written.isDistinct,
             "a windowed input": sources.contains { $0.window != nil },
-            "an aggregate of a table": sources[0].isTable && written.isGrouped,
+            "a window on a table": sources[0].isTable && written.window != nil,
             "a join that begins with a table": sources[0].isTable && sources.count > 1,
             "PARTITION BY on a table": makesTable && !partitioning.isEmpty,
             "EXPLODE on a table": makesTable
@@ -26,6 +26,44 @@ extension Binder {
             throw .unsupported("in a streaming query, \(feature)", at: written.place)
         }
         for (index, join) in written.joins.enumerated() { try requireStreamable(join, at: index) }
+        if sources[0].isTable { try requireUndoableAggregates() }
+    }
+
+    private func requireUndoableAggregates() throws(SQLError) {
+        let undoable: [Aggregate] = [.count, .sum, .average, .list, .histogram]
+        for expression in written.expressions + [written.having].compactMap(\.self) {
+            let found = expression.first { Aggregate(of: $0).map(undoable.contains) == false }
+            guard let found, let aggregate = Aggregate(of: found) else { continue }
+            throw .unsupported(
+                "in a streaming query, \(aggregate.rawValue) of a table", at: found.place,
+                "it cannot take back a row that has changed; a table takes only "
+                    + undoable.map(\.rawValue).joined(separator: ", "))
+        }
+    }
+
+    /// For each item, whether it is a part of the key of a result that is a table.
+    var itemsAreKeys: [Bool] {
+        items.map(\.value.expression).map { item in
+            if written.isGrouped {
+                return groups.contains { $0.expression.matches(item) }
+                    || DeclaredSource.windowFields.contains { $0.name == item.columnName }
+            }
+            guard case .declared(0, let index, _) = item.kind else { return false }
+            return index < sources[0].keyCount || item.isStoredWindowBound
+        }
+    }
+
+    /// A joined table of which the query reads more than so many columns; nil if there is none.
+    ///
+    /// - Parameter counts: one for each source.
+    func joinedTable(readBeyond counts: [Int]) -> DeclaredSource? {
+        zip(sources.indices, counts).dropFirst().first { index, count in
+            guard sources[index].isTable, sources[index].columns.count > count else { return false }
+            var narrowed = sources
+            narrowed[index].columns.removeSubrange(count...)
+            let other = try? Binder(written, sources: narrowed, isStreaming: true)
+            return other?.items.count != items.count
+        }.map { sources[$0.0] }
     }
 
     private func requireStreamable(_ join: Select.Join, at index: Int) throws(SQLError) {
@@ -148,5 +186,12 @@ extension Binder {
         }
         let columns = equal.filter { $0.columnName != nil }
         return [(columns, value, "the join's column \(columns.first?.columnName ?? "")")]
+    }
+}
+
+extension Select {
+    /// Whether it is an aggregate of a declared table. With EMIT, only a stream job can run that.
+    func groupsTable(in catalog: SQLCatalog) -> Bool {
+        isGrouped && source.flatMap(catalog.source)?.isTable == true
     }
 }

@@ -3,10 +3,10 @@ package import ApusPrimitives
 /// What is stored for one group, or for one group in one window.
 package struct GroupState {
     /// The latest time of its rows.
-    fileprivate var time: Int64 = 0
+    var time: Int64 = 0
     /// Whether the result has a row for it.
-    fileprivate var isShown = false
-    fileprivate var accumulators: [Accumulator] = []
+    var isShown = false
+    var accumulators: [Accumulator] = []
 
     package var stored: Bytes {
         var writer = ByteWriter(capacity: 64)
@@ -77,12 +77,16 @@ extension StreamPlan {
             {
                 continue
             }
-            do throws(Failure) {
-                _ = try state.accumulators[index].add(
-                    value, to: storedForm(of: call), from: RecordOrigin())
-            } catch {
-                note(error, at: calls[index].argument.place)
-            }
+            add(value, to: &state, call: index)
+        }
+    }
+
+    func add(_ value: SQLValue, to state: inout GroupState, call index: Int) {
+        do throws(Failure) {
+            _ = try state.accumulators[index].add(
+                value, to: storedForm(of: calls[index].aggregate), from: RecordOrigin())
+        } catch {
+            note(error, at: calls[index].argument.place)
         }
     }
 
@@ -100,7 +104,7 @@ extension StreamPlan {
 
     /// The group's row, or its deletion if it had one and should have none; nil if there is neither.
     ///
-    /// - Parameter isGone: for a session that has become part of another.
+    /// - Parameter isGone: for a session that has become part of another, and for a group without rows.
     package func result(
         of state: inout GroupState, key: Bytes, window: ClosedRange<Int64>?, isGone: Bool = false
     ) throws

@@ -44,15 +44,21 @@ package final class StreamPlan: @unchecked Sendable {
     private let keepsKeys: Bool
     /// For each term of PARTITION BY: whether it reads the value, and so is null for a record without one.
     private let termNeedsValue: [Bool]
+    /// For each column of a push query: whether a deletion has it.
+    private let isKey: [Bool]
+    /// How many columns each source had when older rows in its state were written.
+    let formerColumnCounts: [[Int]]
     private let failures: ExpressionFailures
 
     init(
         _ binder: Binder, sink: DeclaredSource?, _ surroundings: Surroundings,
-        _ failures: ExpressionFailures = ExpressionFailures()
+        _ failures: ExpressionFailures = ExpressionFailures(), formerColumnCounts: [[Int]] = []
     )
         throws(SQLError)
     {
         let select = binder.written
+        self.formerColumnCounts = formerColumnCounts
+        isKey = sink == nil ? binder.itemsAreKeys : []
         (plan, self.failures) = (try binder.plan(surroundings), failures)
         plan.partFailures.note = failures.add
         (sources, limit) = (plan.sources.compactMap(\.coder), plan.limit)
@@ -108,7 +114,9 @@ package final class StreamPlan: @unchecked Sendable {
         let binder = try Binder(select, sources: query.sources, isStreaming: true)
         try binder.requireStreamable()
         try binder.convert(binder.arrangeColumns(), to: query.sink)
-        try self.init(binder, sink: query.sink, Surroundings(world), failures)
+        try self.init(
+            binder, sink: query.sink, Surroundings(world), failures,
+            formerColumnCounts: query.formerColumnCounts)
     }
 
     package var isGrouped: Bool { plan.grouping != nil }
@@ -121,8 +129,6 @@ package final class StreamPlan: @unchecked Sendable {
         }
         let differences: KeyValuePairs = [
             "its sources": !sources.elementsEqual(old.sources) { $0.source.extends($1.source) },
-            "the columns of its joined sources": !joins.isEmpty
-                && sources.map(\.width) != old.sources.map(\.width),
             "its joins": joins != old.joins || !same(0), "its window": window != old.window,
             "its GROUP BY": !same(1), "its aggregates": !same(2),
         ]
@@ -161,35 +167,6 @@ package final class StreamPlan: @unchecked Sendable {
         condition.map { value($0, row).boolean == true } ?? true
     }
 
-    /// The key by which a row looks for its partners; nil if the row can have no result.
-    package func probe(of row: [SQLValue], in join: Int) -> Bytes? {
-        let key = value(plan.joins[join].probes[0], row)
-        return key.isNull && !joins[join].isLeft
-            ? nil : PackedValues.pack(CollectionOfOne(key), asKey: true)
-    }
-
-    /// The key of a row of the join's own source; nil if it is null.
-    package func key(of own: [SQLValue], in join: Int) -> Bytes? {
-        let key = value(
-            plan.joins[join].keys[0], repeatElement(.null, count: width(through: join)) + own)
-        return key.isNull ? nil : PackedValues.pack(CollectionOfOne(key), asKey: true)
-    }
-
-    package func row(joining left: Bytes, _ right: Bytes?, in join: Int) throws(DecodeError)
-        -> [SQLValue]
-    {
-        let partner =
-            try right.map(PackedValues.unpack)
-            ?? Row(repeating: .null, count: sources[join + 1].width)
-        let row = try PackedValues.unpack(left) + partner
-        guard row.count == width(through: join + 1) else { throw PackedValues.damage }
-        return row
-    }
-
-    private func width(through source: Int) -> Int {
-        sources[...source].reduce(0) { $0 + $1.width }
-    }
-
     /// Gives the results of a row in a query without groups.
     package func results(
         of row: [SQLValue], hasKey: Bool, hasValue: Bool, _ take: (StreamResult) throws -> Void
@@ -220,6 +197,10 @@ package final class StreamPlan: @unchecked Sendable {
 
     func result(of row: Row, isDeletion: Bool = false) throws(Failure) -> StreamResult {
         var result = StreamResult(isDeletion: isDeletion)
+        if isDeletion, sink == nil {
+            result.columns = zip(outputs, isKey).map { $1 ? value($0, row) : .null }
+            return result
+        }
         try evaluate(
             outputs.prefix(isDeletion ? sink?.keyCount ?? 0 : .max), row, into: &result.columns)
         return result
@@ -228,7 +209,7 @@ package final class StreamPlan: @unchecked Sendable {
 
 /// A row of a streaming query's result.
 package struct StreamResult {
-    /// The keys come first. A deletion has only those.
+    /// For a sink, the keys come first, and a deletion has only those. In a push query, its other columns are null.
     package var columns: [SQLValue] = []
     package let isDeletion: Bool
     /// If not, its key is null as a whole.
