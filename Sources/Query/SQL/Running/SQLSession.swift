@@ -83,7 +83,7 @@ package struct SQLSession {
         throws(SQLError) -> StreamPlan?
     {
         guard case .select(let select) = statement.kind, statement.follows,
-            select.featureOfJobs != nil,
+            select.featureOfJobs != nil || select.groupsTable(in: catalog),
             let binder = try bind(select)
         else { return nil }
         try binder.requireStreamable()
