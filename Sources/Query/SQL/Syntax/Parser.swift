@@ -174,12 +174,10 @@ struct Parser {
             guard let listing = SQLStatement.Listing(rawValue: next.keyword) else {
                 throw .unsupported(
                     "\(first.keyword) \(next.shown)", at: first.place,
-                    "try SHOW TOPICS, STREAMS, TABLES or QUERIES")
+                    "try SHOW TOPICS, STREAMS, TABLES, QUERIES or PROPERTIES")
             }
             advance()
-            if next.keyword == "EXTENDED" {
-                throw .unsupported("SHOW … EXTENDED", at: next.place, "use DESCRIBE")
-            }
+            _ = take("EXTENDED")
             return .show(listing)
         }
         if let advice = Self.otherStatements[first.keyword] {
