@@ -24,8 +24,10 @@ from shop import QUERIES, Row, Shop
 
 PATIENCE = 240
 HITS = 3
-# Without HAVING, a stream's rows and a table's counts only grow, so they measure progress.
-GROWING = {name: query.kind == "TABLE" for name, query in QUERIES.items() if "HAVING" not in query.rest}
+# Without HAVING, the rows and the counts that come from streams only grow, so they measure progress.
+GROWING = {
+    name: query.kind == "TABLE" for name, query in QUERIES.items()
+    if "HAVING" not in query.rest and not query.reads_table}
 
 
 def apus(*arguments: str, given: str = "") -> str:

@@ -15,6 +15,7 @@ SOURCES = {
     "customers": ("TABLE", "customer STRING PRIMARY KEY, region STRING, ts BIGINT"),
     "orders": ("STREAM", "id STRING KEY, customer STRING, item INT, cents BIGINT, ts BIGINT"),
     "payments": ("STREAM", "id STRING KEY, paid BIGINT, ts BIGINT"),
+    "stock": ("TABLE", "article STRING PRIMARY KEY, shelf STRING, cents BIGINT, ts BIGINT"),
 }
 # Longer than a batch's span of time, so no record is late.
 GRACE = "GRACE PERIOD 10 MINUTES"
@@ -25,6 +26,8 @@ class Query:
     kind: str
     columns: str
     rest: str
+    # Whether its rows or its counts can shrink, although it has no HAVING.
+    reads_table: bool = False
 
     @property
     def finite(self) -> str | None:
@@ -56,6 +59,12 @@ QUERIES = {
         "STREAM", "o.id AS id, o.cents AS cents, p.paid AS paid",
         f"orders o JOIN payments p WITHIN 10 SECONDS {GRACE} ON o.id = p.id"),
     "regions": Query("TABLE", f"region, {SUMS}", "located WHERE region IS NOT NULL GROUP BY region"),
+    # Articles change their shelves and their amounts, so they enter and leave groups, also through both conditions.
+    "shelves": Query(
+        "TABLE", f"shelf, {SUMS}", "stock WHERE cents > -500 GROUP BY shelf HAVING SUM(cents) > 0", reads_table=True),
+    # This filter writes deletions, which the next query has to subtract.
+    "dear": Query("TABLE", "article, shelf, cents", "stock WHERE cents > 500", reads_table=True),
+    "dear_shelves": Query("TABLE", f"shelf, {SUMS}", "dear GROUP BY shelf", reads_table=True),
 }
 
 
@@ -96,7 +105,7 @@ class Shop:
 
     def definitions(self) -> str:
         lines = ["SET 'auto.offset.reset' = 'earliest'"]
-        for (name, (kind, columns)), count in zip(SOURCES.items(), self.chance.sample([2, 3, 4], 3), strict=True):
+        for (name, (kind, columns)), count in zip(SOURCES.items(), self.chance.sample([2, 3, 4, 5], 4), strict=True):
             lines.append(
                 f"CREATE {kind} {name} ({columns}) "
                 f"WITH (KAFKA_TOPIC = '{name}', PARTITIONS = {count}, VALUE_FORMAT = 'JSON', TIMESTAMP = 'ts')")
@@ -122,6 +131,11 @@ class Shop:
             new["payments"] += [
                 {"id": key, "paid": paid, "ts": ts + 1000 * chance.randint(-15, 15)}
                 for paid in chance.sample(range(1000), chance.choice([0, 0, 1, 2]))]
+        # An article's versions count in the order of their offsets, whatever their times are.
+        new["stock"] = [
+            {"article": f"article-{chance.randrange(120)}", "shelf": f"shelf-{int(30 * chance.random() ** 2)}",
+             "cents": chance.randint(-1000, 1000), "ts": self.now + 1000 * chance.randrange(-60, 300)}
+            for _ in range(count // 2)]
         self.now += 5 * MINUTE
         for name, rows in new.items():
             self.rows[name] += rows
@@ -137,6 +151,9 @@ class Shop:
         totals = [
             sums(rows, lowest=min(row["cents"] for row in rows), highest=max(row["cents"] for row in rows),
                  items=len({row["item"] for row in rows})) for rows in groups]
+        stock = {row["article"]: row for row in self.rows["stock"]}.values()
+        shelves = grouped([row for row in stock if row["cents"] > -500], "shelf").values()
+        dear = [{name: row[name] for name in ("article", "shelf", "cents")} for row in stock if row["cents"] > 500]
         return {
             "large": [{"id": row["id"], "twice": 2 * row["cents"]} for row in orders if row["cents"] > 300],
             "rekeyed": rekeyed,
@@ -149,4 +166,7 @@ class Shop:
                 {"id": row["id"], "cents": row["cents"], "paid": payment["paid"]} for row in orders
                 for payment in payments.get(row["id"], []) if abs(payment["ts"] - row["ts"]) <= 10_000],
             "regions": [sums(rows, "region") for rows in grouped(located, "region").values()],
+            "shelves": [row for rows in shelves if (row := sums(rows, "shelf"))["total"] > 0],
+            "dear": dear,
+            "dear_shelves": [sums(rows, "shelf") for rows in grouped(dear, "shelf").values()],
         }
