@@ -4,7 +4,8 @@ internal import ApusPrimitives
 internal import ApusSQL
 internal import LogCore
 
-/// Runs a push query that needs a stream job: one with a join, with sessions, or with windows that close.
+/// Runs a push query that needs a stream job: one with a join, with sessions, with windows that close, or with
+/// an aggregate of a table.
 ///
 /// The job runs on a store in memory, into which the sources' records are copied, so nothing is written to the log. The job
 /// can order only the records that it has, so it gets those of all sources up to one moment together.
@@ -26,10 +27,12 @@ struct PushQuery: Sendable {
     private let scratch: EventLog
     private let job: StreamJob
     private let inputs: [String]
+    private let hasEnded = Watched(false)
 
+    /// - Parameter givesDeletions: whether a row that leaves the result gives a row with `isDeletion`.
     init(
         _ statement: SQLStatement, _ plan: StreamPlan, _ failures: ExpressionFailures,
-        on source: EventLog, _ options: SQLQueryOptions
+        on source: EventLog, _ options: SQLQueryOptions, givesDeletions: Bool
     ) throws {
         (self.statement, self.plan, self.failures, self.source, self.options) = (
             statement, plan, failures, source, options
@@ -44,10 +47,13 @@ struct PushQuery: Sendable {
             capacity: min(options.memoryLimit, 1 << 50) + 12 << 20, options: settings)
         (scratch, inputs) = (store.log(in: runtime), plan.sources.indices.map { "source-\($0)" })
         var builder = QueryJob(plan) { result, context in
-            if result.isDeletion { return }
-            try context.append(
-                NewRecord(RecordBytes(PackedValues.pack(result.columns))), to: Self.rowsTopic)
+            guard givesDeletions || !result.isDeletion else { return }
+            // Only a deletion has a key.
+            let record = NewRecord(
+                RecordBytes(PackedValues.pack(result.columns)), key: result.isDeletion ? "-" : nil)
+            try QueryJob.append(record, to: Self.rowsTopic, context)
         }
+        builder.isAbandoned = { [hasEnded] in hasEnded.value }
         (builder.schemas, builder.inputs, builder.record) = (options.schemas, inputs, Self.original)
         var job = builder.job(named: Self.jobName, deadLetters: Self.lettersTopic)
         job.memoryDivisor = 4
@@ -100,7 +106,10 @@ struct PushQuery: Sendable {
             }
             start { try await scratch.run(job) }
             start { [positions] in try await follow(from: positions, among: partitions) }
-            defer { group.cancelAll() }
+            defer {
+                hasEnded.update { $0 = true }
+                group.cancelAll()
+            }
             try await deliver(receive) {
                 if session.isStopped() { throw CancellationError() }
                 if let error = failure.value { throw error }
@@ -117,8 +126,10 @@ struct PushQuery: Sendable {
             .compact, true, .zero
         )
         for topic in job.ownTopics {
+            // The topics of steps are inputs of later stages, and the others hold state.
+            let isState = job.stages(reading: topic).isEmpty
             _ = try await store.openTopic(
-                topic, partitions: partitions, settings: topic.hasSuffix("-state") ? state : plain)
+                topic, partitions: partitions, settings: isState ? state : plain)
         }
         for topic in [Self.rowsTopic, Self.lettersTopic] {
             _ = try await store.openTopic(topic, settings: plain)
@@ -146,11 +157,7 @@ struct PushQuery: Sendable {
                 try await scratch.transaction { output in
                     try await copy(from: &next, among: partitions) { copies in
                         for (record, place) in copies {
-                            bytes += record.headers.reduce(
-                                32 + (record.key?.count ?? 0) + (record.value?.count ?? 0)
-                            ) {
-                                $0 + $1.name.utf8.count + ($1.value?.count ?? 0)
-                            }
+                            bytes += record.contentBytes
                             output.append(record, to: place.topic, partition: place.partition)
                         }
                         guard bytes > Self.mostLagBytes else { return }
@@ -207,7 +214,7 @@ struct PushQuery: Sendable {
     /// Lets the job and the caller catch up. After ten seconds it goes on, because waiting may not help.
     private func waitForRoom() async throws {
         for _ in 0..<100 {
-            let queues = store.topics().filter { !$0.name.hasSuffix("-state") }
+            let queues = store.topics().filter { !$0.settings.indexesKeys }
             if try Self.bytes(in: queues) <= options.memoryLimit / 4 { return }
             try await scratch.backend.runtime.sleep(milliseconds: 100)
         }
@@ -258,9 +265,12 @@ struct PushQuery: Sendable {
             commits = now.commits
             try requireRoomForState()
             try await drain(Self.rowsTopic) { records in
-                let rows = try records.prefix(room).map {
-                    SQLRow(
-                        columns: names, values: try PackedValues.unpack($0.value?.bytes ?? .empty))
+                let rows = try records.prefix(room).map { record in
+                    var row = SQLRow(
+                        columns: names,
+                        values: try PackedValues.unpack(record.value?.bytes ?? .empty))
+                    row.isDeletion = record.key != nil
+                    return row
                 }
                 room -= rows.count
                 if !rows.isEmpty { try await receive(.rows(rows)) }

@@ -6,17 +6,30 @@ internal import LogCore
 
 /// SHOW, DESCRIBE and EXPLAIN.
 extension SQLConnection {
-    nonisolated(nonsending) func answer(_ question: CatalogQuestion) async throws -> [SQLOutput] {
+    /// nil for a statement that asks neither about the catalog nor about the settings.
+    nonisolated(nonsending) func answer(_ statement: SQLStatement) async throws -> [SQLOutput]? {
+        if statement.listing == .properties {
+            return Self.table(
+                ["property", "value"], session.properties.map { [.string($0), .string($1)] })
+        }
+        guard let question = try CatalogQuestion(statement, session.catalog) else { return nil }
+        return try await answer(question, isExtended: statement.isExtended)
+    }
+
+    private nonisolated(nonsending) func answer(_ question: CatalogQuestion, isExtended: Bool)
+        async throws -> [SQLOutput]
+    {
         switch question {
         case .sources(let sources, _):
             let rows = sources.map {
                 [
                     $0.name, $0.topic, $0.keyFormat.kind.rawValue, $0.valueFormat.kind.rawValue,
                     $0.window?.kind.rawValue,
-                ]
+                ] + (isExtended ? [$0.text] : [])
             }
             return Self.table(
-                ["name", "topic", "key_format", "value_format", "window"],
+                ["name", "topic", "key_format", "value_format", "window"]
+                    + (isExtended ? ["statement"] : []),
                 rows.map { $0.map(Self.text) })
         case .source(let source):
             let rows = source.columns.map {
@@ -32,14 +45,12 @@ extension SQLConnection {
             }
             return Self.table(["column", "type", "role"], rows) + sentences.map(SQLOutput.message)
         case .queries(let queries):
-            let (reports, shown) = (
-                try await catalogLog.reports(),
-                ["id", "sink", "state", "instances", "lag", "reason"]
-            )
+            let reports = try await catalogLog.reports()
+            let brief = ["id", "sink", "state", "instances", "lag", "reason"]
             let rows = zip(queries, await catalogLog.lags(of: queries)).map { query, lag in
-                facts(of: query, reports, lag: lag).filter { shown.contains($0.key) }.map(\.value)
+                facts(of: query, reports, lag: lag).filter { isExtended || brief.contains($0.key) }
             }
-            return Self.table(shown, rows)
+            return Self.table(rows.first?.map(\.key) ?? brief, rows.map { $0.map(\.value) })
         case .query(let query):
             let lag = await catalogLog.lags(of: [query])[0]
             let facts = facts(of: query, try await catalogLog.reports(), lag: lag)

@@ -12,6 +12,8 @@ package struct SQLConnection {
     package var session: SQLSession
     /// The log that push queries read, and on which topics are created, deleted and inserted into. nil for the catalog's.
     package var callersLog: EventLog?
+    /// Whether a push query gives a row with `isDeletion` for each row that leaves its result.
+    package var marksDeletions = false
     /// The statements, if they run at each start of an instance.
     private(set) var startScript: [SQLStatement]?
     /// Whether the start has skipped the definition of a dropped source, which later statements may read.
@@ -98,20 +100,24 @@ package struct SQLConnection {
                     "this user may not read the catalog, so names mean topics; in single quotes they always do"
                 ))
         }
-        if let question = try CatalogQuestion(statement, session.catalog) {
-            for output in try await answer(question) { try await receive(output) }
+        if let outputs = try await answer(statement) {
+            for output in outputs { try await receive(output) }
             return
         }
         try options.requireRegistry(for: session.declaredSources(of: statement))
         let failures = ExpressionFailures()
         guard let plan = try session.streamPlan(of: statement, counting: failures) else {
+            if marksDeletions, try await session.runMarkingDeletions(statement, receive) { return }
             return try await session.run(statement, receive)
         }
         guard let log = try? log else {
             throw statement.error(
-                "on a store that is only read, EMIT goes with neither joins nor windows that close",
+                "on a store that is only read, EMIT does not go with joins, windows that close, or aggregates of a table",
                 .unsupported)
         }
-        try await PushQuery(statement, plan, failures, on: log, options).run(in: session, receive)
+        let query = try PushQuery(
+            statement, plan, failures, on: log, options,
+            givesDeletions: marksDeletions || plan.groupsTable)
+        try await query.run(in: session, receive)
     }
 }

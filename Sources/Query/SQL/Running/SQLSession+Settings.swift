@@ -1,15 +1,30 @@
+internal import ApusPrimitives
+
 extension SQLSession {
-    /// Settings of ksqlDB that scripts often have, and that change no result here.
-    private static let needlessSettings = [
-        "cache.max.bytes.buffering": "every change is emitted",
-        "statestore.cache.max.bytes": "every change is emitted",
-        "commit.interval.ms": "results are committed as soon as they are ready",
-        "processing.guarantee": "queries always run exactly once",
-        "max.task.idle.ms": "a join always waits for the records that its inputs have",
-        "num.stream.threads": "each stage of a query has one thread",
-        "ksql.query.pull.table.scan.enabled": "a query may always scan a table",
-        "ksql.suppress.enabled": "EMIT FINAL is always allowed",
-    ]
+    private static let offsetReset = "auto.offset.reset"
+
+    /// Throws unless there is such a setting.
+    package static func requireSetting(_ name: String) throws(SQLError) {
+        try requireSetting(name, at: TextPlace())
+    }
+
+    private static func requireSetting(_ name: String, at place: TextPlace) throws(SQLError) {
+        if KSQLSettings.bare(name) == offsetReset || KSQLSettings.reasonToIgnore(name) != nil {
+            return
+        }
+        throw .unsupported(
+            "the setting '\(SQLValue.string(name).shortened)'", at: place,
+            "there is only 'auto.offset.reset'")
+    }
+
+    /// The settings that have an effect, by ksqlDB's names.
+    package var properties: [(name: String, value: String)] {
+        [
+            ("ksql.service.id", catalog.name),
+            ("ksql.streams." + Self.offsetReset, followsFromStart ? "earliest" : "latest"),
+            ("ksql.streams.processing.guarantee", "exactly_once_v2"),
+        ]
+    }
 
     /// Returns a warning if the setting has no effect.
     package mutating func set(_ name: String, to value: String) throws(SQLError) -> String? {
@@ -19,14 +34,9 @@ extension SQLSession {
     mutating func set(_ name: String, to value: String, at place: TextPlace)
         throws(SQLError) -> String?
     {
-        let bare = String(name.trimmingPrefix("ksql.streams."))
-        if let reason = Self.needlessSettings[bare] {
-            return "'\(name)' has no effect, because \(reason)"
-        }
-        guard bare == "auto.offset.reset" else {
-            throw .unsupported(
-                "the setting '\(SQLValue.string(name).shortened)'", at: place,
-                "there is only 'auto.offset.reset'")
+        try Self.requireSetting(name, at: place)
+        if let reason = KSQLSettings.reasonToIgnore(name) {
+            return "'\(name.printable)' has no effect, because \(reason)"
         }
         guard case let value = value.lowercased(), value == "earliest" || value == "latest" else {
             throw SQLError("'\(name)' is 'earliest' or 'latest'", at: place)

@@ -7,6 +7,7 @@ package struct SQLStatement: Sendable {
         case streams = "STREAMS"
         case tables = "TABLES"
         case queries = "QUERIES"
+        case properties = "PROPERTIES"
     }
 
     enum Kind {
@@ -65,7 +66,7 @@ package struct SQLStatement: Sendable {
         switch kind {
         case .select(let select): select.isPrint || select.sources.contains { !$0.isTopic }
         case .describe(let source): !source.isTopic
-        case .set, .show(.topics): false
+        case .set, .show(.topics), .show(.properties): false
         default: true
         }
     }
@@ -75,6 +76,21 @@ package struct SQLStatement: Sendable {
         switch kind {
         case .select, .describe: true
         default: false
+        }
+    }
+
+    /// What a SHOW lists; nil for any other statement.
+    package var listing: Listing? {
+        if case .show(let listing) = kind { listing } else { nil }
+    }
+
+    /// Whether it is a SHOW or a DESCRIBE with the word EXTENDED.
+    package var isExtended: Bool {
+        switch kind {
+        case .show, .describe:
+            let words = Self.words(of: text).dropFirst().dropLast()
+            return words.count > 1 && [words.first, words.last].contains("EXTENDED")
+        default: return false
         }
     }
 

@@ -34,6 +34,7 @@ final class RowStream: Sendable {
     let id: String
     private let open: OpenRequest
     private let format: Format
+    private let contentType: String
     private let state = Mutex(State())
 
     init(_ open: OpenRequest, id: String, isPrint: Bool) {
@@ -42,10 +43,15 @@ final class RowStream: Sendable {
         )
         let offered: [Format] = isOld ? [.objects, .lines] : [.lines, .objects, .array]
         let chosen = offered.first { accepted.contains($0.rawValue) } ?? offered[0]
-        (self.open, self.id, format) = (
-            open, id, isPrint && isOld && chosen == .objects ? .text : chosen
-        )
+        self.open = open
+        self.id = id
+        // PRINT gives text in the place of its route's default format.
+        format = isPrint && chosen == offered[0] ? .text : chosen
+        contentType = (isOld ? format : chosen).rawValue
     }
+
+    /// Only one format can tell a deletion from a row.
+    var marksDeletions: Bool { format == .objects }
 
     func setHeader(_ fields: [SQLField], keys: [String], hasFinalMessage: Bool) {
         if format == .text { return }
@@ -69,7 +75,7 @@ final class RowStream: Sendable {
     func sendHeader() { state.withLock { flush(&$0) } }
 
     /// Returns when the rows have left, so a slow reader holds back its own query and nothing else.
-    nonisolated(nonsending) func send(_ rows: [[SQLValue]]) async throws {
+    nonisolated(nonsending) func send(_ rows: [SQLRow]) async throws {
         for (number, row) in zip(1..., rows) {
             let text = text(of: row)
             state.withLock { state in
@@ -120,9 +126,12 @@ final class RowStream: Sendable {
         open.exchange.end()
     }
 
-    private func text(of row: [SQLValue]) -> String {
+    private func text(of result: SQLRow) -> String {
+        let row = result.values
         switch format {
-        case .objects: return #"{"row":{"columns":\#(SQLValue.array(row).json)}}"#
+        case .objects:
+            let mark = result.isDeletion ? #","tombstone":true"# : ""
+            return #"{"row":{"columns":\#(SQLValue.array(row).json)\#(mark)}}"#
         case .lines, .array: return SQLValue.array(row).json
         case .text:
             let time = SQLValue.timestamp(row[0].integer ?? 0).description.replacing("-", with: "/")
@@ -143,7 +152,7 @@ final class RowStream: Sendable {
     }
 
     private func write(_ text: String?, _ state: inout State) {
-        if !exchange(&state.hasBegun, with: true) { open.begin(contentType: format.rawValue) }
+        if !exchange(&state.hasBegun, with: true) { open.begin(contentType: contentType) }
         if let text { open.exchange.write(Bytes(text)) { _ in } }
     }
 }

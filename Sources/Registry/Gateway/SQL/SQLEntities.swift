@@ -67,40 +67,47 @@ struct SQLEntities {
 
     // MARK: Questions
 
-    func topics(_ names: Set<String>) async throws -> Entity {
-        let topics = try await cluster.describe(topics: nil).topics.filter {
-            names.contains($0.name)
+    /// nil for a statement that does not ask about the catalog.
+    func answer(_ statement: SQLStatement) async throws -> Entity? {
+        let isExtended = statement.isExtended
+        let named = try CatalogQuestion(statement, catalog)
+        guard let question = named ?? CatalogQuestion(describingAll: statement, catalog) else {
+            return nil
         }
-        let list = topics.sorted { $0.name < $1.name }.map { topic -> JSONValue in
-            [
-                "name": .string(topic.name),
-                "replicaInfo": .array(topic.partitions.map { .integer($0.replicas.count) }),
-            ]
-        }
-        return ("kafka_topics", ["topics": .array(list)])
-    }
-
-    func answer(_ question: CatalogQuestion) async throws -> Entity {
-        let (name, value): (String, JSONValue)
         switch question {
+        case .sources(let sources, _) where isExtended || named == nil:
+            let reports = try await catalogLog.reports()
+            var all: [JSONValue] = []
+            for source in sources where rights.allows(.describe, source.topic) {
+                all.append(await description(of: source, reports, isExtended: isExtended))
+            }
+            return ("source_descriptions", ["sourceDescriptions": .array(all)])
         case .sources(let sources, let areTables):
-            name = areTables ? "tables" : "streams"
-            value = .array(
-                sources.filter { rights.allows(.describe, $0.topic) }.map {
-                    Self.json($0, with: ["isWindowed": .bool($0.window != nil)])
-                })
+            let all = sources.filter { rights.allows(.describe, $0.topic) }.map {
+                Self.json($0, with: ["isWindowed": .bool($0.window != nil)])
+            }
+            return Self.entity(areTables ? "tables" : "streams", .array(all))
+        case .queries(let queries) where isExtended:
+            let reports = try await catalogLog.reports()
+            let all = queries.filter(rights.shows).map { description(of: $0, reports) }
+            return ("query_descriptions", ["queryDescriptions": .array(all)])
         case .queries(let queries):
-            (name, value) = ("queries", try await listWithProgress(queries))
+            return Self.entity("queries", try await listWithProgress(queries))
         case .source(let source):
             try rights.require(.describe, [source.topic])
-            (name, value) = ("sourceDescription", try await description(of: source))
+            let reports = try await catalogLog.reports()
+            return Self.entity(
+                "sourceDescription", await description(of: source, reports, isExtended: isExtended))
         case .query(let query):
             try rights.require(.describe, ([query.sink] + query.sources).map(\.topic))
-            (name, value) = (
-                "queryDescription", description(of: query, try await catalogLog.reports())
-            )
+            return Self.entity(
+                "queryDescription", description(of: query, try await catalogLog.reports()))
         }
-        return (name, [name: value])
+    }
+
+    /// One whose type is also the name of its only member.
+    private static func entity(_ name: String, _ value: JSONValue) -> Entity {
+        (name, [name: value])
     }
 
     private static func json(_ source: DeclaredSource, with more: JSONMembers) -> JSONValue {
@@ -114,8 +121,11 @@ struct SQLEntities {
         return .object(members)
     }
 
-    private func description(of source: DeclaredSource) async throws -> JSONValue {
-        let (reports, writers) = (try await catalogLog.reports(), catalog.writers(of: source))
+    private func description(
+        of source: DeclaredSource, _ reports: [InstanceReport], isExtended: Bool
+    ) async -> JSONValue {
+        let writers = catalog.writers(of: source)
+        let dependents = catalog.readers(of: source).filter(rights.shows).map(\.sink.name)
         // A source can outlive its topic.
         let partitions = (try? await TopicRoutes.describe(source.topic, cluster))?.partitions ?? []
         let counts = writers.filter(rights.shows).map { query in
@@ -135,12 +145,15 @@ struct SQLEntities {
                 "readQueries": list(catalog.readers(of: source), reports),
                 "writeQueries": list(writers, reports),
                 "timestamp": .string(source.timeColumn ?? ""), "statistics": "",
-                "errorStats": .string(counts.joined(separator: "\n")), "extended": false,
+                "errorStats": .string(counts.joined(separator: "\n")),
+                "extended": .bool(isExtended),
                 "partitions": .integer(partitions.count),
                 "replication": .integer(partitions.first?.replicas.count ?? 0),
                 "statement": .string(showsText ? source.text + ";" : ""),
-                "queryOffsetSummaries": [],
-                "sourceConstraints": [], "clusterStatistics": [], "clusterErrorStats": [],
+                "queryOffsetSummaries": .array(
+                    isExtended ? await offsetSummaries(of: writers) : []),
+                "sourceConstraints": .array(dependents.map(JSONValue.string)),
+                "clusterStatistics": [], "clusterErrorStats": [],
             ])
     }
 
@@ -219,37 +232,4 @@ struct SQLEntities {
                 return .object(field)
             })
     }
-}
-
-extension SQLType {
-    var ksqlName: String {
-        switch self {
-        case .int: "INTEGER"
-        case .array(let element): "ARRAY<\(element.ksqlName)>"
-        case .map(let value): "MAP<STRING, \(value.ksqlName)>"
-        case .structure(let fields): "STRUCT<\(fields.map(\.ksqlText).joined(separator: ", "))>"
-        default: description
-        }
-    }
-
-    fileprivate var ksqlSchema: JSONValue {
-        var schema: JSONMembers = [
-            "type": .string(String(ksqlName.prefix(while: \.isLetter))), "fields": .null,
-            "memberSchema": .null,
-        ]
-        switch self {
-        case .array(let member), .map(let member): schema["memberSchema"] = member.ksqlSchema
-        case .structure(let fields):
-            schema["fields"] = .array(
-                fields.map { ["name": .string($0.name), "schema": $0.type.ksqlSchema] })
-        case .decimal(let precision, let scale):
-            schema["parameters"] = ["precision": .integer(precision), "scale": .integer(scale)]
-        default: break
-        }
-        return .object(schema)
-    }
-}
-
-extension SQLField {
-    var ksqlText: String { "`\(name.replacing("`", with: "``"))` \(type.ksqlName)" }
 }

@@ -38,7 +38,7 @@ struct SQLRequest: Sendable {
     }
 
     /// Returns warnings.
-    @discardableResult func configure(_ session: inout SQLSession) throws -> [String] {
+    func configure(_ session: inout SQLSession) throws -> [String] {
         do { return try properties.compactMap { try session.set($0.name, to: $0.value) } } catch let
             error as SQLError
         {

@@ -100,10 +100,21 @@ extension SQLRoutes {
         _ topics: Promise<[String]>, for caller: Caller
     ) async throws {
         let (rights, isPrint) = (SQLRights(user: caller.rights), statement.verb == "PRINT")
-        var connection = instance.connection(
-            on: try client(of: caller), rights, following: rows.sendHeader)
-        try request.configure(&connection.session)
-        for setting in request.statements.dropLast() { try await connection.run(setting) { _ in } }
+        // The header says that a push query has its start, so the warnings of settings wait for it.
+        var warnings: [String] = []
+        func sendWarnings() { for text in exchange(&warnings, with: []) { rows.warn(text) } }
+        func begin() {
+            rows.sendHeader()
+            sendWarnings()
+        }
+        var connection = instance.connection(on: try client(of: caller), rights, following: begin)
+        connection.marksDeletions = rows.marksDeletions
+        warnings = try request.configure(&connection.session)
+        for setting in request.statements.dropLast() {
+            try await connection.run(setting) {
+                if case .warning(let text) = $0 { warnings.append(text) }
+            }
+        }
         try await connection.catchUp(for: statement)
         let (session, sources) = (
             connection.session, connection.session.declaredSources(of: statement)
@@ -125,27 +136,28 @@ extension SQLRoutes {
                 guard names.count == fields.count else {
                     throw statement.error("a source has just changed; try again")
                 }
-                if isJob { rows.sendHeader() }
+                if isJob { begin() }
             case .rows(let batch) where isPrint:
                 for row in batch {
                     try await rows.send([Self.printed(row, session.schemas as? CallerSchemas)])
                 }
-            case .rows(let batch): try await rows.send(batch.map(\.values))
+            case .rows(let batch): try await rows.send(batch)
             case .warning(let text):
                 instance.transientWarnings.withLock { $0 += 1 }
                 rows.warn(text)
             case .message: break
             }
         }
+        sendWarnings()
     }
 
     /// With its key and its value as text.
-    private static func printed(_ row: SQLRow, _ schemas: CallerSchemas?) async -> [SQLValue] {
+    private static func printed(_ row: SQLRow, _ schemas: CallerSchemas?) async -> SQLRow {
         var values = row.values
         for index in values.indices.suffix(2) where !values[index].isNull {
             values[index] = .string(
                 (await schemas?.decoded(values[index]) ?? values[index]).description)
         }
-        return values
+        return SQLRow(columns: row.columns, values: values)
     }
 }

@@ -31,7 +31,14 @@ final class SQLRoutes: Sendable {
         self.isClusterReachable = isClusterReachable
     }
 
-    func respond(to request: HTTPRequest, for caller: Caller) async throws -> HTTPResponse {
+    static func isScript(_ head: HTTPRequest) -> Bool {
+        head.method == "POST" && head.path == "/ksql"
+    }
+
+    /// - Parameter departure: nil if nobody watches the request's connection.
+    func respond(to request: HTTPRequest, for caller: Caller, departure: Departure?) async throws
+        -> HTTPResponse
+    {
         let memory = try await reserve(for: request)
         defer { withExtendedLifetime((memory, caller)) {} }
         let method = request.method == "HEAD" ? "GET" : request.method
@@ -43,7 +50,7 @@ final class SQLRoutes: Sendable {
             defer { withExtendedLifetime(place) {} }
             try place.grow(by: 1)
             return try await withTaskExecutorPreference(StatementThread()) {
-                HTTPResponse(.array(try await run(SQLRequest(request), for: caller)))
+                HTTPResponse(.array(try await run(SQLRequest(request), for: caller, departure)))
             }
         case ("POST", "/close-query"): return try closeQuery(request, for: caller)
         case (_, "/inserts-stream"):
@@ -53,6 +60,9 @@ final class SQLRoutes: Sendable {
             (_, "/close-query"):
             throw RegistryError.wrongMethod
         default:
+            if method == "GET", let name = request.segments?.matching("is_valid_property", nil) {
+                return try validate(property: name[0])
+            }
             guard method == "GET", let id = request.segments?.matching("status", nil, nil, nil),
                 let status = try await entities(instance.catalogLog.catalog(), for: caller).status(
                     id[0].lowercased(), id[1], id[2].lowercased())
@@ -101,6 +111,13 @@ final class SQLRoutes: Sendable {
         return ["KsqlServerInfo": info]
     }
 
+    private func validate(property name: String) throws -> HTTPResponse {
+        do throws(SQLError) { try SQLSession.requireSetting(name) } catch {
+            throw RegistryError(400, error.message)
+        }
+        return HTTPResponse(JSONValue.bool(true))
+    }
+
     private var health: JSONValue {
         let checks = [
             ("metastore", instance.isWorking), ("kafka", isClusterReachable()),
@@ -121,7 +138,9 @@ final class SQLRoutes: Sendable {
             cluster: try client(of: caller).cluster, rights: SQLRights(user: caller.rights))
     }
 
-    private func run(_ request: SQLRequest, for first: Caller) async throws -> [JSONValue] {
+    private func run(_ request: SQLRequest, for first: Caller, _ departure: Departure?) async throws
+        -> [JSONValue]
+    {
         if let query = request.statements.first(where: \.givesRows) {
             throw SQLRefusal(
                 RegistryError(40002, "Send SELECT and PRINT to /query or /query-stream."),
@@ -132,8 +151,11 @@ final class SQLRoutes: Sendable {
         var (results, bytes, warnings) = (
             [JSONValue](), 0, try request.configure(&connection.session)
         )
-        for statement in request.statements {
+        let lastWrite = request.statements.lastIndex(where: \.writes) ?? -1
+        for (index, statement) in request.statements.enumerated() {
             do {
+                // A broken connection must not leave half of a script's changes undone.
+                if index > lastWrite { try departure?.requireClient() }
                 guard bytes <= instance.settings.queryMemoryBytes else {
                     throw statement.error(
                         "the response is too long; send fewer statements, or raise sql.query.memory.bytes"
@@ -181,8 +203,10 @@ final class SQLRoutes: Sendable {
         }
         try await connection.catchUp(for: statement)
         let entities = try entities(connection.session.catalog, for: caller)
-        if let question = try CatalogQuestion(statement, entities.catalog) {
-            return try await entities.answer(question)
+        if let entity = try await entities.answer(statement) { return entity }
+        if statement.listing == .properties {
+            let unchanged = instance.connection(on: try client(of: caller), entities.rights)
+            return SQLEntities.properties(of: connection.session, unchanged: unchanged.session)
         }
         if statement.mayNameTopics { throw Self.undeclared(statement) }
         // SET and SHOW TOPICS are left.
@@ -193,7 +217,8 @@ final class SQLRoutes: Sendable {
                 topics.formUnion(rows.compactMap { $0["topic"].string })
             }
         }
-        return statement.verb == "SET" ? nil : try await entities.topics(topics)
+        if statement.verb == "SET" { return nil }
+        return try await entities.topics(topics, isExtended: statement.isExtended)
     }
 
     static func undeclared(_ statement: SQLStatement) -> SQLError {

@@ -76,9 +76,9 @@ struct GatewayService: HTTPService {
     func takeOver(_ head: HTTPRequest) -> ((HTTPExchange) -> Void)? {
         let stream = part == .records ? serving.recordRoutes.stream(for: head) : nil
         let queries = SQLRoutes.isQuery(head) ? sql : nil
-        guard stream != nil || queries != nil || head.bodyLength ?? .max > Self.bodyLimit else {
-            return nil
-        }
+        let watchesClient =
+            stream != nil || queries != nil || sql != nil && SQLRoutes.isScript(head)
+        guard watchesClient || head.bodyLength ?? .max > Self.bodyLimit else { return nil }
         return { exchange in
             let (origin, early) = screen(head)
             let open = OpenRequest(exchange: exchange) { finish($0, for: origin) }
@@ -130,6 +130,8 @@ struct GatewayService: HTTPService {
     }
 
     private func collect(_ open: OpenRequest, _ arrival: Arrival) {
+        let departure = Departure(clock: serving.clock)
+        open.exchange.whenPeerLeaves(departure.note)
         start(in: serving.requestTasks, open.respond) {
             let place = Allowance.Share(of: serving.requests)
             try place.grow(by: 1)
@@ -137,7 +139,7 @@ struct GatewayService: HTTPService {
             let memory = Allowance.Share(of: serving.bodies)
             let request = try await open.collect(
                 limit: serving.bodyLimit, memory: memory, clock: serving.clock)
-            try await route(request, caller) { response in
+            try await route(request, caller, departure: departure) { response in
                 withExtendedLifetime((place, memory)) { open.respond(response) }
             }
         }
@@ -174,9 +176,12 @@ struct GatewayService: HTTPService {
     }
 
     private func route(
-        _ request: HTTPRequest, _ caller: Caller, _ complete: @escaping Completion
+        _ request: HTTPRequest, _ caller: Caller, departure: Departure? = nil,
+        _ complete: @escaping Completion
     ) async throws {
-        if let sql { return complete(try await sql.respond(to: request, for: caller)) }
+        if let sql {
+            return complete(try await sql.respond(to: request, for: caller, departure: departure))
+        }
         guard part == .registry, let registry = serving.registry,
             let routes = serving.registryRoutes
         else { return complete(try await serving.recordRoutes.respond(to: request, for: caller)) }
