@@ -85,6 +85,17 @@ import Testing
         #expect(rows == [[1, "x"], [2, "x"], [.null, "x"], [2, "y"]])
     }
 
+    @Test("without GROUP BY, an emptied table has the row of no values")
+    func withoutGroups() async throws {
+        try await shop.feed("c 0 a x,1", "c 0 a -")
+        var rows: [[SQLValue]] = []
+        try await shop.log.query(
+            "SET 'auto.offset.reset' = 'earliest'; SELECT COUNT(*), SUM(n) FROM c EMIT CHANGES LIMIT 2",
+            onWarning: ignore
+        ) { rows.append($0.values) }
+        #expect(rows == [[1, 1], [0, 0]])
+    }
+
     @Test(
         "an aggregate that cannot be undone is refused by name",
         arguments: [

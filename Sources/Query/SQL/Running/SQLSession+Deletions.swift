@@ -14,6 +14,8 @@ extension SQLSession {
             let binder = try bind(select), binder.sources[0].isTable || select.having != nil
         else { return false }
         let plan = try await withTopics(plan(select))
+        // The rows of one record share its key, so they are not rows of a table.
+        guard plan.explosions.isEmpty else { return false }
         var rows = LeavingRows(plan, binder, memoryLimit: memory.limit / 4)
         var pipeline = try Pipeline(rows.plan, memory, isStopped: isStopped)
         pipeline.schemas = schemas

@@ -115,9 +115,11 @@ extension StreamPlan {
             state.group.accumulators[index].value = hasTerms ? total : .null
         }
         state.group.time = max(state.group.time, time)
+        // Without GROUP BY there is always one row, as in a query that ends.
+        let isGone = state.rows <= 0 && !key.isEmpty
         let wasShown = state.group.isShown
         do {
-            try result(of: &state.group, key: key, window: nil, isGone: state.rows <= 0).map(write)
+            try result(of: &state.group, key: key, window: nil, isGone: isGone).map(write)
         } catch let damage as DecodeError {
             throw damage
         } catch {
