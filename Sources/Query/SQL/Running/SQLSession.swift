@@ -87,7 +87,7 @@ package struct SQLSession {
         throws(SQLError) -> StreamPlan?
     {
         guard case .select(let select) = statement.kind, statement.follows,
-            select.featureOfJobs != nil,
+            select.featureOfJobs != nil || select.groupsTable(in: catalog),
             let binder = try bind(select)
         else { return nil }
         try binder.requireStreamable()
@@ -95,7 +95,7 @@ package struct SQLSession {
     }
 
     /// nil if the query reads topics.
-    private func bind(_ select: Select) throws(SQLError) -> Binder? {
+    func bind(_ select: Select) throws(SQLError) -> Binder? {
         let declared = select.sources.compactMap(catalog.source)
         guard let first = declared.first else { return nil }
         if let topic = select.sources.first(where: { catalog.source($0) == nil }) {
@@ -172,7 +172,7 @@ package struct SQLSession {
         return Surroundings(files: files) { [clock] in start ?? clock.wall().rawValue }
     }
 
-    private func plan(_ select: Select) throws(SQLError) -> Plan {
+    func plan(_ select: Select) throws(SQLError) -> Plan {
         try select.requireNoJob()
         if let binder = try bind(select) { return try binder.plan(surroundings(of: select)) }
         if let term = select.partitioning.first {
@@ -182,7 +182,7 @@ package struct SQLSession {
         return try Planner.plan(select, surroundings(of: select))
     }
 
-    private nonisolated(nonsending) func withTopics(_ plan: Plan) async throws -> Plan {
+    nonisolated(nonsending) func withTopics(_ plan: Plan) async throws -> Plan {
         guard !plan.sources.isEmpty else { return plan }
         var plan = plan
         plan.sources[0].scan.startsAtEnd = plan.follows && !plan.hasStart && !followsFromStart
