@@ -94,6 +94,32 @@ import Testing
         #expect(try pieces.next().text == "a")
     }
 
+    @Test("a flowing body comes at its receiver's pace, until the call is cancelled")
+    func flowing() throws {
+        let count = 4 << 20
+        let head = "HTTP/1.1 200 OK\r\nContent-Length: \(count + 1)\r\n\r\n"
+        let server = try MockServer([.raw(head + String(repeating: "x", count: count))])
+        let client = try client(server)
+        let pieces = Inbox<(count: Int, proceed: @Sendable () -> Void)>()
+        let unanswered = Guarded(0)
+        let ends = Inbox<String>()
+        let cancel = client.stream(
+            HTTPCall("GET", try HTTPAddress(server.url), byteLimit: .max),
+            to: { piece, proceed in
+                unanswered.withLock { $0 += 1 }
+                pieces.add((piece.count, proceed))
+            }, completion: { result in ends.add(sentence { _ = try result.get() }) })
+        var received = 0
+        while received < count {
+            let piece = try pieces.next()
+            received += piece.count
+            #expect(unanswered.withLock { exchange(&$0, with: 0) } == 1)
+            piece.proceed()
+        }
+        cancel()
+        #expect(try ends.next().contains("cancelled"))
+    }
+
     @Test("silence, a full queue, closing and a line break in a header each fail a call")
     func failures() throws {
         let server = try MockServer([.silence])

@@ -1,5 +1,5 @@
 package import ApusNetworking
-internal import ApusPrimitives
+package import ApusPrimitives
 
 /// An HTTP/1.1 client on one event loop. It keeps connections for later calls, and follows no redirect.
 ///
@@ -21,6 +21,10 @@ package final class HTTPClient: Sendable {
         package init() {}
     }
 
+    /// Takes a piece of a body. The next piece is read after `proceed` has been called, on any thread.
+    package typealias Receiver =
+        @Sendable (_ piece: Bytes, _ proceed: @escaping @Sendable () -> Void) -> Void
+
     package let loop: any EventLoop
     private let pool: LoopBound<ConnectionPool>
 
@@ -34,11 +38,31 @@ package final class HTTPClient: Sendable {
     package func send(
         _ call: HTTPCall, completion: @escaping @Sendable (Result<HTTPReply, HTTPFailure>) -> Void
     ) {
-        pool.execute { $0.add(call, completion) }
+        pool.execute { $0.add(call, nil, completion) }
+    }
+
+    /// As `send`, for a response that may never end. The body of a 2xx response goes to `receiver`, on `loop`, and
+    /// only as fast as that takes it. Waiting for `receiver` does not count as silence.
+    ///
+    /// - Returns: a function that makes the call fail and closes its connection, unless the call is over.
+    package func stream(
+        _ call: HTTPCall, to receiver: @escaping Receiver,
+        completion: @escaping @Sendable (Result<HTTPReply, HTTPFailure>) -> Void
+    ) -> @Sendable () -> Void {
+        let flow = Flow(receiver: receiver)
+        pool.execute { $0.add(call, flow, completion) }
+        return { [pool] in pool.execute { $0.cancel(flow) } }
     }
 
     /// Closes all connections. Calls that are under way fail, and so do later ones.
     package func close() { pool.execute { $0.close() } }
+}
+
+/// The receiver of one call to `HTTPClient.stream`. Its identity names that call.
+private final class Flow: Sendable {
+    let receiver: HTTPClient.Receiver
+
+    init(receiver: @escaping HTTPClient.Receiver) { self.receiver = receiver }
 }
 
 /// The connections of a client, and the calls that wait for one.
@@ -51,6 +75,7 @@ private final class ConnectionPool {
         /// Open until the completion is called.
         let scope: Scope
         var connection: HTTPClientConnection?
+        var flow: Flow?
 
         init(
             _ call: HTTPCall, on loop: any EventLoop,
@@ -79,9 +104,13 @@ private final class ConnectionPool {
         self.options = options
     }
 
-    func add(_ call: HTTPCall, _ completion: @escaping (Result<HTTPReply, HTTPFailure>) -> Void) {
+    func add(
+        _ call: HTTPCall, _ flow: Flow?,
+        _ completion: @escaping (Result<HTTPReply, HTTPFailure>) -> Void
+    ) {
         if let failure = refusal(of: call) { return completion(.failure(failure)) }
         let job = Job(call, on: loop, completion)
+        job.flow = flow
         if let limit = call.timeoutMilliseconds {
             job.scope.schedule(after: limit) { [self] in
                 fail(job, HTTPFailure("no response within \(limit) ms", cause: .connection))
@@ -89,6 +118,11 @@ private final class ConnectionPool {
         }
         waiting.append(job)
         startWaitingJobs()
+    }
+
+    func cancel(_ flow: Flow) {
+        guard let job = (running + waiting).first(where: { $0.flow === flow }) else { return }
+        fail(job, HTTPFailure("the request was cancelled", cause: .clientClosed))
     }
 
     func close() {
@@ -125,7 +159,7 @@ private final class ConnectionPool {
         let connection =
             reused ?? HTTPClientConnection(to: job.call.address, network, loop, options)
         job.connection = connection
-        connection.perform(job.call) { [self] outcome in
+        connection.perform(job.call, receiver: job.flow?.receiver) { [self] outcome in
             // The server may have closed a kept connection while the request was on its way.
             if reused != nil, connection.wasClosedUnanswered, job.call.isRepeatable {
                 return run(job, on: nil)

@@ -26,6 +26,11 @@ final class HTTPClientConnection: ConnectionHandler {
     private var unsent: ArraySlice<Payload> = []
     private var lastProgress = MonotonicTime(nanoseconds: 0)
     private var hasReceived = false
+    private var receiver: HTTPClient.Receiver?
+    /// The content of the frame at hand. The receiver gets it as one piece, however many chunks it has.
+    private var content = ByteWriter(capacity: 0)
+    /// Whether the socket is muted until the receiver proceeds.
+    private var isPaused = false
     /// The connection ended before the first byte of the response, and not because this side gave up.
     private(set) var wasClosedUnanswered = false
 
@@ -47,10 +52,14 @@ final class HTTPClientConnection: ConnectionHandler {
     }
 
     /// Only if it is new or idle. `done` is never called inside this call.
-    func perform(_ call: HTTPCall, done: @escaping (Result<HTTPReply, HTTPFailure>) -> Void) {
+    func perform(
+        _ call: HTTPCall, receiver: HTTPClient.Receiver?,
+        done: @escaping (Result<HTTPReply, HTTPFailure>) -> Void
+    ) {
         precondition(phase == .new || phase == .idle, "a connection was given a second call")
         beginPeriod()
         current = (call, done)
+        self.receiver = receiver
         if phase == .new { return connect() }
         watchSilence()
         sendRequest()
@@ -68,6 +77,7 @@ final class HTTPClientConnection: ConnectionHandler {
     private func watchSilence() {
         let limit = options.silenceMilliseconds
         period.schedule(at: lastProgress.adding(milliseconds: limit)) { [self] in
+            if isPaused { lastProgress = period.loop.now }
             if period.loop.now < lastProgress.adding(milliseconds: limit) { return watchSilence() }
             close(HTTPFailure("no response within \(limit) ms", cause: .connection))
         }
@@ -124,8 +134,13 @@ final class HTTPClientConnection: ConnectionHandler {
 
     private func sendRequest() {
         guard let call = current?.call else { return }
+        var receive = call.receive
+        if receiver != nil {
+            let this = LoopBound(self, alreadyOn: period.loop)
+            receive = { this.value.content.write(raw: $0) }
+        }
         parser = HTTPResponseParser(
-            method: call.method, byteLimit: call.byteLimit, receive: call.receive)
+            method: call.method, byteLimit: call.byteLimit, receive: receive)
         hasReceived = false
         unsent = call.body.flatMap(Self.slices)[...]
         socket?.send([.bytes(call.head(keepsAlive: options.keptMilliseconds > 0))])
@@ -171,9 +186,26 @@ final class HTTPClientConnection: ConnectionHandler {
         }
         (lastProgress, hasReceived) = (period.loop.now, true)
         do {
-            if let reply = try parser.take(frame) { return complete(reply) }
+            let reply = try parser.take(frame)
+            deliverContent(isLast: reply != nil)
+            if let reply { return complete(reply) }
             if parser.wantsBody { beginBody() }
         } catch { close(error) }
+    }
+
+    private func deliverContent(isLast: Bool) {
+        guard let receiver, content.count > 0 else { return }
+        let piece = exchange(&content, with: ByteWriter(capacity: 0)).finish()
+        // The connection may go on to another call, which must not wait for this receiver.
+        if isLast { return receiver(piece) {} }
+        isPaused = true
+        socket?.mute()
+        receiver(
+            piece,
+            period.signal { [self] in
+                lastProgress = period.loop.now
+                if exchange(&isPaused, with: false) { socket?.unmute() }
+            })
     }
 
     private func complete(_ reply: HTTPReply) {
@@ -182,6 +214,7 @@ final class HTTPClientConnection: ConnectionHandler {
             return end(.success(reply))
         }
         (phase, unsent) = (.idle, [])
+        receiver = nil
         beginPeriod()
         period.schedule(after: options.keptMilliseconds) { [self] in
             close(HTTPFailure("the connection is not needed"))
@@ -201,6 +234,7 @@ final class HTTPClientConnection: ConnectionHandler {
 
     private func end(_ outcome: Result<HTTPReply, HTTPFailure>) {
         (phase, unsent) = (.closed, [])
+        receiver = nil
         parser = HTTPResponseParser(byteLimit: 0)
         period.end()
         socket.take()?.close("the request has ended")
