@@ -70,6 +70,7 @@ final class Admission: Sendable {
     }
 
     func admit(_ request: HTTPRequest, _ arrival: Arrival) async throws -> Caller {
+        if !needsLogin(for: arrival.part) { try ConsoleSQL.refuseToken(in: request) }
         if let caller = knownCaller(of: request, arrival) { return caller }
         guard needsLogin(for: arrival.part), let field = request.fields["authorization"] else {
             if arrival.certificate != nil { await rights?.waitForFirstAttempt() }
@@ -123,20 +124,20 @@ final class Admission: Sendable {
         guard let credential = tokens.withLock({ $0.credential(for: key, at: now) }) else {
             throw RegistryError.notLoggedIn("The token has expired. Log in again.")
         }
-        guard ConsoleRoutes.Path(rawValue: request.path) != nil else {
+        guard ConsoleSQL.tokenFits(request) else {
             throw RegistryError(40301, "This token is good for the console's routes only.")
         }
         return credential
     }
 
     /// The answer to `POST /apus/token`.
-    func token(for caller: Caller) throws -> JSONValue {
+    func token(for caller: Caller, prefix: String = ConsoleTokens.prefix) throws -> JSONValue {
         guard rights != nil else { throw RegistryError(404, "This gateway has no logins.") }
         guard let credential = caller.client?.credential else {
             throw RegistryError.notLoggedIn("A token is given for a Basic or Bearer login only.")
         }
         let random = (0..<2).map { _ in UUID128.random(world.random).description }
-        let token = ConsoleTokens.prefix + random.joined()
+        let token = prefix + random.joined()
         let (key, now) = (logins.key(of: "Bearer \(token)"), world.clock.monotonic())
         tokens.withLock { $0.add(key, for: credential, at: now) }
         return ["token": .string(token), "expires_in": .integer(ConsoleTokens.lifetimeSeconds)]

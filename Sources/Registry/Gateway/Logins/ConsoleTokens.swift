@@ -2,7 +2,7 @@ internal import ApusPrimitives
 
 /// The tokens that consoles have got in exchange for their users' passwords. Performs no I/O.
 ///
-/// A token stands for the credential, which brokers keep checking. It is good for `ConsoleRoutes` only.
+/// A token stands for the credential, which brokers keep checking. It is good for `ConsoleRoutes` or `ConsoleSQL` only.
 struct ConsoleTokens: Sendable {
     private struct Grant {
         let credential: Credential

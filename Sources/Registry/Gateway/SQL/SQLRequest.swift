@@ -35,6 +35,7 @@ struct SQLRequest: Sendable {
         }
         properties = (given.members ?? [:]).map { ($0.name, $0.value.text ?? $0.value.compact) }
         do { statements = try SQLStatement.parse(text) } catch { throw SQLRefusal(error, in: text) }
+        try ConsoleSQL.checkWrites(statements, of: request)
     }
 
     /// Returns warnings.

@@ -38,7 +38,9 @@ final class SQLRoutes: Sendable {
         switch (method, request.path) {
         case ("GET", "/"), ("GET", "/info"): return HTTPResponse(try await info())
         case ("GET", "/healthcheck"): return HTTPResponse(health)
-        case ("POST", "/ksql"):
+        case ("POST", "/apus/token"):
+            return HTTPResponse(try admission.token(for: caller, prefix: ConsoleSQL.tokenPrefix))
+        case ("POST", "/ksql"), ("POST", ConsoleSQL.readOnlyPath):
             let place = Allowance.Share(of: scripts)
             defer { withExtendedLifetime(place) {} }
             try place.grow(by: 1)

@@ -1,0 +1,35 @@
+internal import ApusHTTP
+internal import ApusPrimitives
+internal import ApusSQL
+
+/// What the console needs of SQL besides ksqlDB's routes: a token, and statements that cannot write.
+enum ConsoleSQL {
+    /// As `/ksql`, but it runs nothing if one of the statements writes.
+    static let readOnlyPath = "/apus/read-only"
+    /// No token of the registry begins like this, because those have no full stop.
+    static let tokenPrefix = ConsoleTokens.prefix + "sql."
+
+    static func hasToken(_ request: HTTPRequest) -> Bool {
+        request.fields["authorization"]?.utf8.starts(with: "Bearer \(tokenPrefix)".utf8) == true
+    }
+
+    /// Whether the console's token in this request is good for its path.
+    static func tokenFits(_ request: HTTPRequest) -> Bool {
+        hasToken(request)
+            ? ["/query", "/ksql", readOnlyPath].contains(request.path)
+            : ConsoleRoutes.Path(rawValue: request.path) != nil
+    }
+
+    /// Refuses the token of an earlier process that had logins. Its user would otherwise be anonymous.
+    static func refuseToken(in request: HTTPRequest) throws {
+        if hasToken(request) { throw RegistryError.notLoggedIn("This gateway has no logins.") }
+    }
+
+    static func checkWrites(_ statements: [SQLStatement], of request: HTTPRequest) throws {
+        guard request.path == readOnlyPath, let write = statements.first(where: \.writes) else {
+            return
+        }
+        let error = write.error("the console is read-only; set console.write=true to change things")
+        throw SQLRefusal(RegistryError(40301, "\(error)"), in: write.terminatedText)
+    }
+}
