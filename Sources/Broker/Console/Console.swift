@@ -15,7 +15,9 @@ package final class Console: Sendable {
     static let requestLimit = 32
 
     let world: World
-    private let settings: ConsoleSettings
+    let settings: ConsoleSettings
+    /// The requests that `SQLRelay` has under way.
+    let sqlUnderWay = Mutex<[SQLRelay.Route: Int]>([:])
     private let backend: any ConsoleBackend
     private let logins = Mutex(Logins())
     private let connections = NewestConnections(limit: connectionLimit)
@@ -56,7 +58,7 @@ package final class Console: Sendable {
         }
         let call = ConsoleCall(
             backend: backend, world: world, user: session?.user,
-            registryToken: session?.registryToken, address: address
+            registryToken: session?.tokens[.registry], address: address
         ) { [self] in
             underWay.subtract(1, ordering: .relaxed)
             reply($0)
@@ -68,7 +70,7 @@ package final class Console: Sendable {
     }
 
     /// Returns the session whose rights apply.
-    private func admit(_ request: HTTPRequest, from address: String) throws(HTTPRefusal) -> Logins
+    func admit(_ request: HTTPRequest, from address: String) throws(HTTPRefusal) -> Logins
         .Session?
     {
         let isPage = request.path == "/"
@@ -84,7 +86,7 @@ package final class Console: Sendable {
         guard let session = logins.withLock({ $0.session(request.token, at: now) }),
             session.revision == session.user.map(backend.revision)
         else {
-            throw HTTPRefusal(.unauthorized, "Log in first.")
+            throw .notLoggedIn
         }
         return session
     }
@@ -135,10 +137,16 @@ package final class Console: Sendable {
                 at: world.clock.monotonic())
         }
         let reply = Reply(json: ["token": .string(token)])
-        guard let user, let registry = settings.registry else { return call.reply(reply) }
-        registry.token(of: user, password) { [self] registryToken in
-            logins.withLock { $0.setRegistryToken(registryToken, of: token) }
-            call.reply(reply)
+        let gateways = settings.gateways
+        guard let user, !gateways.isEmpty else { return call.reply(reply) }
+        let awaited = Atomic(gateways.count)
+        for (service, link) in gateways {
+            link.token(of: user, password) { [self] given in
+                logins.withLock { $0.setGatewayToken(given, from: service, of: token) }
+                if awaited.subtract(1, ordering: .acquiringAndReleasing).newValue == 0 {
+                    call.reply(reply)
+                }
+            }
         }
     }
 }

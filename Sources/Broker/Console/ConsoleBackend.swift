@@ -34,8 +34,14 @@ package struct ConsoleSettings: Sendable {
     package var allowedHosts: [String] = []
     /// `console.schema.registry.url`.
     package var registry: RegistryRelay?
+    /// `console.sql.url`.
+    package var sql: SQLRelay?
 
     package init() {}
 
     var needsLogin: Bool { needsUserLogin || password != nil }
+
+    var gateways: [GatewayLink.Service: GatewayLink] {
+        [.registry: registry?.link, .sql: sql?.link].compactMapValues { $0 }
+    }
 }

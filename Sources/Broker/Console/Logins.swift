@@ -9,8 +9,8 @@ struct Logins {
         /// See `ConsoleBackend.revision`.
         let revision: [Bytes]?
         let end: MonotonicTime
-        /// What the schema registry knows the user by.
-        var registryToken: Secret?
+        /// What the gateway's listeners know the user by.
+        var tokens: [GatewayLink.Service: Secret] = [:]
     }
 
     /// One more session ends the oldest: of its own user, if that has any.
@@ -36,8 +36,10 @@ struct Logins {
         index(of: token).flatMap { now < sessions[$0].end ? sessions[$0] : nil }
     }
 
-    mutating func setRegistryToken(_ registryToken: Secret?, of token: String) {
-        if let index = index(of: token) { sessions[index].registryToken = registryToken }
+    mutating func setGatewayToken(
+        _ given: Secret?, from service: GatewayLink.Service, of token: String
+    ) {
+        if let index = index(of: token) { sessions[index].tokens[service] = given }
     }
 
     mutating func close(_ token: String) {

@@ -29,6 +29,7 @@ enum Page {
         let values: [Substring: String] = [
             "style": style, "script": script, "errors": errorNames, "login": login,
             "writable": "\(settings.isWritable)", "decodes": "\(settings.registry != nil)",
+            "queries": "\(settings.sql != nil)",
         ]
         // The markup names each value between two percent signs.
         let document = markup.dropLast().split(separator: "%").map { values[$0] ?? String($0) }

@@ -8,9 +8,6 @@ internal import ApusSecurity
 ///
 /// It asks only the one address of `console.schema.registry.url`, and only for a token and the paths of `Route`.
 package struct RegistryRelay: Sendable {
-    package typealias Send =
-        @Sendable (HTTPCall, @escaping @Sendable (Result<HTTPReply, HTTPFailure>) -> Void) -> Void
-
     /// The page's path. The gateway's has `/apus` before it.
     enum Route: String {
         case decode = "/decode"
@@ -22,33 +19,10 @@ package struct RegistryRelay: Sendable {
     /// The most bytes of one reply.
     private static let replyLimit = 8 << 20
 
-    private let base: String
-    private let tokens: HTTPAddress
-    private let send: Send
+    let link: GatewayLink
 
-    /// - Parameter send: calls its completion once, on any thread.
-    package init(url: String, send: @escaping Send) throws(HTTPFailure) {
-        base = url.hasSuffix("/") ? String(url.dropLast()) : url
-        tokens = try HTTPAddress(base + "/apus/token")
-        self.send = send
-    }
-
-    /// Trades a user's password for a token, so that the console need not keep the password.
-    ///
-    /// - Parameter completion: gets nil if the gateway has no logins, refuses, or does not respond.
-    func token(
-        of user: String, _ password: Secret, completion: @escaping @Sendable (Secret?) -> Void
-    ) {
-        let credential = Base64.encode(Array("\(user):".utf8) + password.exposed)
-        var call = HTTPCall(
-            "POST", tokens, fields: [("Authorization", "Basic \(credential)")], byteLimit: 16 << 10)
-        // The user's login waits for this.
-        (call.timeoutMilliseconds, call.isRepeatable) = (3_000, true)
-        send(call) { result in
-            guard let reply = try? result.get(), reply.isSuccess else { return completion(nil) }
-            completion(
-                (try? JSONValue(reply.body, limits: .guarded))?["token"]?.text.map { Secret($0) })
-        }
+    package init(url: String, send: @escaping GatewayLink.Send) throws(HTTPFailure) {
+        link = try GatewayLink(url: url, send: send)
     }
 
     /// Asks with the caller's rights, and goes on in the lane.
@@ -56,16 +30,10 @@ package struct RegistryRelay: Sendable {
         _ route: Route, _ body: Bytes, for call: ConsoleCall,
         then step: @escaping @Sendable (Result<Bytes, HTTPRefusal>) throws -> Void
     ) throws {
-        let address = try HTTPAddress(base + "/apus" + route.rawValue)
-        var fields = [(name: "Content-Type", value: "application/json")]
-        if let token = call.registryToken {
-            fields.append(
-                ("Authorization", "Bearer \(String(decoding: token.exposed, as: UTF8.self))"))
-        }
-        var request = HTTPCall(
-            "POST", address, fields: fields, body: [.bytes(body)], byteLimit: Self.replyLimit)
+        var request = try link.post(
+            "/apus" + route.rawValue, body, token: call.registryToken, byteLimit: Self.replyLimit)
         (request.timeoutMilliseconds, request.isRepeatable) = (10_000, true)
-        send(request) { result in
+        link.send(request) { result in
             let reason: String
             switch result {
             case .success(let reply) where reply.isSuccess:

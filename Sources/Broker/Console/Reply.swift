@@ -40,6 +40,9 @@ extension Reply {
 }
 
 extension HTTPRefusal {
+    static var notLoggedIn: HTTPRefusal { HTTPRefusal(.unauthorized, "Log in first.") }
+    static var stopping: HTTPRefusal { HTTPRefusal(.unavailable, "The broker is stopping.") }
+
     static var nothingHere: HTTPRefusal {
         HTTPRefusal(.notFound, "There is nothing here: try GET /.")
     }

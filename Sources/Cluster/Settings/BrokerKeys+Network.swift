@@ -118,6 +118,18 @@ extension ConfigurationKey {
             the system's. Apus only.
             """),
         .init(
+            "console.sql.url", .string, default: nil, .medium,
+            """
+            The address of one of gatewayd's sql.listeners, as http[s]://host:port. It runs the \
+            statements of the console's Query view. Apus only.
+            """),
+        .init(
+            "console.sql.ssl.truststore.location", .string, default: nil, .low,
+            """
+            A file with the authorities that the console trusts for an https console.sql.url. \
+            Defaults to the system's. Apus only.
+            """),
+        .init(
             "metrics.listener", .string, default: nil, .medium,
             """
             The address of /metrics (for Prometheus) and the health checks, as host:port. It serves HTTP \

@@ -119,14 +119,17 @@ extension ConfigurationLoader {
                 console,
                 because: "\(console) can be reached from other machines: set console.password")
         }
-        let registry = "console.schema.registry.url"
-        guard let url = values.optionalText(registry), !url.isEmpty else { return }
+        checkGatewayURL("console.schema.registry.url")
+        checkGatewayURL("console.sql.url")
+    }
+
+    private mutating func checkGatewayURL(_ key: String) {
+        guard let url = values.optionalText(key), !url.isEmpty else { return }
         // The message leaves the value out, since it may hold a password.
         if (try? HTTPAddress(url)) == nil || url.contains(where: { ",?#".contains($0) }) {
             refuse(
-                registry,
-                because:
-                    "\(registry) must be one address, http[s]://host[:port], without a user's name")
+                key,
+                because: "\(key) must be one address, http[s]://host[:port], without a user's name")
         }
     }
 

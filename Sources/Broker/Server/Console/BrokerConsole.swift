@@ -42,6 +42,9 @@ final class BrokerConsole: ConsoleBackend {
             world.log(
                 .warn, "the console decodes no records: \(error). Check console.schema.registry.*")
         }
+        do { settings.sql = try sql(configuration, network, world) } catch {
+            world.log(.warn, "the console runs no SQL: \(error). Check console.sql.*")
+        }
         let console = Console(
             settings, backend: BrokerConsole(view, router, security, network, world), world: world)
         var options = Console.listenerOptions
@@ -60,16 +63,41 @@ final class BrokerConsole: ConsoleBackend {
         }
     }
 
-    /// Reads the trust store. Blocks.
     private static func registry(
         _ configuration: BrokerConfiguration, _ network: any Network, _ world: World
     )
         throws -> RegistryRelay?
     {
-        let (prefix, layers) = ("console.schema.registry.", configuration.layers)
+        let found = try gateway(
+            "console.schema.registry.", HTTPClient.Options(), configuration, network, world)
+        guard let (url, client) = found else { return nil }
+        return try RegistryRelay(url: url) { client.send($0, completion: $1) }
+    }
+
+    private static func sql(
+        _ configuration: BrokerConfiguration, _ network: any Network, _ world: World
+    )
+        throws -> SQLRelay?
+    {
+        let found = try gateway(
+            "console.sql.", SQLRelay.clientOptions, configuration, network, world)
+        guard let (url, client) = found else { return nil }
+        return try SQLRelay(
+            url: url, send: { client.send($0, completion: $1) },
+            stream: { client.stream($0, to: $1, completion: $2) })
+    }
+
+    /// The address and a client for the settings that begin with `prefix`. It blocks to read the trust store.
+    private static func gateway(
+        _ prefix: String, _ options: HTTPClient.Options, _ configuration: BrokerConfiguration,
+        _ network: any Network, _ world: World
+    )
+        throws -> (url: String, client: HTTPClient)?
+    {
+        let layers = configuration.layers
         guard let url = layers.values.optionalText(prefix + "url"), !url.isEmpty else { return nil }
         let address = try HTTPAddress(url)
-        var options = HTTPClient.Options()
+        var options = options
         if address.isEncrypted {
             let store = "ssl.truststore.location"
             let tls = try TLSSettings(isServer: false, files: world.files) {
@@ -83,8 +111,7 @@ final class BrokerConsole: ConsoleBackend {
                 .warn,
                 "the console sends its users' passwords to \(prefix)url without TLS; use https")
         }
-        let client = HTTPClient(network: network, on: network.loops[0], options: options)
-        return try RegistryRelay(url: url) { client.send($0, completion: $1) }
+        return (url, HTTPClient(network: network, on: network.loops[0], options: options))
     }
 
     func checkLogin(user: String, password: Secret) -> Bool {
