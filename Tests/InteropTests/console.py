@@ -15,6 +15,7 @@ from time import time
 from urllib.parse import quote, urlsplit
 from urllib.request import Request, urlopen
 
+import console_queries as queries
 import console_scenarios as more
 import console_schemas as schemas
 import secure
@@ -402,6 +403,13 @@ SCENARIOS = {
     schemas.records_are_decoded_with_the_rights_of_the_user: ([3], CLOSED),
     schemas.schemas_are_compared_written_and_searched: ([1], WRITABLE),
     schemas.schemas_stay_text_and_failures_are_explained: ([1], WRITABLE),
+    queries.a_query_runs_streams_and_stops: ([1], {}),
+    queries.persistent_queries_are_listed_charted_and_folded: ([1], WRITABLE),
+    queries.windowed_keys_are_decoded_by_their_schemas: ([1], {}),
+    queries.results_are_bounded_and_failures_are_explained: ([1], {}),
+    queries.odd_responses_stay_text: ([1], {}),
+    queries.the_relay_keeps_its_guards_and_its_memory: ([1], {}),
+    queries.queries_run_with_the_rights_of_the_user: ([3], CLOSED),
     more.transactions_are_listed_and_their_messages_marked: ([3], {}),
     more.messages_are_exported_whole_and_stay_text: ([1], {}),
     more.omitted_headers_are_marked: ([1], {}),
@@ -422,6 +430,7 @@ SHORT = {
     (a_topic_is_created_written_changed_and_deleted, 1),
     (a_lost_broker_comes_first, 3),
     (schemas.schemas_are_compared_written_and_searched, 1),
+    (queries.a_query_runs_streams_and_stops, 1),
 }
 
 

@@ -43,6 +43,12 @@ TEXT(apus_console_script,
      PART("schemas.js")
      PART("produce.js")
      PART("offsets.js")
+     PART("sql.js")
+     PART("rows.js")
+     PART("chart.js")
+     PART("catalog.js")
+     PART("query.js")
+     PART("windows.js")
      PART("navigation.js"))
 
 #if !( \
@@ -67,6 +73,12 @@ TEXT(apus_console_script,
     __has_include("../Console/Page/schemas.js") && \
     __has_include("../Console/Page/produce.js") && \
     __has_include("../Console/Page/offsets.js") && \
+    __has_include("../Console/Page/sql.js") && \
+    __has_include("../Console/Page/rows.js") && \
+    __has_include("../Console/Page/chart.js") && \
+    __has_include("../Console/Page/catalog.js") && \
+    __has_include("../Console/Page/query.js") && \
+    __has_include("../Console/Page/windows.js") && \
     __has_include("../Console/Page/navigation.js"))
 #error "a file of the console is missing"
 #endif

@@ -130,6 +130,7 @@ function redraw(parent, ...children) {
   if (fresh.innerHTML === parent.innerHTML) return;
   /** @param {Element} e */
   const identity = e =>
+    e.getAttribute('name') ??
     e.tagName + ((e.closest('a') ?? e.querySelector('a'))?.href ?? e.firstChild.textContent);
   const focused =
     parent.contains(document.activeElement) && identity(document.activeElement);
@@ -143,12 +144,14 @@ function redraw(parent, ...children) {
 /**
  * A table with a filter by name, drawn `step` rows at a time.
  * `complete` adds what is worth asking for only for the rows that are shown.
+ * A row that `isFolded` is shown only if a filter asks for it.
  * @template {{ name: string }} Row
  * @param {string} noun
  * @param {Record<string, (row: Row) => Content>} columns
- * @param {{ step?: number, complete?: (shown: Row[]) => Promise<void> }} options
+ * @param {{ step?: number, complete?: (shown: Row[]) => Promise<void>,
+ *   isFolded?: (row: Row) => boolean }} options
  */
-function listing(noun, columns, { step = 50, complete } = {}) {
+function listing(noun, columns, { step = 50, complete, isFolded } = {}) {
   /** @type {Row[]} */
   let rows = [];
   let [limit, gap] = [step, ''];
@@ -160,7 +163,9 @@ function listing(noun, columns, { step = 50, complete } = {}) {
   });
   function draw() {
     const sought = filter.value.toLowerCase();
-    const matching = rows.filter(row => row.name.toLowerCase().includes(sought));
+    const matching = rows.filter(row =>
+      sought ? row.name.toLowerCase().includes(sought) : !isFolded?.(row),
+    );
     const shown = matching.slice(0, limit);
     redraw(
       content,

@@ -8,12 +8,13 @@ const outcomes = {
 const outcomeBadge = ({ transaction }) =>
   transaction && badge(transaction, transaction === 'aborted' ? 'bad' : 'warn');
 
-/** @type {(schemas: TopicSchemas) => Record<string, (m: Message) => Content>} */
-const messageColumns = schemas => ({
+/** @type {(schemas: TopicSchemas, isWindowed: boolean) => Record<string, (m: Message) => Content>} */
+const messageColumns = (schemas, isWindowed) => ({
   'Time (UTC).wide.tight.note': m => time(m.time),
   'Part.number.tight': m => m.index,
   'Offset.number.tight': m => messageLink(m, m.offset),
   'Key.code.key': m => [schemaBadge(m, 'key', schemas), readable(m.key)],
+  ...(isWindowed && { 'Window (UTC).window': windowText }),
   'Value.code.rest': m => [
     m.transaction && [outcomeBadge(m), ' '],
     schemaBadge(m, 'value', schemas),
@@ -88,6 +89,8 @@ async function messagesView(view, fields) {
   const [subjects, caveat] = [note(), el('p.warn')];
   /** @type {TopicSchemas} */
   let schemas = {};
+  /** @type {Windowing} */
+  let windowing;
   const more = el('button', { hidden: true, onclick: () => run(proceed).catch(report) });
   const save = button('Export', () => offerExport(topic, [...search.found]));
   save.hidden = true;
@@ -106,7 +109,9 @@ async function messagesView(view, fields) {
 
   function draw() {
     if (!from) search.found.sort((a, b) => compare(b.time, a.time));
-    redraw(content, table(search.found, messageColumns(schemas), 'No messages found.'));
+    for (const message of search.found) splitWindow(message, windowing);
+    const columns = messageColumns(schemas, Boolean(windowing));
+    redraw(content, table(search.found, columns, 'No messages found.'));
     const { undecoded } = search;
     fill(caveat, undecoded && `Some messages were searched as stored bytes. ${undecoded}`);
     const order = from ? 'oldest first' : 'newest first';
@@ -165,6 +170,15 @@ async function messagesView(view, fields) {
   );
   // A topic that was just created may not have reached this broker yet.
   repeat(view, () => run(follow), 1000, () => live.checked || !search);
+  windowingOf(topic).then(found => {
+    windowing = found;
+    if (!found) return;
+    run(async () => {
+      if (!search) return;
+      draw();
+      await decodeListed();
+    });
+  });
   // The list does not wait for the registry. If that fails, decoding reports it.
   schemas = await topicSchemas(topic).catch(() => ({}));
   fill(subjects, schemaLinks(schemas));
@@ -190,25 +204,47 @@ async function messageView(view, { topic, partition, offset }) {
     [message, from] = [found.messages[0], BigInt(found.next)];
   }
   if (!message) return fill(view, title, el('p.empty', 'No message has been written here yet.'));
-  await decodeMessages([message]).catch(error => view.isConnected && report(error));
-  const [subjects, badges] = [note(), { key: el('span'), value: el('span') }];
+  const decode = () => decodeMessages([message]).catch(error => view.isConnected && report(error));
+  /** @type {TopicSchemas} */
+  let schemas = {};
+  const draw = () => redraw(view, title.cloneNode(true), messageParts(message, p, offset, schemas));
+  await decode();
+  draw();
+  // The message does not wait for these.
+  await Promise.all([
+    topicSchemas(topic).then(found => (schemas = found), () => {}).then(draw),
+    windowingOf(topic).then(found => {
+      splitWindow(message, found);
+      return found && decode().then(draw);
+    }),
+  ]);
+}
+
+/**
+ * @param {Message} message
+ * @param {Partition} p
+ * @param {string} offset the one that was asked for
+ * @param {TopicSchemas} schemas
+ */
+function messageParts(message, p, offset, schemas) {
+  /** @param {Part} data */
+  const sizeNote = data => data && el('span.note', size(Number(data.size)));
   /** @param {string} name @param {Side} side */
   const part = (name, side, data = message[side]) => [
-    el('h2', name, ' ', badges[side], data && el('span.note', size(Number(data.size)))),
+    el('h2', name, ' ', schemaBadge(message, side, schemas), sizeNote(data)),
     detailed(data),
   ];
-  fill(
-    view,
-    title,
+  return [
     message.offset !== BigInt(offset) &&
       note(`Offset ${offset} has no message. This is the next one.`),
     message.transaction && el('p', outcomeBadge(message), ' ', outcomes[message.transaction]),
     facts({
       Offset: message.offset,
       'Time (UTC)': time(message.time),
+      ...(message.window && { 'Window (UTC)': windowText(message) }),
       Next: messageLink(p, message.offset + 1n),
     }),
-    subjects,
+    note(schemaLinks(schemas)),
     part('Key', 'key'),
     part('Value', 'value'),
     el('h2', 'Headers'),
@@ -219,8 +255,5 @@ async function messageView(view, { topic, partition, offset }) {
         ? `Its ${count(message.omittedHeaders)} headers are too many to show. Use apus consume --json.`
         : 'None.',
     ),
-  );
-  const schemas = await topicSchemas(topic).catch(() => ({}));
-  fill(subjects, schemaLinks(schemas));
-  for (const side of sides) fill(badges[side], schemaBadge(message, side, schemas));
+  ];
 }

@@ -5,6 +5,7 @@ const sections = {
   t: 'topics',
   g: 'groups',
   ...(hasRegistry && { c: 'schemas' }),
+  q: 'query',
   b: 'brokers',
   s: 'settings',
 };
@@ -18,6 +19,8 @@ const views = new Map(
     group: groupView,
     schemas: schemasView,
     schema: schemaView,
+    query: queryView,
+    persistent: persistentView,
     brokers: brokersView,
     controllers: controllersView,
     reassignments: reassignmentsView,
@@ -81,6 +84,8 @@ function loginView(view) {
 
 function forgetSession() {
   delete localStorage.session;
+  draft = '';
+  knownQueries = [];
   showHealth([]);
   show();
 }
@@ -96,9 +101,10 @@ async function show() {
   const [path, query] = location.hash.slice(1).split('?');
   const name = views.has(path) ? path : 'topics';
   const fields = Object.fromEntries(new URLSearchParams(query));
-  const list = { group: 'groups', schema: 'schemas' }[name];
+  const list = { group: 'groups', schema: 'schemas', persistent: 'query' }[name];
   const section = list ?? (clusterViews.includes(name) ? 'brokers' : name);
   const view = el('main');
+  endView();
   closeDialog();
   report(null);
   find('main').replaceWith(view);
@@ -162,6 +168,7 @@ addEventListener('keydown', event => {
   const [key, target] = [event.key, /** @type {HTMLInputElement} */ (event.target)];
   if (!keys[key] || event.ctrlKey || event.metaKey || event.altKey || find('dialog[open]'))
     return;
+  if (target.matches('textarea, select') && key !== 'Escape') return;
   if (target.matches('input:not(#live)') && key !== 'Escape') {
     if (key === 'Enter' && !target.form) moveFocus(1);
   } else if (key !== 'Enter' || target.matches('tr')) {

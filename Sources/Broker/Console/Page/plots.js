@@ -49,18 +49,25 @@ function samplesOf(name) {
   return allSamples.get(name);
 }
 
+/**
+ * An element of SVG.
+ * @param {string} tag
+ * @param {Fields} attributes
+ * @param {...Content} children
+ */
+function shape(tag, attributes, ...children) {
+  const element = document.createElementNS('http://www.w3.org/2000/svg', tag);
+  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
+  return fill(element, children);
+}
+
 /** A line from zero up to the largest value, the newest on the right. @param {number[]} values */
 function plot(values) {
-  const [svg, line] = ['svg', 'polyline'].map(tag =>
-    document.createElementNS('http://www.w3.org/2000/svg', tag),
-  );
   const highest = Math.max(...values) || 1;
   const points = values.map((value, x) => `${x},${(1 - value / highest).toFixed(2)}`);
-  line.setAttribute('points', points.join(' '));
-  svg.setAttribute('viewBox', `0 0 ${Math.max(values.length - 1, 1)} 1`);
-  svg.setAttribute('preserveAspectRatio', 'none');
-  svg.setAttribute('aria-hidden', 'true');
-  return fill(svg, line);
+  const viewBox = `0 0 ${Math.max(values.length - 1, 1)} 1`;
+  const line = shape('polyline', { points: points.join(' ') });
+  return shape('svg', { viewBox, preserveAspectRatio: 'none', 'aria-hidden': 'true' }, line);
 }
 
 /** The latest rate of a growing figure, and its plot. @param {Samples} samples */

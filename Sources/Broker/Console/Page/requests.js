@@ -8,17 +8,34 @@ const hasRegistry = page.decodes === 'true';
 const waiting = [];
 let underWay = 0;
 
+/** Aborts when the view that is shown gives way to another. */
+let viewEnd = new AbortController();
+function endView() {
+  viewEnd.abort();
+  viewEnd = new AbortController();
+}
+
+/**
+ * Returns the response when its head has come. An error has the status as its cause.
+ * @param {string} path
+ * @param {BodyInit} body
+ * @param {AbortSignal} [signal]
+ */
+async function responseTo(path, body, signal) {
+  const headers = { 'Apus-Session': localStorage.session ?? '' };
+  const response = await fetch(path, { method: 'POST', headers, body, signal }).catch(() => {
+    throw Error('The broker does not respond. Check that it is running.');
+  });
+  if (response.status === 401 && localStorage.session) forgetSession();
+  if (!response.ok) throw Error(await response.text(), { cause: response.status });
+  return response;
+}
+
 /** @param {string} path @param {BodyInit} body */
 async function post(path, body) {
   if (++underWay > 6) await new Promise(resume => waiting.push(resume));
   try {
-    const headers = { 'Apus-Session': localStorage.session ?? '' };
-    const response = await fetch(path, { method: 'POST', headers, body }).catch(() => {
-      throw Error('The broker does not respond. Check that it is running.');
-    });
-    if (response.status === 401 && localStorage.session) forgetSession();
-    if (!response.ok) throw Error(await response.text(), { cause: response.status });
-    return await response.arrayBuffer();
+    return await (await responseTo(path, body)).arrayBuffer();
   } finally {
     underWay--;
     waiting.shift()?.();

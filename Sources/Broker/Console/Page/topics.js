@@ -18,8 +18,45 @@ function trouble(partitions) {
 /** The sum of a topic's end offsets. @param {string} topic */
 const written = topic => samplesOf(`written ${topic}`);
 
+/** @param {Query} query */
+const queryBadge = ({ id }) => el('a.badge.accent', { href: address('persistent', { name: id }) }, id);
+
+/**
+ * Sorts topics. Those that a persistent query owns come after the topic that it writes to.
+ * @param {Topic[]} topics
+ * @returns {ListedTopic[]}
+ */
+function arranged(topics) {
+  const names = new Set(topics.map(t => t.name));
+  const queries = knownQueries.filter(q => names.has(q.sinkKafkaTopics[0]));
+  const sinks = new Map(
+    queries.flatMap(q => (q.internalTopics ?? []).map(name => [name, q.sinkKafkaTopics[0]])),
+  );
+  const writers = Map.groupBy(queries, q => q.sinkKafkaTopics[0]);
+  topics.sort((a, b) => a.internal - b.internal || compare(a.name, b.name));
+  // A topic that a query writes to stays in view, even if another query owns it.
+  const groups = Map.groupBy(topics, t => (writers.has(t.name) ? undefined : sinks.get(t.name)));
+  return (groups.get(undefined) ?? []).flatMap(t => {
+    const own = (groups.get(t.name) ?? []).map(folded => ({ ...folded, under: t.name }));
+    return [{ ...t, writers: writers.get(t.name), folded: own.length }, ...own];
+  });
+}
+
 /** @param {HTMLElement} view */
 function topicsView(view) {
+  /** @type {Topic[]} */
+  let all;
+  /** The topics whose folded topics are shown. @type {Set<string>} */
+  const unfolded = new Set();
+  /** @param {ListedTopic} topic */
+  function foldButton({ name, folded }) {
+    function onclick() {
+      if (!unfolded.delete(name)) unfolded.add(name);
+      list.update().catch(report);
+    }
+    const ariaExpanded = String(unfolded.has(name));
+    return el('button.plain', { name, onclick, ariaExpanded }, counted(folded, 'own topic'));
+  }
   /** @type {Map<string, { messages: bigint, size: bigint }>} */
   const totals = new Map();
   /** @param {Topic[]} topics */
@@ -35,9 +72,11 @@ function topicsView(view) {
   const list = listing(
     'topic',
     {
-      Topic: t => [
-        link(t.name, 'messages', { topic: t.name }),
+      Topic: (/** @type {ListedTopic} */ t) => [
+        t.under ? el('span.folded', topicLink(t.name)) : topicLink(t.name),
         ' ',
+        t.writers?.map(q => [queryBadge(q), ' ']),
+        t.folded > 0 && [foldButton(t), ' '],
         t.internal > 0 && badge('internal', 'note'),
         trouble(t.partitions),
       ],
@@ -47,15 +86,14 @@ function topicsView(view) {
       'Written.number.wide': t => rate(written(t.name)),
       'Size.number': t => size(totals.get(t.name)?.size),
     },
-    { complete },
+    { complete, isFolded: t => t.under !== undefined && !unfolded.has(t.under) },
   );
   fill(view, heading('Topics', action('New topic', createTopic)), list.parts);
   repeat(view, async () => {
-    const { topics } = await metadata();
-    await list.update(
-      topics.sort((a, b) => a.internal - b.internal || compare(a.name, b.name)),
-    );
+    all = (await metadata()).topics;
+    await list.update(arranged(all));
   });
+  if (hasGateway) watchQueries(view, () => all && list.update(arranged(all)));
 }
 
 /** @param {HTMLElement} view @param {Fields} fields */

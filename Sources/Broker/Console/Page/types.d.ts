@@ -31,6 +31,15 @@ interface Topic {
   partitions: Partition[];
 }
 
+/** A row in the list of topics. */
+interface ListedTopic extends Topic {
+  /** The persistent queries that write to it, and how many topics they own. */
+  writers?: Query[];
+  folded?: number;
+  /** For a topic that a query owns, the topic that this query writes to. */
+  under?: string;
+}
+
 interface Cluster {
   cluster: string;
   brokers: { id: number; host: string; port: number; rack: string | null }[];
@@ -98,9 +107,11 @@ interface Message extends Partition {
   /** How many headers it has, if they are too many to be sent. Otherwise 0. */
   omittedHeaders: number;
   /** What to send to the schema registry. Null if no part names a schema, and once it is decoded. */
-  framed: object | null;
+  framed: { key?: string } | null;
   /** The parts that name no schema. Empty without a schema registry. */
   plain: Side[];
+  /** Set once the window has been taken off the key. Only a session has its end there. */
+  window?: { start: bigint; end?: bigint };
 }
 
 /** What one step of a search found. */
@@ -134,6 +145,51 @@ interface Schema extends Omit<Subject, 'name'> {
   ruleSet?: object;
   /** All that the user may read, oldest first. */
   versions: { version: number; id: number }[];
+}
+
+/** An entry of SHOW QUERIES. */
+interface Query {
+  id: string;
+  queryString: string;
+  sinkKafkaTopics: string[];
+  state: string;
+  /** ksqlDB's form does not have the members from here on. */
+  phase?: string;
+  error?: string | null;
+  lag?: number | null;
+  internalTopics?: string[];
+}
+
+/** An entry of SHOW STREAMS or SHOW TABLES. */
+interface Source {
+  type: string;
+  name: string;
+  topic: string;
+  keyFormat: string;
+  valueFormat: string;
+  isWindowed: boolean;
+}
+
+interface Windowing {
+  isSession: boolean;
+  /** Its eight bytes would otherwise be shown as an integer. */
+  isDouble: boolean;
+}
+
+/** A column of a query. Its type has no parameters. */
+interface Column {
+  name: string;
+  type: string;
+}
+
+interface ResultRow {
+  /** From 1. */
+  number: number;
+  /** Each is JSON text. */
+  cells: string[];
+  isDeleted: boolean;
+  /** The characters of its line. */
+  length: number;
 }
 
 interface Finding {
