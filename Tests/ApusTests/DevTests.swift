@@ -88,6 +88,22 @@ struct DevTests {
         #expect(urls.count == 2 && urls.allSatisfy { $0.hasPrefix("http://127.0.0.1:") })
     }
 
+    @Test("--console opens a console that knows the registry and SQL")
+    func console() throws {
+        let script = """
+            "$0" config get --broker 1 --all | grep '^console' &&
+            echo "$APUS_CONSOLE_URL" "$SCHEMA_REGISTRY_URL" "$KSQL_URL"
+            """
+        let run = try Run("--sql", "--console", "sh", "-c", script, Executable.url.path).end()
+        let lines = run.output.split(separator: "\n")
+        let urls = lines.last?.split(separator: " ") ?? []
+        try #require(run.code == 0 && urls.count == 3, "\(run.errors)")
+        #expect(run.errors == "apus dev: the console is at \(urls[0])\n")
+        for (key, url) in zip(["console.schema.registry.url", "console.sql.url"], urls[1...]) {
+            #expect(lines.contains { $0.hasPrefix(key) && $0.contains(url) }, "\(run.output)")
+        }
+    }
+
     @Test("--schemas adds a registry, which takes no settings from the command's variables")
     func schemas() throws {
         let script = #""$0" schema list && echo "$SCHEMA_REGISTRY_URL $SCHEMA_REGISTRY_BASIC_AUTH""#

@@ -12,6 +12,7 @@ struct DevCluster {
     ]
 
     private let directory: String
+    private let console: DevConsole?
     private var broker: DevDaemon?
     private var registry: DevDaemon?
 
@@ -20,21 +21,28 @@ struct DevCluster {
         String(broker?.announced.first?.split(separator: "/").last ?? "")
     }
 
+    /// Nil unless the console is at a port that was chosen here.
+    var consoleURL: String? { console?.url }
+
     /// Returns when both serve.
     ///
     /// - Parameters:
     ///   - settings: the broker's, as `key=value`. They override those that it has by itself.
     ///   - log: a file for the broker's log that stays; nil for one that goes with the broker.
-    init(_ settings: [String], log: String?, services: Services, _ signals: ChildSignals)
-        throws(DevDaemon.NotStarted)
-    {
+    ///   - hasConsole: whether the console opens even if `settings` give it no address.
+    init(
+        _ settings: [String], log: String?, services: Services, hasConsole: Bool,
+        _ signals: ChildSignals
+    ) throws(DevDaemon.NotStarted) {
+        console = try DevConsole(isWanted: hasConsole, overrides: settings, services: services)
         let parent = PosixProcess.variable("TMPDIR") ?? "/tmp"
         directory = "\(parent)/apus-dev-\(UUID128.random(PosixRandom()))"
         do throws(FileError) { try PosixFileSystem().createDirectory(directory) } catch {
             throw .because("\(error)")
         }
         do throws(DevDaemon.NotStarted) {
-            let all = ["log.dirs=\(directory)/data"] + Self.settings + settings
+            let own = Self.settings + (console?.settings ?? [])
+            let all = ["log.dirs=\(directory)/data"] + own + settings
             broker = try DevDaemon(
                 "brokerd", all, in: directory, log: log ?? "\(directory)/log", signals)
             if services != .none { registry = try startGateway(services, signals) }
@@ -48,10 +56,14 @@ struct DevCluster {
         .NotStarted) -> DevDaemon
     {
         var settings = [
-            "bootstrap.servers=\(address)", "listeners=http://127.0.0.1:0", "records.listeners=",
+            "bootstrap.servers=\(address)", "records.listeners=",
+            "listeners=http://127.0.0.1:\(console?.registryPort ?? 0)",
         ]
         if services == .registryAndSQL {
-            settings += ["sql.listeners=http://127.0.0.1:0", "sql.state.dir=\(directory)/sql"]
+            settings += [
+                "sql.listeners=http://127.0.0.1:\(console?.sqlPort ?? 0)",
+                "sql.state.dir=\(directory)/sql",
+            ]
         }
         // These are meant for the command, and the gateway would take them for settings.
         let hidden = PosixProcess.variables().keys.filter { name in
@@ -66,6 +78,7 @@ struct DevCluster {
     /// Tells the commands that this process starts where the broker and the gateway are.
     func nameInEnvironment() {
         PosixProcess.setVariable(ClusterOptions.variable, to: address)
+        if let consoleURL { PosixProcess.setVariable("APUS_CONSOLE_URL", to: consoleURL) }
         // registry=http://127.0.0.1:8081
         for (label, variable) in [("registry=", "SCHEMA_REGISTRY_URL"), ("sql=", "KSQL_URL")] {
             guard let word = registry?.announced.first(where: { $0.hasPrefix(label) }) else {

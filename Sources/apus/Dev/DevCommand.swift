@@ -5,7 +5,7 @@ internal import ApusPrimitives
 struct DevCommand {
     private static let options = [
         Option("--override", "KEY=VALUE", repeats: true), Option("--log", "FILE"),
-        Option("--schemas"), Option("--sql"), Option("--help"),
+        Option("--schemas"), Option("--sql"), Option("--console"), Option("--help"),
     ]
 
     private let command: [String]
@@ -13,6 +13,7 @@ struct DevCommand {
     /// Where the broker's log stays; else it goes with the broker.
     private let log: String?
     private let services: DevCluster.Services
+    private let hasConsole: Bool
 
     /// Called while the process has one thread, as it waits for signals.
     static func run(_ arguments: ArraySlice<String>, _ shell: Shell) -> ExitCode {
@@ -37,6 +38,7 @@ struct DevCommand {
         }
         settings = try options.pairs("--override").map { "\($0.name)=\($0.value)" }
         log = options.text("--log")
+        hasConsole = options.has("--console")
         services =
             options.has("--sql") ? .registryAndSQL : options.has("--schemas") ? .registry : .none
     }
@@ -45,13 +47,17 @@ struct DevCommand {
         let signals = ChildSignals()
         let cluster: DevCluster
         do throws(DevDaemon.NotStarted) {
-            cluster = try DevCluster(settings, log: log, services: services, signals)
+            cluster = try DevCluster(
+                settings, log: log, services: services, hasConsole: hasConsole, signals)
         } catch {
             if case .because(let reason) = error { shell.errors.write("apus dev: \(reason)\n") }
             return error.code
         }
         defer { cluster.end() }
         cluster.nameInEnvironment()
+        if let url = cluster.consoleURL {
+            shell.errors.write("apus dev: the console is at \(url)\n")
+        }
         let code: ExitCode
         do throws(FileError) {
             code = .command(try runCommand(signals))
@@ -89,10 +95,13 @@ struct DevCommand {
                                   in the variable SCHEMA_REGISTRY_URL
           --sql                   as --schemas, and also runs persistent queries and
                                   serves ksqlDB's HTTP API at the address in KSQL_URL
+          --console               also opens the web console, which may make changes and
+                                  uses the gateway; its address is in APUS_CONSOLE_URL
 
           $ apus dev -- npm test
           $ apus dev -- kcat -L
           $ apus dev --schemas -- pytest
+          $ apus dev --sql --console -- bash
           $ apus dev -- sh -c 'mytool --brokers $KAFKA_BOOTSTRAP_SERVERS'
           $ apus dev --override auto.create.topics.enable=false -- make check
 
