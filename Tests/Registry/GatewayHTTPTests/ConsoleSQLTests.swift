@@ -43,7 +43,7 @@ import Testing
                 (ada, "/apus/read-only", "DROP STREAM s", 40301, "read-only"),
                 (ada, "/apus/read-only", "SELECT * FROM s", 40002, "/query"),
                 (ada, "/apus/token", "", 40301, "console's routes"),
-                (bob, "/query", "PRINT t", 40301, "Read"),
+                (bob, "/query", "PRINT t", 40001, "there is no topic t"),
                 (ofRegistry, "/ksql", "SHOW STREAMS", 40301, "console's routes"),
             ]
             for (login, path, text, code, shows) in cases {
