@@ -93,6 +93,7 @@ private func columns(_ types: SQLType...) -> [SQLField] {
         for (text, wanted) in cases {
             check(rewritten(text, .delimited, columns(.int, .string, .boolean)), wanted)
         }
+        check(rewritten("", .delimited, columns(.int)), "")
     }
 
     @Test("a single key column stands alone, and a format refuses what it cannot hold")

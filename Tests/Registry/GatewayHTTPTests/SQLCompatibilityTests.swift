@@ -112,12 +112,14 @@ import Testing
         }
     }
 
-    @Test("PRINT gives lines of text, unless JSON is asked for")
+    @Test("PRINT on /query-stream gives JSON, unless text is asked for")
     func printing() async throws {
         try await withGateway { site in
             try await write([("a", 2)], site)
             let text = "PRINT t FROM BEGINNING LIMIT 1"
-            let lines = try await rows(send(text, to: "query-stream", site))
+            let lines = try await rows(
+                send(text, to: "query-stream", fields: ["Accept: text/plain"], site))
+            #expect(try await rows(send(text, to: "query-stream", site)).hasPrefix("{"))
             #expect(lines.hasPrefix("rowtime: "))
             #expect(lines.hasSuffix(#"key: a, value: {"n":2}, partition: 0\#n"#))
             let json = try await send(

@@ -11,10 +11,10 @@ struct DelimitedColumns {
     private static func endsLine(_ byte: UInt8) -> Bool { byte == 0x0a || byte == 0x0d }
     private func endsField(_ byte: UInt8) -> Bool { byte == delimiter || Self.endsLine(byte) }
 
-    /// Reads the first line that is not empty.
+    /// Reads the first line that is not empty. A single column that is null has only an empty line.
     func read(_ bytes: Bytes, as fields: [SQLField], into row: inout [SQLValue]) throws {
         var rest = bytes.array.drop(while: Self.endsLine)
-        var (texts, count, hasMore) = ([String](), 0, !rest.isEmpty)
+        var (texts, count, hasMore) = ([String](), 0, !rest.isEmpty || fields.count == 1)
         while hasMore {
             let text = try field(&rest)
             if count < fields.count { texts.append(text) }

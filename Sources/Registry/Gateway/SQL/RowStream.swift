@@ -34,7 +34,6 @@ final class RowStream: Sendable {
     let id: String
     private let open: OpenRequest
     private let format: Format
-    private let contentType: String
     private let state = Mutex(State())
 
     init(_ open: OpenRequest, id: String, isPrint: Bool) {
@@ -45,9 +44,12 @@ final class RowStream: Sendable {
         let chosen = offered.first { accepted.contains($0.rawValue) } ?? offered[0]
         self.open = open
         self.id = id
-        // PRINT gives text in the place of its route's default format.
-        format = isPrint && chosen == offered[0] ? .text : chosen
-        contentType = (isOld ? format : chosen).rawValue
+        // On /query-stream, programs rely on PRINT's JSON, so they have to ask for ksqlDB's text.
+        let wantsText =
+            isOld
+            ? chosen == .objects
+            : accepted.contains("text/plain") && !accepted.contains("application/")
+        format = isPrint && wantsText ? .text : chosen
     }
 
     /// Only one format can tell a deletion from a row.
@@ -152,7 +154,7 @@ final class RowStream: Sendable {
     }
 
     private func write(_ text: String?, _ state: inout State) {
-        if !exchange(&state.hasBegun, with: true) { open.begin(contentType: contentType) }
+        if !exchange(&state.hasBegun, with: true) { open.begin(contentType: format.rawValue) }
         if let text { open.exchange.write(Bytes(text)) { _ in } }
     }
 }

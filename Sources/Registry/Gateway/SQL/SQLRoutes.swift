@@ -32,7 +32,7 @@ final class SQLRoutes: Sendable {
     }
 
     static func isScript(_ head: HTTPRequest) -> Bool {
-        head.method == "POST" && head.path == "/ksql"
+        head.method == "POST" && ["/ksql", ConsoleSQL.readOnlyPath].contains(head.path)
     }
 
     /// - Parameter departure: nil if nobody watches the request's connection.
