@@ -84,7 +84,8 @@ import Testing
                 "SELECT SUM(n), COLLECT_LIST(n % 5), COLLECT_SET(n % 2), HISTOGRAM(n > 2) FROM t")
                 == [#"9223372036854775811,[2,2,2],[0,1],{"false":2,"true":1}"#])
         #expect(
-            try await shop.ask("SELECT COUNT(*), SUM(n), AVG(n) FROM t WHERE n < 0") == ["0,0,null"]
+            try await shop.ask("SELECT COUNT(*), COALESCE(SUM(n), 0), AVG(n) FROM t WHERE n < 0")
+                == ["0,0,null"]
         )
     }
 

@@ -20,6 +20,9 @@ struct Accumulator {
         var counts: [SQLValue: Int64] = [:]
         /// Of the packed values, if they are stored.
         var bytes = 0
+        /// For a variance: the mean, and the sum of the squared distances from it.
+        var mean = 0.0
+        var squares = 0.0
 
         /// Call it before a value is added.
         func makeRoom(for new: SQLValue, replacing old: SQLValue? = nil, _ call: AggregateCall)
@@ -58,6 +61,7 @@ struct Accumulator {
         case .latest where !call.hasCount, .earliest where !call.hasCount:
             let wins = aggregate == .latest ? place.isAfter(origin) : !place.isAfter(origin)
             if exchange(&count, with: 1) == 0 || wins { return keep(new, place) }
+        case .statistic: if let statistic = call.statistic { return try add(new, to: statistic) }
         case .countDistinct, .list, .set, .top, .histogram, .latest, .earliest:
             let isNew = entries == nil
             let entries = entries ?? Entries()
@@ -69,14 +73,16 @@ struct Accumulator {
     }
 
     /// A sum of integers that outgrows them goes on as a decimal.
-    private func sum(with new: SQLValue) throws(Failure) -> SQLValue {
+    func sum(with new: SQLValue) throws(Failure) -> SQLValue {
         if case .integer(let left) = value, case .integer(let right) = new {
             let (sum, overflow) = left.addingReportingOverflow(right)
             return overflow
                 ? try Expression.Arithmetic.add.apply(.decimal(SQLDecimal(left)), new)
                 : .integer(sum)
         }
-        guard new.family == SQLValue.integer(0).family else { throw .expected("a number", new) }
+        guard new.family == SQLValue.integer(0).family || Interval(new) != nil,
+            value.isNull || value.family == new.family
+        else { throw .expected(Interval(value) == nil ? "a number" : "an interval", new) }
         return value.isNull ? new : try Expression.Arithmetic.add.apply(value, new)
     }
 
@@ -121,11 +127,17 @@ struct Accumulator {
         return new.weight + 96
     }
 
+    var average: SQLValue {
+        value.double.map { .double($0 / Double(count)) }
+            ?? (try? Expression.Arithmetic.divide.apply(value, .integer(count))) ?? .null
+    }
+
     func result(of call: AggregateCall) -> SQLValue {
         switch call.aggregate {
         case .count: .integer(count)
-        case .sum: value.isNull ? 0 : value
-        case .average: value.double.map { .double($0 / Double(count)) } ?? .null
+        case .sum: value.isNull && !call.showsEmptySum ? 0 : value
+        case .average: average
+        case .statistic: call.statistic.map { result(of: $0) } ?? .null
         case .minimum, .maximum, .latest, .earliest:
             call.hasCount ? .array(entries?.values ?? []) : value
         case .countDistinct: .integer(Int64(entries?.counts.count ?? 0))

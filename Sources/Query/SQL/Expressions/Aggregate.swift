@@ -13,19 +13,25 @@ enum Aggregate: String, CaseIterable {
     case set = "COLLECT_SET"
     case top = "TOPK"
     case histogram = "HISTOGRAM"
+    /// Any of those that only finite queries have. No call has this name.
+    case statistic = "a statistic"
 
     /// How many entries a list, a set or a histogram keeps.
     static let mostEntries = 1000
 
     init?(of expression: Expression) {
-        guard case .call(let name) = expression.kind else { return nil }
-        self.init(rawValue: name)
+        switch expression.kind {
+        case .call(let name): self.init(rawValue: name)
+        case .statistic: self = .statistic
+        default: return nil
+        }
     }
 
     var arity: ClosedRange<Int> {
         switch self {
         case .count: 0...1
         case .top: 2...2
+        case .statistic: 1...Int.max
         case .latest, .earliest: 1...3
         default: 1...1
         }
@@ -41,6 +47,9 @@ struct AggregateCall {
     private(set) var keepsNulls: Bool
     /// What its entries may take when they are packed; nil unless they are stored.
     var mostBytes: Int?
+    private(set) var statistic: StatisticCall?
+    /// Whether the sum of no values is null, so that whoever reads it can warn before making it 0.
+    var showsEmptySum = false
 
     var collects: Bool {
         hasCount || [.list, .set, .histogram, .countDistinct].contains(aggregate)
@@ -49,6 +58,10 @@ struct AggregateCall {
     init(_ aggregate: Aggregate, _ node: Expression) throws(SQLError) {
         try Compiler.require(aggregate.arity, aggregate.rawValue, node)
         (self.aggregate, keepsNulls) = (aggregate, aggregate == .list || aggregate == .set)
+        if let written = node.statistic {
+            statistic = try StatisticCall(written, node)
+            return
+        }
         var constants = node.operands.dropFirst()
         if aggregate != .top, let ignoresNulls = constants.last?.literal?.boolean {
             keepsNulls = !ignoresNulls
@@ -66,15 +79,15 @@ struct AggregateCall {
         (mostEntries, hasCount) = (Int(count), true)
     }
 
-    /// nil if it does not take such values. A sum is wider than its terms, because it grows for years.
+    /// nil if it does not take such values.
     func resultType(for argument: SQLType?) -> SQLType? {
         switch (aggregate, argument) {
         case (.count, _): .bigint
         case (.countDistinct, let type?): type.hasMap ? nil : .bigint
-        case (.sum, .int), (.sum, .bigint): .bigint
-        case (.sum, .decimal(let precision, let scale)):
-            .decimal(precision: min(precision + 12, SQLDecimal.mostDigits), scale: scale)
-        case (.sum, .double), (.average, .int), (.average, .bigint), (.average, .double),
+        case (.statistic, let type?): statistic?.resultType(for: type)
+        case (.sum, let type?): type.typeOfSum
+        case (.average, .interval?), (.minimum, .interval?), (.maximum, .interval?): .interval
+        case (.average, .int), (.average, .bigint), (.average, .double),
             (.average, .decimal):
             .double
         case (.minimum, let type?), (.maximum, let type?): type.isNested ? nil : type
@@ -82,6 +95,19 @@ struct AggregateCall {
         case (.latest, let type?), (.earliest, let type?): hasCount ? .array(type) : type
         case (.list, let type?), (.set, let type?): .array(type)
         case (.histogram, .string): .map(.bigint)
+        default: nil
+        }
+    }
+}
+
+extension SQLType {
+    /// nil if its values cannot be added up. A sum is wider than its terms, because it grows for years.
+    var typeOfSum: SQLType? {
+        switch self {
+        case .int, .bigint: .bigint
+        case .decimal(let precision, let scale):
+            .decimal(precision: min(precision + 12, SQLDecimal.mostDigits), scale: scale)
+        case .double, .interval: self
         default: nil
         }
     }

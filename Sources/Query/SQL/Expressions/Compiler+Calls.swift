@@ -15,6 +15,8 @@ extension Compiler {
             }
         }
         var body: Function.Body
+        var surroundings = surroundings
+        surroundings.work = work
         do throws(Failure) {
             body = try function.prepare(expression.operands.map(\.literal), surroundings)
         } catch {
@@ -23,6 +25,7 @@ extension Compiler {
         if case .typedCall(_, let type) = expression.kind, let variant = function.variant {
             body = variant(type, body)
         }
+        if name == "ROUND" { body = watching(rounding: body, expression) }
         if Function.searching.contains(name) {
             body = { [body, work] values throws(Failure) in
                 try work.search(values[0], for: values[1])
@@ -32,6 +35,11 @@ extension Compiler {
         return Self.all(operands) { [body] values throws(Failure) in
             !function.takesNulls && values.contains(where: \.isNull) ? .null : try body(values)
         }
+    }
+
+    /// An unknown function is named before its arguments are looked at, because it may be meant as an aggregate.
+    static func requireKnown(_ node: Expression) throws(SQLError) {
+        if case .call(let name) = node.kind { _ = try function(name, node) }
     }
 
     /// The function that a call names, if it takes that many arguments.
@@ -55,23 +63,36 @@ extension Compiler {
 
     private static func unknown(_ name: String, at place: TextPlace) -> SQLError {
         if Aggregate(rawValue: name) != nil {
-            return SQLError(
-                "\(name) is allowed only in SELECT, HAVING and ORDER BY, and not within another aggregate",
-                at: place)
+            return .misplacedAggregate(name, at: place)
         }
         if name == "EXPLODE" {
             return SQLError(
                 "EXPLODE is allowed only in the SELECT of a query without aggregates", at: place)
         }
+        let statistics =
+            Statistic.Measure.allCases.map(\.rawValue) + Statistic.Measure.synonyms.map(\.key)
         let names =
-            Function.all.keys.sorted() + Aggregate.allCases.map(\.rawValue) + ["EXPLODE"]
+            (Function.all.keys.sorted() + Aggregate.allCases.map(\.rawValue) + statistics + [
+                "EXPLODE"
+            ])
+            .filter { !$0.contains(" ") }
         let hint =
             [
-                "NOW": "; use UNIX_TIMESTAMP()", "SUBSTR": "; use SUBSTRING",
-                "DATE_TRUNC": "; use WINDOW TUMBLING, or FORMAT_TIMESTAMP",
-                "ARRAY_AGG": "; use COLLECT_LIST", "STRING_AGG": "; use ARRAY_JOIN of COLLECT_LIST",
-                "POWER": "; multiply, or use EXP and LN",
+                "TO_CHAR": "; use FORMAT_TIMESTAMP", "STRFTIME": "; use FORMAT_TIMESTAMP",
+                "TO_DATE": "; use PARSE_DATE", "UNNEST": "; use EXPLODE",
+                "ANY": "; use ARRAY_CONTAINS",
+                "AGE": "; subtract the times", "DATE_DIFF": "; subtract the times",
+                "REGEXP_MATCHES": "; use REGEXP_MATCH, or ~",
+                "REGEXP_EXTRACT": "; use REGEXP_SUBSTR",
             ][name] ?? name.hint(among: names)
         return SQLError("there is no function \(name)\(hint)", at: place, .unsupported)
+    }
+}
+
+extension SQLError {
+    static func misplacedAggregate(_ name: String, at place: TextPlace) -> SQLError {
+        SQLError(
+            "\(name) is allowed only in SELECT, HAVING and ORDER BY, and not within another aggregate",
+            at: place)
     }
 }

@@ -14,16 +14,48 @@ struct Compiler {
     /// Is told when a part of a typed expression fails and becomes null. If it throws, the whole fails.
     var partFailed: (Failure, TextPlace) throws(Failure) -> Void = { _, _ in }
     var work = WorkBudget()
+    var watch: SurpriseWatch?
 
-    func compile(_ expression: Expression) throws(SQLError) -> Evaluate {
+    /// - Parameter asCondition: whether null and false come to the same for whoever gets the value.
+    func compile(_ expression: Expression, asCondition: Bool = false) throws(SQLError) -> Evaluate {
         if let found = try lookUp(expression) { return found }
-        var operands: [Evaluate] = []
-        for operand in try withTimesAsNumbers(expression) { operands.append(try compile(operand)) }
-        if let cost = expression.readingCost {
-            operands = operands.map { work.reading($0, cost: cost) }
+        if let watched = try watchedCondition(expression, asCondition: asCondition) {
+            return watched
         }
-        let evaluate = try combine(expression, operands)
+        try Self.requireKnown(expression)
+        let operands = watching(try compileOperands(of: expression), of: expression)
+        let evaluate =
+            if let watched = watchedDivision(expression, operands) { watched } else {
+                try combine(expression, operands)
+            }
         return expression.kind.isCharged ? work.charging(evaluate) : evaluate
+    }
+
+    func compileOperands(of expression: Expression) throws(SQLError) -> [Evaluate] {
+        let inner = forOperands(of: expression)
+        var operands: [Evaluate] = []
+        for (index, operand) in try withTimesAsNumbers(expression).enumerated() {
+            operands.append(
+                try inner.compile(operand, asCondition: expression.hasCondition(at: index)))
+        }
+        guard let cost = expression.readingCost else {
+            return withDatesAsTimes(operands, of: expression)
+        }
+        return withDatesAsTimes(operands.map { work.reading($0, cost: cost) }, of: expression)
+    }
+
+    /// Beside a record's time, a computed date stands for its midnight.
+    private func withDatesAsTimes(_ operands: [Evaluate], of expression: Expression) -> [Evaluate] {
+        guard expression.isLogic, expression.operands.contains(where: isRecordTime) else {
+            return operands
+        }
+        var changed = operands
+        for index in operands.indices where expression.operands[index].isComputed {
+            changed[index] = Self.unary([operands[index]]) { value throws(Failure) in
+                if case .date = value { try SQLType.timestamp.cast(value) } else { value }
+            }
+        }
+        return changed
     }
 
     private func withTimesAsNumbers(_ expression: Expression) throws(SQLError) -> [Expression] {
@@ -72,6 +104,14 @@ struct Compiler {
             }
         case .isNull: return Self.unary(operands) { .boolean($0.isNull) }
         case .cast(let type): return Self.unary(operands, type.cast)
+        case .coercion(let target): return try Self.coercion(target, expression, operands)
+        case .statistic(let statistic):
+            throw .misplacedAggregate(statistic.title, at: expression.place)
+        case .subquery(let query, _):
+            guard let result = surroundings.subqueries[query] else {
+                throw .unsupported("a subquery here", at: expression.place)
+            }
+            return result.evaluator(operands, work)
         case .member(let name):
             return Self.unary(operands, innerMember(name, expression.place).value)
         case .element: return element(expression, operands)
@@ -180,6 +220,22 @@ struct Compiler {
         }
     }
 
+    /// A literal is read once, so a mistake in it is an error.
+    private static func coercion(
+        _ target: Coercion, _ expression: Expression, _ operands: [Evaluate]
+    )
+        throws(SQLError) -> Evaluate
+    {
+        guard let literal = expression.operands[0].literal else {
+            return unary(operands, target.apply)
+        }
+        do throws(Failure) {
+            return { [value = try target.apply(literal)] _ in value }
+        } catch {
+            throw SQLError(error.reason, at: expression.place)
+        }
+    }
+
     /// `list[0]` is null, as in ksqlDB. It is reported, because it can never be anything else.
     private func element(_ expression: Expression, _ operands: [Evaluate]) -> Evaluate {
         let (isZero, place) = (expression.operands[1].literal == 0, expression.place)
@@ -203,11 +259,14 @@ struct Compiler {
             try work.take(steps: 32 * text.utf8.count)
             return try LikePattern(text, escape: escape?.first)
         }
+        let check = backslashCheck(ofLike: expression)
         return Self.binary(operands) { [work] value, pattern throws(Failure) in
             if value.isNull || pattern.isNull { return .null }
             let text = try value.text()
             try work.search(value, for: pattern)
-            return .boolean(try patterns.value(for: pattern).matches(text))
+            let matches = try patterns.value(for: pattern).matches(text)
+            check?(text, matches)
+            return .boolean(matches)
         }
     }
 
@@ -241,6 +300,27 @@ struct Compiler {
         let kept = Dictionary(zip(names.map(\.text), names.indices)) { $1 }.values.sorted()
         return all(operands) { values in
             .object(kept.map { SQLMember(names[$0].text.text, values[$0]) })
+        }
+    }
+}
+
+extension Expression {
+    /// Whether it is neither a literal nor a column.
+    var isComputed: Bool {
+        switch kind {
+        case .literal, .column, .declared: false
+        default: true
+        }
+    }
+
+    /// Whether it treats null as false in the operand at this index.
+    fileprivate func hasCondition(at index: Int) -> Bool {
+        switch kind {
+        case .and, .or: true
+        case .choice(hasSubject: false): index.isMultiple(of: 2) && index < operands.count - 1
+        case .call("COALESCE"), .call("IFNULL"):
+            index == 0 && operands.dropFirst().first?.literal == false
+        default: false
         }
     }
 }

@@ -6,6 +6,7 @@ extension SQLType {
 
     func conversion(to target: SQLType, at place: TextPlace) throws(SQLError) -> Conversion {
         if self == target { return { $0 } }
+        if self == .string, target == .interval { return Coercion.interval.apply }
         guard let convert = try partConversion(to: target, at: place) ?? wholeConversion(to: target)
         else {
             throw .unsupported(
@@ -43,6 +44,7 @@ extension SQLType {
                     return result
                 }
             }
+        case (.interval, _), (_, .interval): return nil
         case (.structure(let own), .structure(let fields)):
             var steps: [(from: Int, to: Int, convert: Conversion)] = []
             for case (let to, let from?) in own.indexes(of: fields).enumerated() {
@@ -103,6 +105,7 @@ extension SQLType {
         case (.map(let type), .object(let members)):
             let entries = members.map { "\($0.name)=\(type.javaText(of: $0.value))" }
             return "{\(entries.joined(separator: ", "))}"
+        case (.interval, _): return value.description
         case (.structure(let fields), .object(let members)):
             let entries = zip(fields, members).filter { !$1.value.isNull }.map {
                 "\($0.name)=\($0.type.javaText(of: $1.value))"
@@ -138,7 +141,7 @@ extension SQLValue {
         case .double(let number) where number.isFinite: return javaText
         case .time: return SQLValue.string(javaText).json
         case .array(let elements): return "[\(elements.map { $0.javaJSON }.joined(separator: ","))]"
-        case .object(let members):
+        case .object(let members) where Interval(self) == nil:
             let entries = members.sorted { $0.name.exact < $1.name.exact }.map {
                 "\(SQLValue.string($0.name).json):\($0.value.javaJSON)"
             }

@@ -7,6 +7,9 @@ struct Surroundings {
     let files: any FileSystem
     /// Milliseconds since 1970.
     let now: () -> Int64
+    /// For a function that finds out only while it runs how much work it does.
+    var work = WorkBudget()
+    var subqueries: [Subquery: SubqueryResult] = [:]
 }
 
 /// A function of single values. The files beside this one have those of numbers, text and time.
@@ -50,7 +53,9 @@ struct Function: Sendable {
     }
 
     /// By their names.
-    static let all = general.merging(numeric) { $1 }.merging(text) { $1 }.merging(time) { $1 }
+    static let all = [numeric, text, time, calendar, everyday, regular].reduce(general) {
+        $0.merging($1) { first, _ in first }
+    }
 
     private static let general: [String: Function] = [
         "AS_VALUE": Function(1...1, .alike) { $0[0] },
@@ -59,10 +64,7 @@ struct Function: Sendable {
             try Expression.Comparison.equal.holds(values[0], values[1]) ? .null : values[0]
         },
         "GREATEST": extreme(.greater), "LEAST": extreme(.less),
-        "ARRAY_LENGTH": Function(1...1, .ofArray { ([.array($0)], .int) }) {
-            values throws(Failure) in
-            .integer(Int64(try values[0].elements().count))
-        },
+        "ARRAY_LENGTH": arrayLength, "CARDINALITY": arrayLength,
         "ARRAY_CONTAINS": Function(2...2, search, takesNulls: true) { values throws(Failure) in
             .boolean(
                 values[0].isNull
@@ -86,6 +88,11 @@ struct Function: Sendable {
         }.whenTyped { values, _, _ throws(Failure) in try .text(values[0].javaJSON) },
         "EXTRACTJSONFIELD": extracting,
     ]
+
+    private static let arrayLength = Function(1...1, .ofArray { ([.array($0)], .int) }) {
+        values throws(Failure) in
+        .integer(Int64(try values[0].elements().count))
+    }
 
     private static let search = Signature { types throws(Failure) in
         let element = try Signature.common([Signature.element(of: types[0]), types[1]])

@@ -4,7 +4,7 @@ extension Function {
             try values[0].number().sign == .minus ? try values[0].negated() : values[0]
         }.fitted,
         "ROUND": Function(1...2, rounding, round).fitted, "FLOOR": whole(.down).fitted,
-        "CEIL": whole(.up).fitted,
+        "CEIL": whole(.up).fitted, "CEILING": whole(.up).fitted,
         "SIGN": Function(1...1, .ofNumber { _, _ in .int }) { values throws(Failure) in
             let number = try values[0].number()
             return .integer(number > 0 ? 1 : number < 0 ? -1 : 0)
@@ -16,7 +16,7 @@ extension Function {
             takesNulls: true, distance),
     ]
 
-    private var fitted: Function {
+    var fitted: Function {
         whenTyped { values, type, usual throws(Failure) in try type.fit(usual(values)) }
     }
 

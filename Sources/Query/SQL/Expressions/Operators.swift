@@ -17,7 +17,10 @@ extension Expression.Arithmetic {
         if let left = left.exact, let right = right.exact {
             return .decimal(try apply(left, right))
         }
-        let (left, right) = (try left.number(), try right.number())
+        guard let left = left.double, let right = right.double else {
+            if let time = try apply(toTimes: left, right) { return time }
+            throw .expected("a number", left.double == nil ? left : right)
+        }
         switch self {
         case .add: return .double(left + right)
         case .subtract: return .double(left - right)
@@ -125,6 +128,9 @@ extension SQLValue {
         case (.string, .time), (.string, .date), (.timestamp, .date), (.string, .timestamp),
             (.integer, .timestamp):
             return -(try other.compare(self))
+        case (.object, .string) where Interval(self) != nil:
+            return order(try Coercion.interval.apply(other))
+        case (.string, .object) where Interval(other) != nil: return -(try other.compare(self))
         default:
             throw Failure(
                 "\(sample) cannot be compared with \(other.sample); use CAST on one of them")
@@ -133,6 +139,7 @@ extension SQLValue {
 
     func negated() throws(Failure) -> SQLValue {
         if case .double(let number) = self { return .double(-number) }
+        if let interval = Interval(self) { return try interval.scaled { -$0 }.value }
         return try Expression.Arithmetic.subtract.apply(0, self)
     }
 

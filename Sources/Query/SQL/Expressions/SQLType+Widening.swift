@@ -3,7 +3,9 @@ internal import ApusPrimitives
 extension SQLType {
     var isNumber: Bool { self == .double || digits != nil }
     var isTemporal: Bool { self == .date || self == .time || self == .timestamp }
-    var isOrdered: Bool { isNumber || isTemporal || self == .string || self == .bytes }
+    var isOrdered: Bool {
+        isNumber || isTemporal || self == .string || self == .bytes || self == .interval
+    }
     /// Whether its text is the same on its own and within an array, a map or a struct.
     var hasPlainText: Bool { isNumber || self == .string || self == .boolean }
 
@@ -35,7 +37,7 @@ extension SQLType {
     func widens(to target: SQLType) -> Bool {
         switch (self, target) {
         case (.int, .bigint), (.date, .timestamp), (.string, .bytes): return true
-        case (.string, _) where target.isTemporal: return true
+        case (.string, _) where target.isTemporal || target == .interval: return true
         case (_, .double): return isNumber
         case (_, .decimal(let precision, let scale)):
             guard let digits, digits.scale <= scale else { return false }
@@ -56,6 +58,9 @@ extension SQLType {
     }
 
     func common(with other: SQLType) -> SQLType? {
+        if self == .interval || other == .interval {
+            return Set([self, other]).isSubset(of: [.interval, .string]) ? .interval : nil
+        }
         switch (self, other) {
         case (.array(let own), .array(let other)): return own.common(with: other).map(Self.array)
         case (.map(let own), .map(let other)): return own.common(with: other).map(Self.map)

@@ -77,19 +77,40 @@ enum Series {
 
     static func exponential(_ number: Double) -> Double {
         guard abs(number) < 800 else { return number < 0 ? 0 : number * .infinity }
+        return exponential(wide: Wide(number))
+    }
+
+    private static func exponential(wide: Wide) -> Double {
+        let number = wide.high
         let doublings = (number / logarithmOfTwo.high).rounded()
-        let rest = Wide(number).plus(logarithmOfTwo.times(Wide(-doublings)))
+        let rest = wide.plus(logarithmOfTwo.times(Wide(-doublings)))
         return Double(
             sign: .plus, exponent: Int(doublings), significand: sum(Wide(1), rest) { (2, $0) }.high)
     }
 
     static func logarithm(_ number: Double) -> Double {
         guard number > 0 else { return number == 0 ? -.infinity : .nan }
-        guard number.isFinite else { return number }
+        return number.isFinite ? wideLogarithm(number).high : number
+    }
+
+    /// Both are finite and above zero.
+    static func logarithm(_ number: Double, base: Double) -> Double {
+        wideLogarithm(number).over(wideLogarithm(base)).high
+    }
+
+    /// The base is not negative.
+    static func power(_ base: Double, _ exponent: Double) -> Double {
+        if exponent == 0 || base == 1 { return 1 }
+        let rough = exponent * logarithm(base)
+        guard abs(rough) < 800, abs(exponent) < 1e30 else { return exponential(rough) }
+        return exponential(wide: wideLogarithm(base).times(Wide(exponent)))
+    }
+
+    private static func wideLogarithm(_ number: Double) -> Wide {
         var (rest, doublings) = (number.significand, Double(number.exponent))
         if rest > 1.5 { (rest, doublings) = (rest / 2, doublings + 1) }
         let ratio = Wide(rest, -1).over(Wide(rest, 1))
         let ofRest = sum(ratio.plus(ratio), ratio.times(ratio)) { ($0 - 1, $0 + 1) }
-        return ofRest.plus(logarithmOfTwo.times(Wide(doublings))).high
+        return ofRest.plus(logarithmOfTwo.times(Wide(doublings)))
     }
 }

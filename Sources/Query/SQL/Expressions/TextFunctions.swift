@@ -4,7 +4,7 @@ extension Function {
 
     static let text: [String: Function] = [
         "UCASE": upperCase, "UPPER": upperCase, "LCASE": lowerCase, "LOWER": lowerCase,
-        "LEN": length, "LENGTH": length, "TRIM": changing { $0.trimmed },
+        "LEN": length, "LENGTH": length, "CHAR_LENGTH": length, "TRIM": changing { $0.trimmed },
         "CONCAT": Function(1...Int.max, .ofText { ([$0], $0) }, takesNulls: true) {
             values throws(Failure) in
             try joined(values[...], separator: "")
@@ -66,7 +66,7 @@ extension Function {
         Array(try value.text().unicodeScalars)
     }
 
-    private static func string(_ scalars: some Sequence<Unicode.Scalar>) -> SQLValue {
+    static func string(_ scalars: some Sequence<Unicode.Scalar>) -> SQLValue {
         .string(String(String.UnicodeScalarView(scalars)))
     }
 
@@ -153,7 +153,7 @@ extension Function {
         return pieces
     }
 
-    private static func split(_ values: [SQLValue]) throws(Failure) -> SQLValue {
+    static func split(_ values: [SQLValue]) throws(Failure) -> SQLValue {
         .array(
             try pieces(values[0].text(), values[1].text()).map {
                 .string(String(decoding: $0, as: UTF8.self))
@@ -176,7 +176,7 @@ extension Function {
     }
 
     /// 0 if it is not found. A negative start searches backwards from the end.
-    private static func position(_ values: [SQLValue]) throws(Failure) -> SQLValue {
+    static func position(_ values: [SQLValue]) throws(Failure) -> SQLValue {
         if values.contains(where: \.isNull) { return 0 }
         let (text, sought) = (try scalars(values[0]), try scalars(values[1]))
         let start = values.count > 2 ? try values[2].whole() : 1

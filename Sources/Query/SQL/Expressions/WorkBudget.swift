@@ -54,6 +54,8 @@ extension Expression.Kind {
     var isCharged: Bool {
         switch self {
         case .call, .typedCall, .concatenate: true
+        case .coercion(let target):
+            target.resultType(for: nil) == .string || target.resultType(for: nil).isNested
         case .cast(let type), .convert(_, let type), .typedArithmetic(_, let type):
             type == .string || type == .bytes || type.isNested
         default: false
@@ -71,7 +73,7 @@ extension Expression {
             return { if case .bytes = $0 { 32 * $0.weight } else { rate * $0.weight } }
         case .convert(let type, _) where type != .string && type != .bytes && !type.isNested:
             return nil
-        case .cast, .convert, .concatenate: return { 4 * $0.weight }
+        case .cast, .coercion, .convert, .concatenate, .subquery: return { 4 * $0.weight }
         case .array, .structure, .typedArithmetic(_, .string): return \.weight
         // Each key is compared with those before it.
         case .map: return { [count = operands.count] in $0.weight * (1 + count / 16) }
@@ -86,13 +88,15 @@ extension Expression {
 
 extension Function {
     /// Those that search their first argument for their second.
-    static let searching: Set = ["INSTR", "REPLACE", "SPLIT"]
+    static let searching: Set = [
+        "INSTR", "REPLACE", "SPLIT", "SPLIT_PART", "STRING_TO_ARRAY", "STRPOS",
+    ]
 
     /// nil if it does not look into its arguments.
     fileprivate static func stepsPerByte(of name: String) -> Int? {
         switch name {
-        case "ARRAY_LENGTH", "AS_VALUE", "COALESCE", "IFNULL": nil
-        case "INITCAP", "MASK", "REPLACE", "SPLIT": 32
+        case "ARRAY_LENGTH", "CARDINALITY", "AS_VALUE", "COALESCE", "IFNULL": nil
+        case "INITCAP", "MASK", "REPLACE", "SPLIT", "SPLIT_PART", "STRING_TO_ARRAY", "->", "->>": 32
         default: time[name] == nil ? 8 : 64
         }
     }

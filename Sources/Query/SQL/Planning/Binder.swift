@@ -30,13 +30,25 @@ final class Binder {
     private(set) var unnamedJoinKey: Item?
     private var bound: Select
     private var hasSeenStar = false
-    let budget = TypingBudget()
+    private let subqueries: [Subquery: [SQLField]]
+    let budget: TypingBudget
 
-    init(_ select: Select, sources: [DeclaredSource], isStreaming: Bool) throws(SQLError) {
+    var resultFields: [SQLField] { items.map { SQLField($0.name, $0.value.type ?? .string) } }
+
+    /// - Parameter subqueries: the columns of each.
+    init(
+        _ select: Select, sources: [DeclaredSource], isStreaming: Bool,
+        subqueries: [Subquery: [SQLField]] = [:], budget: TypingBudget = TypingBudget()
+    ) throws(SQLError) {
+        self.subqueries = subqueries
+        self.budget = budget
         (written, bound, self.sources, self.isStreaming) = (select, select, sources, isStreaming)
         aliases = zip(select.sources, sources).map { $0.alias?.declared ?? $1.name }
         fields = sources.map(\.rowFields)
-        names = fields.map { $0.map(\.name) }
+        // The rows of a subquery have no place in a topic.
+        names = zip(select.sources, fields).map { source, fields in
+            fields.dropLast(source.query == nil ? 0 : DeclaredSource.placeFields.count).map(\.name)
+        }
         generatedNames = Set(names.joined().map(\.exact))
         try bindSources()
         unnamedJoinKey = keyOfLastJoin()
@@ -81,7 +93,8 @@ final class Binder {
         let all = zip(written.sources, zip(sources, aliases)).map { written, found in
             Select.Source(
                 topic: Name(found.0.topic, isQuoted: true), place: written.place,
-                isTable: found.0.isTable && !isStreaming, alias: Name(found.1, isQuoted: true))
+                isTable: found.0.isTable && !isStreaming, alias: Name(found.1, isQuoted: true),
+                query: written.query)
         }
         _ = try Columns(all, declared: sources)
         bound.source = all.first
@@ -140,7 +153,7 @@ final class Binder {
         let typer = Typer(
             lookUp: { [self] node throws(SQLError) in try lookUp(node, in: scope) },
             isRecordTime: { ["ROWTIME", "WINDOWSTART", "WINDOWEND"].contains($0.columnName) },
-            budget: budget)
+            budget: budget, subqueries: subqueries)
         return try typer.check(expression)
     }
 
@@ -176,14 +189,24 @@ final class Binder {
             node.operands.first ?? Expression(literal: true, at: node.place), in: .rows)
         guard let type = try AggregateCall(aggregate, node).resultType(for: argument.type) else {
             throw SQLError(
-                "\(aggregate.rawValue) does not take the type \(argument.type?.description ?? "NULL"); use CAST",
+                "\(node.statistic?.title ?? aggregate.rawValue) does not take the type \(argument.type?.description ?? "NULL"); use CAST",
                 at: node.place)
         }
         if let excess = type.excess { throw SQLError(excess, at: node.place) }
-        let call = try Expression(
-            node.kind, [argument.expression] + node.operands.dropFirst(), at: node.place)
+        var operands = [argument.expression] + node.operands.dropFirst()
+        if let statistic = node.statistic {
+            for index in operands.indices.dropFirst() {
+                let isFilter = statistic.hasFilter && index == operands.count - 1
+                operands[index] =
+                    try isFilter
+                    ? condition(operands[index], in: .rows)
+                    : check(operands[index], in: .rows).expression
+            }
+        }
+        let call = try Expression(node.kind, operands, at: node.place)
+        let isSum = aggregate == .sum || node.statistic?.measure == .sum
         return TypedExpression(
-            expression: aggregate == .sum
+            expression: isSum && type != .interval
                 ? try Expression(.cast(type), [call], at: node.place) : call, type: type)
     }
 
@@ -225,12 +248,17 @@ final class Binder {
         if scope == .results, let index = item(calledBy: node) {
             return try bare(items[index].name, items[index].value.type)
         }
+        if qualifier == nil, name.mayMeanPresent {
+            return try check(Expression(.call(name.declared), at: node.place), in: scope)
+        }
         let known = candidates.flatMap { sources[$0].columns.map(\.name) }
         if scope == .results { try written.refuseNameOfAggregate(node) }
         var hint =
             qualifier == nil ? name.hint(amongColumns: known) : name.declared.hint(among: known)
         if hint.isEmpty { hint = "; there are \(known.prefix(12).joined(separator: ", "))" }
-        if name.declared == "ROWKEY" || name.declared == "ROWVALUE" {
+        if name.declared == "ROWKEY" || name.declared == "ROWVALUE", let first = written.source,
+            first.query == nil
+        {
             hint +=
                 ". FROM \(sources[0].topic.enclosed(in: "'")) reads the topic without its declaration"
         }
@@ -294,6 +322,11 @@ final class Binder {
         case .expression(let expression, let alias):
             let value = try check(expression, in: .items)
             let name = if let alias { alias.declared } else { try name(of: expression) }
+            if isStreaming, value.type?.hasInterval == true {
+                throw .unsupported(
+                    "in a streaming query, a column of type INTERVAL", at: expression.place,
+                    "use EXTRACT(EPOCH FROM …), or ::text")
+            }
             items.append(Item(value: value, name: name))
         case .all(let qualifier, let place):
             if !exchange(&hasSeenStar, with: true), !partitioning.isEmpty { try addPartitioning() }

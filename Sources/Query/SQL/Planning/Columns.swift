@@ -9,6 +9,12 @@ struct Field {
         case key, value, time, partition, offset
         /// The key and all members, as a struct.
         case all
+
+        /// The name of its column, if it is one column of a topic.
+        var name: Name? {
+            if case .member(let name) = self { return name }
+            return Columns.builtIn.first { $0.value == self }.map { Name($0.key) }
+        }
     }
 
     let kind: Kind
@@ -27,7 +33,7 @@ final class Columns {
         let slots: [Int]
     }
 
-    private static let builtIn: KeyValuePairs<String, Field.Kind> = [
+    fileprivate static let builtIn: KeyValuePairs<String, Field.Kind> = [
         "ROWKEY": .key, "ROWVALUE": .value, "ROWTIME": .time, "ROWPARTITION": .partition,
         "ROWOFFSET": .offset,
     ]

@@ -8,10 +8,11 @@ struct Clause {
     var work = WorkBudget()
 }
 
-/// Passes on the failures of parts of expressions, which become null while the rest is computed.
+/// Passes on the failures of parts of expressions, which become null while the rest is computed, and their surprises.
 final class PartFailures {
     /// Whoever runs the plan sets it.
     var note: (Failure, TextPlace) -> Void = { _, _ in }
+    var noteSurprise: (Surprise, SQLValue, TextPlace) -> Void = { _, _, _ in }
 }
 
 /// A query that is ready to run. Records pass its stages in the order of these properties.
@@ -77,6 +78,12 @@ struct Plan {
     var isDistinct = false
     var orderings: [(written: Select.Ordering, key: Clause)] = []
     var limit = Int.max
+    /// How many rows are skipped before the limit counts.
+    var offset = 0
+    /// Whether its rows are the statement's result, and may have intervals that must become text.
+    var showsIntervals = false
+    /// The sources whose timestamps a join compares.
+    var needsTimes: Set<Int> = []
     var follows = false
     /// Whether the filter says from which time or offset on it wants records.
     var hasStart = false

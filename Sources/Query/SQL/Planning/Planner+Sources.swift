@@ -41,7 +41,7 @@ extension Planner {
                 keys.append(try ofRows(key))
                 probes.append(try ofRows(probe))
             } else {
-                conditions.append(try ofRows(condition))
+                conditions.append(try ofRows(condition: condition))
             }
         }
         guard !keys.isEmpty else {
@@ -50,6 +50,7 @@ extension Planner {
                 "add one such as \(columns.names[0]).id = \(columns.names[own]).id")
         }
         if let span = join.within {
+            plan.needsTimes.formUnion([0, own])
             conditions.append(try nearness(span, of: own, at: join.source.place))
         }
         return Plan.Join(isLeft: join.isLeft, probes: probes, keys: keys, conditions: conditions)
@@ -74,8 +75,12 @@ extension Planner {
 
     /// Call it last, when all columns are known.
     func planSources() throws(SQLError) {
+        // What is compiled from here on repeats parts of the filter, which reports their surprises itself.
+        watchesSurprises = false
         for (index, (source, fields)) in zip(select.sources, columns.fields).enumerated() {
-            let coder = declared.isEmpty ? nil : try SourceCoder(declared[index], at: source.place)
+            let coder =
+                declared.isEmpty || source.query != nil
+                ? nil : try SourceCoder(declared[index], at: source.place)
             var scan = SQLScan(
                 topic: source.topic.text.text, follows: plan.follows, isDeclared: coder != nil)
             scan.needsKeys = coder == nil && fields.contains { $0.kind == .key || $0.kind == .all }
@@ -99,7 +104,7 @@ extension Planner {
         if select.source?.isTable == true, let table = declared.first {
             plan.keyFilters = try (select.filter?.conjuncts ?? []).filter {
                 Self.readsOnlyKeys($0, of: table)
-            }.map(ofRows)
+            }.map(ofRows(_:))
         }
         (plan.slotCount, plan.mentions) = (columns.slotCount, columns.mentions)
         plan.innerMembers = columns.innerMembers
@@ -135,14 +140,21 @@ extension Planner {
     ) throws(SQLError) {
         guard let (source, kind, inner) = columns.target(of: column), source == 0, inner == nil,
             [.time, .partition, .offset].contains(kind), comparison != .unequal,
-            bound.first(where: { columns.target(of: $0) != nil }) == nil
+            bound.first(where: {
+                $0.isSubquery || $0.columnName != nil && $0.bareName?.mayMeanPresent != true
+            }) == nil
         else { return }
         let written = kind == .time ? try Compiler.milliseconds(in: bound) : nil
         let isLower = comparison != .less && comparison != .atMost
         if isLower, kind != .partition { plan.hasStart = true }
+        // A record may have a member such as `current_date`, which then takes the place of the present.
+        if bound.readsColumn { return }
         let value = try? ofRows(bound).evaluate([])
         let time: Int64? =
-            if kind == .time, case .timestamp(let time)? = value { time } else { nil }
+            switch value {
+            case .timestamp? where kind == .time, .date? where kind == .time: try? value?.instant()
+            default: nil
+            }
         guard let number = written ?? time ?? value?.integer else { return }
         let low = !isLower ? nil : comparison == .greater && number < .max ? number + 1 : number
         let high =

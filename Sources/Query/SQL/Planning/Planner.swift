@@ -8,6 +8,7 @@ final class Planner {
     let columns: Columns
     let surroundings: Surroundings
     var plan: Plan
+    var watchesSurprises = false
 
     /// The items that are expressions, and each one's alias.
     private let items: [(expression: Expression, alias: String?)]
@@ -26,11 +27,12 @@ final class Planner {
     ) throws(SQLError) -> Plan {
         let planner = try Planner(select, declared, surroundings)
         planner.isStreaming = isStreaming
+        planner.watchesSurprises = !isStreaming
         // The stages of a job have their own threads, so they cannot share a budget.
         planner.rowWork = isStreaming ? nil : planner.plan.rowWork
         try planner.planJoins()
         planner.rowWork = planner.plan.rowWork
-        planner.plan.filter = try select.filter.map(planner.ofRows)
+        planner.plan.filter = try select.filter.map(planner.ofRows(condition:))
         if select.isGrouped { try planner.planGroups() } else { try planner.planRows() }
         try planner.planSources()
         return planner.plan
@@ -52,12 +54,13 @@ final class Planner {
         (plan.isDistinct, plan.follows) = (select.isDistinct, select.emitPlace != nil)
         plan.aliases = items.compactMap(\.alias)
         plan.limit = select.limit ?? .max
+        plan.offset = select.offset
     }
 
     // MARK: Compiling
 
     func clause(
-        _ expression: Expression, work: WorkBudget? = nil,
+        _ expression: Expression, work: WorkBudget? = nil, asCondition: Bool = false,
         lookUp: @escaping (Expression) throws(SQLError) -> Evaluate?
     )
         throws(SQLError) -> Clause
@@ -66,19 +69,47 @@ final class Planner {
             surroundings: surroundings, lookUp: lookUp,
             isRecordTime: { [self] in
                 columns.target(of: $0)?.kind == .time || windowBound($0) != nil
-                    || $0.isStoredWindowBound
+                    || $0.isStoredWindowBound || isTimeOfSubquery($0)
             },
             innerMember: columns.innerMember,
             partFailed: { [parts = plan.partFailures] in parts.note($0, $1) },
-            work: work ?? plan.resultWork)
+            work: work ?? plan.resultWork, watch: watch)
         return Clause(
-            evaluate: try compiler.compile(expression), place: expression.place, work: compiler.work
+            evaluate: try compiler.compile(expression, asCondition: asCondition),
+            place: expression.place, work: compiler.work
         )
+    }
+
+    private var watch: SurpriseWatch? {
+        guard watchesSurprises else { return nil }
+        return SurpriseWatch(
+            note: { [parts = plan.partFailures] in parts.noteSurprise($0, $1, $2) },
+            isMember: { [self] node in
+                guard case .member? = columns.target(of: node)?.kind else { return false }
+                return declared.isEmpty && windowBound(node) == nil && !isTimeOfSubquery(node)
+            })
+    }
+
+    /// Whether it is a record's or a window's time that a subquery has passed on under its name.
+    private func isTimeOfSubquery(_ expression: Expression) -> Bool {
+        guard let source = columns.target(of: expression)?.source, source < select.sources.count,
+            select.sources[source].query != nil, let name = expression.columnName
+        else { return false }
+        return Name(name).index(in: ["ROWTIME", "WINDOWSTART", "WINDOWEND"]) != nil
     }
 
     /// Compiles an expression of the columns of records.
     func ofRows(_ expression: Expression) throws(SQLError) -> Clause {
-        try clause(expression, work: rowWork ?? WorkBudget()) { [self] node throws(SQLError) in
+        try ofRows(expression, asCondition: false)
+    }
+
+    func ofRows(condition: Expression) throws(SQLError) -> Clause {
+        try ofRows(condition, asCondition: true)
+    }
+
+    private func ofRows(_ expression: Expression, asCondition: Bool) throws(SQLError) -> Clause {
+        try clause(expression, work: rowWork ?? WorkBudget(), asCondition: asCondition) {
+            [self] node throws(SQLError) in
             guard windowBound(node) == nil else {
                 throw SQLError(
                     "a window's bounds are known only in SELECT, HAVING and ORDER BY",
@@ -201,7 +232,7 @@ final class Planner {
             if let index, !grouped.insert(index).inserted { continue }
             groups.append(index.map { items[$0].expression } ?? group)
         }
-        let keys = try groups.map(ofRows)
+        let keys = try groups.map(ofRows(_:))
         itemClauses = try items.map { item throws(SQLError) in
             try clause(item.expression) { [self] node throws(SQLError) in
                 try ofGroup(node, knowsAliases: false)
@@ -212,7 +243,7 @@ final class Planner {
             try ofGroup(node, knowsAliases: true)
         }
         let having = try select.having.map { having throws(SQLError) in
-            try clause(having, lookUp: lookUp)
+            try clause(having, asCondition: true, lookUp: lookUp)
         }
         try planOrderings(lookUp: lookUp)
         let window = try select.window.map { window throws(SQLError) in
@@ -232,10 +263,18 @@ final class Planner {
             return { $0[key] }
         }
         if let bound = windowBound(node) { return { [slot = groups.count + bound] in $0[slot] } }
-        if let aggregate = Aggregate(of: node) {
-            let known = index(among: calls.map(\.written), ignoringCase: false)
-            if known == nil { calls.append(try call(aggregate, node)) }
-            return { [slot = groups.count + 2 + (known ?? calls.count - 1)] in $0[slot] }
+        if Aggregate(of: node) != nil { return try result(of: node, mayWarn: true) }
+        if watchesSurprises, let sum = node.sumOrZero {
+            // The sum is never null, so it stands for the whole.
+            return try clause(node.operands[0]) { [self] inner throws(SQLError) in
+                inner.kind == sum.kind ? try result(of: sum, mayWarn: false) : nil
+            }.evaluate
+        }
+        if case .call(let name) = node.kind, node.operands.first?.bareName?.mayMeanPresent == true,
+            Name(name).mayMeanPresent
+        {
+            // It is not a key of the group, so it cannot mean a member.
+            return try ofRows(Expression(node.kind, at: node.place)).evaluate
         }
         guard let name = node.columnName else { return nil }
         if knowsAliases, let index = item(calledBy: node) { return itemClauses[index].evaluate }
@@ -251,14 +290,31 @@ final class Planner {
             at: node.place)
     }
 
+    /// Reads the result of an aggregate in a group's row.
+    private func result(of node: Expression, mayWarn: Bool) throws(SQLError) -> Evaluate? {
+        guard let aggregate = Aggregate(of: node) else { return nil }
+        let known = calls.firstIndex { columns.areSame($0.written, node, ignoringCase: false) }
+        if known == nil { calls.append(try call(aggregate, node)) }
+        let slot = groups.count + 2 + (known ?? calls.count - 1)
+        guard aggregate == .sum, watchesSurprises else { return { $0[slot] } }
+        return { [place = node.place, parts = plan.partFailures] row in
+            guard row[slot].isNull else { return row[slot] }
+            if mayWarn { parts.noteSurprise(.emptySum, .null, place) }
+            return 0
+        }
+    }
+
     private func call(_ aggregate: Aggregate, _ node: Expression) throws(SQLError)
         -> Plan.Grouping.Call
     {
-        let call = try AggregateCall(aggregate, node)
+        var call = try AggregateCall(aggregate, node)
+        call.showsEmptySum = watchesSurprises
         guard calls.count < 1000 else {
             throw SQLError("a query may have at most 1000 aggregates", at: node.place)
         }
-        let argument = try ofRows(node.operands.first ?? Expression(literal: true, at: node.place))
+        let argument = try ofRows(
+            call.statistic?.argument(of: node) ?? node.operands.first
+                ?? Expression(literal: true, at: node.place))
         return Plan.Grouping.Call(
             written: node, aggregate: call,
             argument: Clause(evaluate: argument.evaluate, place: node.place, work: argument.work))

@@ -40,6 +40,71 @@ extension Select {
         return features.first(where: \.value)?.key
     }
 
+    /// Throws if a subquery names a source of a query around it. On a topic, that name would pass for a member.
+    func refuseCorrelation() throws(SQLError) {
+        func names(_ select: Select) -> [String] {
+            select.sources.map { ($0.alias ?? $0.topic).text.text }
+        }
+        var around: [Subquery: [String]] = [:]
+        for query in [nil] + allSubqueries.reversed() {
+            let select = query?.select ?? self
+            let (own, outer) = (names(select), query.flatMap { around[$0] } ?? [])
+            for (inner, use) in select.mentionedSubqueries {
+                // A source is out of sight of its neighbours, and a named one may be mentioned often.
+                around[inner] = use == nil ? outer : outer + own
+            }
+            for expression in outer.isEmpty ? [] : select.allExpressions {
+                let column = expression.first { node in
+                    guard case .column(let qualifier?, _) = node.kind else { return false }
+                    return qualifier.index(in: own) == nil
+                        && outer.contains(where: qualifier.resembles)
+                }
+                guard let column else { continue }
+                throw .unsupported(
+                    "a subquery that reads a column of the query around it", at: column.place,
+                    "use JOIN or IN")
+            }
+        }
+    }
+
+    /// The query as it runs on topics. A name such as CURRENT_DATE becomes a call, which gets the member of that name.
+    func onTopics() throws(SQLError) -> Select {
+        if let term = partitioning.first {
+            throw .unsupported(
+                "PARTITION BY on a topic", at: term.place, "it gives a declared stream a new key")
+        }
+        guard
+            allExpressions.contains(where: {
+                $0.first { $0.bareName?.mayMeanPresent == true } != nil
+            })
+        else { return self }
+        var aliases: [String] = []
+        func changed(_ expression: Expression) throws(SQLError) -> Expression {
+            try expression.replacing { node throws(SQLError) in
+                guard let name = node.bareName, name.mayMeanPresent, name.index(in: aliases) == nil
+                else { return nil }
+                return try Expression(
+                    .call(name.declared), source == nil ? [] : [node], at: node.place)
+            }
+        }
+        var select = self
+        select.filter = try filter.map(changed)
+        for index in joins.indices {
+            select.joins[index].condition = try changed(joins[index].condition)
+        }
+        for case (let index, .expression(let item, let alias)) in items.enumerated() {
+            let name = alias ?? (item.bareName?.mayMeanPresent == true ? item.bareName : nil)
+            select.items[index] = .expression(try changed(item), alias: name)
+        }
+        for case .expression(_, let alias?) in items { aliases.append(alias.text.text) }
+        select.groups = try groups.map(changed)
+        select.having = try having.map(changed)
+        for index in orderings.indices {
+            select.orderings[index].expression = try changed(orderings[index].expression)
+        }
+        return select
+    }
+
     /// Throws unless a `Pipeline` can run it.
     func requireNoJob() throws(SQLError) {
         if let feature = featureOfJobs {
@@ -67,6 +132,16 @@ extension Expression {
         case .declared(_, _, let name): name
         default: nil
         }
+    }
+
+    /// The sum in `COALESCE(SUM(…), 0)`, which may have a cast around it; nil for another expression.
+    var sumOrZero: Expression? {
+        guard kind == .call("COALESCE") || kind == .call("IFNULL"), operands.count == 2,
+            operands[1].literal == 0
+        else { return nil }
+        var sum = operands[0]
+        if case .cast = sum.kind { sum = sum.operands[0] }
+        return sum.kind == .call("SUM") ? sum : nil
     }
 
     var isStoredWindowBound: Bool {

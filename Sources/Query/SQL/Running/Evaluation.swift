@@ -10,16 +10,33 @@ final class Evaluation {
 
     /// What the values of the row that is being made take together.
     private var rowBytes = 0
+    /// Of a subquery: the query that it runs for, whose memory it draws on.
+    var enclosing: Evaluation?
+    /// What it holds of that memory.
+    private var borrowed = 0
+    /// Whether the query that reads its rows needs no more of them.
+    var isAbandoned = false
 
     init(_ plan: Plan, _ memory: MemoryBudget) {
         (self.plan, self.memory) = (plan, memory)
         plan.partFailures.note = { [weak self] in try? self?.note($0, at: $1) }
+        plan.partFailures.noteSurprise = { [troubles] surprise, value, place in
+            if troubles.countAgain(.surprise(surprise, place)) { return }
+            troubles.note(.surprise(surprise, place)) { [example = value.sample] in
+                "\(place): \(surprise.sentence(count: $0, example: example))"
+            }
+        }
     }
 
     /// Fewer than no bytes give memory back.
     func hold(_ bytes: Int, for what: StaticString) throws(SQLError) {
-        try memory.take(bytes, for: what, at: plan.place)
+        guard let enclosing else { return try memory.take(bytes, for: what, at: plan.place) }
+        borrowed += bytes
+        try enclosing.hold(bytes, for: what)
     }
+
+    /// Gives back all that a subquery has held.
+    func releaseBorrowed() throws(SQLError) { try hold(-borrowed, for: "") }
 
     /// The values that follow are held together, and those before them no longer.
     func beginRow() { rowBytes = 0 }
@@ -59,8 +76,11 @@ final class Evaluation {
     func note(_ failure: Failure, at place: TextPlace) throws(SQLError) {
         if failure.endsQuery { throw SQLError(failure.reason, at: place) }
         if troubles.countAgain(.failure(place)) { return }
-        let record = current.map {
-            ", first at \($0.origin.description(in: plan.sources[$0.source].scan.topic))"
+        let record = current.map { source, origin in
+            let topic = plan.sources[source].scan.topic
+            return plan.sources[source].written.query == nil
+                ? ", first at \(origin.description(in: topic))"
+                : ", first at row \(origin.offset) of \(topic)"
         }
         troubles.note(.failure(place)) { count in
             "\(place): the expression failed for \(count.counted("row"))\(record ?? ""): \(failure.reason)"

@@ -9,6 +9,8 @@ struct Pipeline {
     let plan: Plan
     private let isStopped: () -> Bool
     var readers: [RecordReader]
+    /// At the indexes of the sources that are subqueries.
+    private var subqueryReaders: [SubqueryReader?]
     var row: Row
     /// Of the source that is being read, if it is a table.
     private var table = NewestRecords()
@@ -24,6 +26,9 @@ struct Pipeline {
         let evaluation = Evaluation(plan, memory)
         (self.evaluation, self.plan, self.isStopped) = (evaluation, plan, isStopped)
         readers = plan.sources.map(RecordReader.init)
+        subqueryReaders = plan.sources.map {
+            $0.written.query == nil ? nil : SubqueryReader($0.fields)
+        }
         row = Row(repeating: .null, count: plan.slotCount)
         joinIndexes = plan.joins.map { JoinIndex(keyCount: $0.keys.count) }
         groups = try plan.grouping.map { grouping throws(SQLError) in
@@ -113,6 +118,12 @@ struct Pipeline {
         guard let values = entry.values else { return }
         for (slot, value) in zip(readers[source].slots, values) { row[slot] = value }
         try takeRow(of: source, from: entry.origin)
+    }
+
+    mutating func add(_ result: SQLRow, ofSubquery source: Int) throws {
+        guard let origin = subqueryReaders[source]?.read(result, into: &row) else { return }
+        results.hasValue = true
+        try takeRow(of: source, from: origin)
     }
 
     /// For a query without FROM.
@@ -206,7 +217,12 @@ struct Pipeline {
     /// - Parameter isAtEnd: before that, a few records are too few to say that a name is unknown.
     func takeWarnings(isAtEnd: Bool) -> [String] {
         let least = isAtEnd ? 1 : 10
-        for mention in plan.mentions {
+        let subqueries = subqueryReaders.compactMap(\.self)
+        for (name, place, known) in SubqueryReader.unknownNames(in: subqueryReaders, plan) {
+            noteUnknown(name, at: place, "no row of the subquery", among: known)
+        }
+        for mention in plan.mentions where !mention.name.mayMeanPresent {
+            if subqueries.contains(where: { $0.mayHave(mention.slots) }) { continue }
             let asked = readers.filter { $0.slots.contains(where: mention.slots.contains) }
             guard asked.contains(where: { $0.recordCount >= least }),
                 !asked.contains(where: { mention.slots.contains(where: $0.hasFound) })
@@ -217,7 +233,7 @@ struct Pipeline {
                 mention.name, at: mention.place, subject,
                 among: asked.flatMap(\.sampledNames).sortedTexts)
         }
-        for member in plan.innerMembers where readers.first?.recordCount ?? 1 >= least {
+        for member in plan.innerMembers where isAtEnd || readers.first?.recordCount ?? 1 >= least {
             if let names = member.namesInstead {
                 noteUnknown(
                     member.name, at: member.place, "no struct that it was asked of", among: names)

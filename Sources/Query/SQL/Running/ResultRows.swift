@@ -11,8 +11,9 @@ struct ResultRows {
     private var cutoff: [SQLValue]?
     /// For each key of ORDER BY, the family of its first value that is not null, and how that is shown.
     private var firstKeys: [(family: Int, sample: String)?]
-    /// How many more rows the limit allows.
+    /// How many more rows the limit allows, with those that are still to be skipped.
     private var room: Int
+    private var rowsToSkip: Int
     private var ready: [SQLRow] = []
     private(set) var readyWeight = 0
     /// False while the row is that of a declared record without a value.
@@ -21,12 +22,13 @@ struct ResultRows {
     init(_ evaluation: Evaluation) {
         self.evaluation = evaluation
         firstKeys = evaluation.plan.orderings.map { _ in nil }
-        (outputs, names, room) = (
-            evaluation.plan.outputs, evaluation.plan.columnNames, evaluation.plan.limit
-        )
+        outputs = evaluation.plan.outputs
+        names = evaluation.plan.columnNames
+        rowsToSkip = evaluation.plan.limit == 0 ? 0 : evaluation.plan.offset
+        room = evaluation.plan.limit + min(rowsToSkip, .max - evaluation.plan.limit)
     }
 
-    var isComplete: Bool { room == 0 }
+    var isComplete: Bool { room == 0 || evaluation.isAbandoned }
 
     mutating func add(_ source: Row) throws(SQLError) {
         if isComplete { return }
@@ -37,7 +39,7 @@ struct ResultRows {
         }
         noteMixedTypes(in: keys)
         if let cutoff, !Self.precedes(keys, cutoff, evaluation.plan) { return }
-        let row = try project(source)
+        var row = try project(source)
         if evaluation.plan.isDistinct {
             let whole: SQLValue =
                 names.count == outputs.count
@@ -46,8 +48,16 @@ struct ResultRows {
             guard seen.insert(whole).inserted else { return }
             try evaluation.hold(whole.weight + 48, for: "DISTINCT")
         }
+        if evaluation.plan.showsIntervals {
+            row = SQLRow(columns: row.columns, values: row.values.map(\.shown))
+        }
         let weight = row.weight(sharingNames: names.count == outputs.count)
         guard !keys.isEmpty else {
+            guard rowsToSkip == 0 else {
+                rowsToSkip -= 1
+                room -= 1
+                return
+            }
             try evaluation.hold(weight, for: "the rows of one record")
             (room, readyWeight) = (room - 1, readyWeight + weight)
             return ready.append(row)
@@ -120,7 +130,7 @@ struct ResultRows {
     /// Call it once, after the last row.
     mutating func finish() throws(SQLError) {
         try sortAndCut()
-        ready += unsorted.map(\.row)
+        ready += unsorted.dropFirst(rowsToSkip).map(\.row)
         unsorted = []
     }
 

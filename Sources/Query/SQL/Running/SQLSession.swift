@@ -61,10 +61,10 @@ package struct SQLSession {
 
     // MARK: Declared sources
 
-    /// The streams and tables that a SELECT reads; none if it reads topics.
+    /// The streams and tables that a SELECT reads, also through subqueries; none if it reads topics.
     package func declaredSources(of statement: SQLStatement) -> [DeclaredSource] {
         if case .select(let select) = statement.kind {
-            select.sources.compactMap(catalog.source)
+            select.storedSources.compactMap(catalog.source)
         } else {
             []
         }
@@ -73,7 +73,7 @@ package struct SQLSession {
     /// The columns of a SELECT's result; nil unless it reads streams or tables.
     package func resultFields(of statement: SQLStatement) throws(SQLError) -> [SQLField]? {
         guard case .select(let select) = statement.kind else { return nil }
-        return try bind(select)?.items.map { SQLField($0.name, $0.value.type ?? .string) }
+        return try bind(select)?.resultFields.map { SQLField($0.name, $0.type.shown) }
     }
 
     /// The plan of a push query that only a stream job can run; nil for any other statement.
@@ -92,20 +92,7 @@ package struct SQLSession {
 
     /// nil if the query reads topics.
     private func bind(_ select: Select) throws(SQLError) -> Binder? {
-        let declared = select.sources.compactMap(catalog.source)
-        guard let first = declared.first else { return nil }
-        if let topic = select.sources.first(where: { catalog.source($0) == nil }) {
-            throw SQLError(
-                "\(topic.topic.text) is not a stream or a table, so it cannot be joined with \(first.title); declare it, "
-                    + "or write \(first.topic.enclosed(in: "'")) to join two topics",
-                at: topic.place)
-        }
-        let binder = try Binder(select, sources: declared, isStreaming: select.emitPlace != nil)
-        if select.emitPlace != nil, select.isGrouped { try binder.requireStreamable() }
-        if binder.makesTable, let term = select.partitioning.first {
-            throw .unsupported("PARTITION BY on a table", at: term.place)
-        }
-        return binder
+        try BoundStatement(select, in: catalog)?.main
     }
 
     // MARK: Running
@@ -168,14 +155,9 @@ package struct SQLSession {
         return Surroundings(files: files) { [clock] in start ?? clock.wall().rawValue }
     }
 
-    private func plan(_ select: Select) throws(SQLError) -> Plan {
+    private func plan(_ select: Select) throws(SQLError) -> StatementPlan {
         try select.requireNoJob()
-        if let binder = try bind(select) { return try binder.plan(surroundings(of: select)) }
-        if let term = select.partitioning.first {
-            throw .unsupported(
-                "PARTITION BY on a topic", at: term.place, "it gives a declared stream a new key")
-        }
-        return try Planner.plan(select, surroundings(of: select))
+        return try StatementPlan(select, in: catalog, surroundings(of: select))
     }
 
     private nonisolated(nonsending) func withTopics(_ plan: Plan) async throws -> Plan {
@@ -183,7 +165,7 @@ package struct SQLSession {
         var plan = plan
         plan.sources[0].scan.startsAtEnd = plan.follows && !plan.hasStart && !followsFromStart
         guard let names = try await topics.names() else { return plan }
-        for (index, source) in plan.sources.enumerated() {
+        for (index, source) in plan.sources.enumerated() where source.written.query == nil {
             guard let found = source.written.topic.index(in: names) else {
                 let name = source.scan.topic
                 let hint = name.hint(
@@ -200,12 +182,36 @@ package struct SQLSession {
     }
 
     private nonisolated(nonsending) func run(_ select: Select, _ receive: Receive) async throws {
-        let plan = try await withTopics(plan(select))
-        var pipeline = try Pipeline(plan, memory, isStopped: isStopped)
+        var plans = try plan(select)
+        plans.main = try await withTopics(plans.main)
+        for index in plans.parts.indices {
+            plans.parts[index].plan = try await withTopics(plans.parts[index].plan)
+        }
+        var pipeline = try Pipeline(plans.main, memory, isStopped: isStopped)
+        try await receive(.columns(plans.main.columnNames))
+        var warnings = try await storeSubqueries(of: plans, for: pipeline.evaluation)
+        warnings += try await run(&pipeline, of: plans, receive)
+        var seen: Set<ExactString> = []
+        for warning in warnings where seen.insert(warning.exact).inserted {
+            try await receive(.warning(warning))
+        }
+    }
+
+    /// Gives the pipeline all its sources. Returns its last warnings, and those of the subqueries that it has run.
+    nonisolated(nonsending) func run(
+        _ pipeline: inout Pipeline, of plans: StatementPlan, _ receive: Receive
+    )
+        async throws -> [String]
+    {
+        let plan = pipeline.plan
+        var warnings: [String] = []
         pipeline.schemas = schemas
-        try await receive(.columns(plan.columnNames))
         if plan.sources.isEmpty { try pipeline.addEmptyRow() }
         for source in plan.sources.indices.reversed() where !pipeline.results.isComplete {
+            if let part = plans.part(for: plan.sources[source].written.query) {
+                warnings += try await read(part, of: plans, as: source, into: &pipeline, receive)
+                continue
+            }
             try await read(source, into: &pipeline, receive)
             try await feed(pipeline.endSource(), &pipeline, receive) {
                 try $0.add(entry: $1, of: source)
@@ -214,7 +220,6 @@ package struct SQLSession {
         try await feed(pipeline.endInput(), &pipeline, receive) { try $0.emit($1) }
         try pipeline.results.finish()
         try await handOver(&pipeline, receive)
-        for warning in pipeline.takeWarnings(isAtEnd: true) { try await receive(.warning(warning)) }
+        return warnings + pipeline.takeWarnings(isAtEnd: true)
     }
-
 }

@@ -18,6 +18,7 @@ struct Expression {
         /// The subject if there is one, each condition with its result, and last the result for ELSE.
         case choice(hasSubject: Bool)
         case cast(SQLType)
+        case coercion(Coercion)
         case member(Name)
         /// The array or map, and the index.
         case element
@@ -28,6 +29,9 @@ struct Expression {
         case map
         /// One operand for each name.
         case structure([Name])
+        case statistic(Statistic)
+        /// For IN, its operand is the value that is looked for.
+        case subquery(Subquery, Subquery.Use)
 
         // Only typing makes the kinds below.
 
@@ -67,6 +71,8 @@ struct Expression {
     /// Its nodes. One that is shared counts each time.
     private(set) var size = 1
     private(set) var isParameter = false
+    /// Whether it is a call of CONCAT that typing has made of `||`.
+    var wasOperator = false
 
     init(literal: SQLValue, at place: TextPlace, isParameter: Bool = false) {
         self.isParameter = isParameter
@@ -94,6 +100,17 @@ struct Expression {
 
     /// The conditions that must all hold.
     var conjuncts: [Expression] { kind == .and ? operands.flatMap(\.conjuncts) : [self] }
+
+    /// The same, with what `change` returns in place of each node for which that is not nil.
+    func replacing(_ change: (Expression) throws(SQLError) -> Expression?) throws(SQLError)
+        -> Expression
+    {
+        if let changed = try change(self) { return changed }
+        if operands.isEmpty { return self }
+        return try Expression(
+            kind, operands.map { operand throws(SQLError) in try operand.replacing(change) },
+            at: place)
+    }
 
     func first(where matches: (Expression) -> Bool) -> Expression? {
         if matches(self) { return self }

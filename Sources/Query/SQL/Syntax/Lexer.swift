@@ -31,7 +31,9 @@ struct Token {
 /// Cuts the text of statements into tokens. It drops spaces and comments.
 struct Lexer {
     static let mostBytes = 1 << 20
-    private static let pairs: Set = ["->", "<>", "!=", "<=", ">=", "||", ":=", "=>", "==", "::"]
+    private static let pairs: Set = [
+        "->", "<>", "!=", "<=", ">=", "||", ":=", "=>", "==", "::", "~*", "!~",
+    ]
 
     private var rest: ArraySlice<Unicode.Scalar>
     private var place = TextPlace()
@@ -130,10 +132,14 @@ struct Lexer {
             throw SQLError(
                 #"\ is not expected here; for \dt and \d, use SHOW TOPICS and DESCRIBE"#, at: place)
         }
-        guard "+-*/%=<>(),;.[]?:".unicodeScalars.contains(first) || Self.pairs.contains(pair) else {
+        guard "+-*/%=<>(),;.[]?:~".unicodeScalars.contains(first) || Self.pairs.contains(pair)
+        else {
             throw SQLError("\(String(first).printable) is not expected here", at: place)
         }
-        let text = Self.pairs.contains(pair) ? pair : String(first)
+        var text = Self.pairs.contains(pair) ? pair : String(first)
+        if text == "!~" && peek(2) == "*" || text == "->" && peek(2) == ">" {
+            text.unicodeScalars.append(peek(2) ?? " ")
+        }
         for _ in text.unicodeScalars { advance() }
         return (.symbol, text)
     }

@@ -12,16 +12,13 @@ extension Parser {
         "!=": .comparison, "<": .comparison, "<=": .comparison, ">": .comparison, ">=": .comparison,
         "IS": .comparison, "NOT": .comparison, "IN": .comparison, "BETWEEN": .comparison,
         "LIKE": .comparison, "ILIKE": .comparison, "||": .concatenation, "+": .sum, "-": .sum,
+        "~": .comparison, "~*": .comparison, "!~": .comparison, "!~*": .comparison,
         "*": .product, "/": .product, "%": .product,
     ]
 
     /// Reads operators that bind more tightly than `floor`, or all of them.
     mutating func expression(above floor: Strength? = nil) throws(SQLError) -> Expression {
-        guard depth < Self.mostNesting else {
-            throw SQLError(
-                "parentheses, calls and operators may lie at most \(Self.mostNesting) deep",
-                at: next.place)
-        }
+        try requireRoomToNest()
         depth += 1
         defer { depth -= 1 }
         var left = try operand()
@@ -29,6 +26,13 @@ extension Parser {
             left = strength == .comparison ? try predicate(left) : try operation(left, strength)
         }
         return left
+    }
+
+    func requireRoomToNest() throws(SQLError) {
+        guard depth >= Self.mostNesting else { return }
+        throw SQLError(
+            "parentheses, calls and operators may lie at most \(Self.mostNesting) deep",
+            at: next.place)
     }
 
     private mutating func operation(_ left: Expression, _ strength: Strength) throws(SQLError)
@@ -49,31 +53,71 @@ extension Parser {
         let place = next.place
         let isTest = take("IS")
         let isNegated = take("NOT")
-        let (kind, others) = isTest ? try test() : try comparison(isNegated: isNegated)
-        let result = try Expression(kind, [left] + others, at: place)
+        let result =
+            isTest ? try test(left, at: place) : try relation(left, isNegated: isNegated, at: place)
         return isNegated ? try Expression(.not, [result], at: place) : result
     }
 
-    private mutating func test() throws(SQLError) -> (Expression.Kind, [Expression]) {
-        if take("NULL") { return (.isNull, []) }
-        if take("DISTINCT", "FROM") { return (.isDistinct, [try expression(above: .comparison)]) }
-        throw expected("NULL or DISTINCT FROM", among: ["NULL"])
+    private mutating func test(_ left: Expression, at place: TextPlace) throws(SQLError)
+        -> Expression
+    {
+        if take("NULL") { return try Expression(.isNull, [left], at: place) }
+        if take("DISTINCT", "FROM") {
+            return try Expression(.isDistinct, [left, expression(above: .comparison)], at: place)
+        }
+        guard next.keyword == "TRUE" || next.keyword == "FALSE" else {
+            throw expected("NULL, TRUE, FALSE or DISTINCT FROM", among: ["NULL"])
+        }
+        let condition = advance().keyword == "TRUE" ? left : try Expression(.not, [left], at: place)
+        let results = [true, false].map { Expression(literal: .boolean($0), at: place) }
+        return try Expression(.choice(hasSubject: false), [condition] + results, at: place)
+    }
+
+    private mutating func relation(_ left: Expression, isNegated: Bool, at place: TextPlace)
+        throws(SQLError) -> Expression
+    {
+        if take("ILIKE") { return try likeInAnyCase(left, at: place) }
+        if !isNegated, next.keyword.contains("~") { return try match(left) }
+        let (kind, others) = try comparison(isNegated: isNegated)
+        return try Expression(kind, [left] + others, at: place)
+    }
+
+    /// Unlike LIKE, it has a backslash as its escape character by default.
+    private mutating func likeInAnyCase(_ left: Expression, at place: TextPlace) throws(SQLError)
+        -> Expression
+    {
+        var operands = try [left, expression(above: .comparison)].map { text throws(SQLError) in
+            guard let written = text.literal?.string else {
+                return try Expression(.call("LOWER"), [text], at: place)
+            }
+            return Expression(literal: .string(written.lowercased()), at: place)
+        }
+        let escape = take("ESCAPE") ? try expression(above: .comparison).literal?.string : "\\"
+        operands.append(Expression(literal: .string(escape?.lowercased() ?? ""), at: place))
+        return try Expression(.like, operands, at: place)
+    }
+
+    /// `~`, `~*`, `!~` or `!~*`, and the pattern.
+    private mutating func match(_ left: Expression) throws(SQLError) -> Expression {
+        let sign = advance()
+        let flags = Expression(literal: sign.keyword.hasSuffix("*") ? "i" : "", at: sign.place)
+        let call = try Expression(
+            .call("REGEXP_LIKE"), [left, expression(above: .comparison), flags], at: sign.place)
+        return sign.keyword.hasPrefix("!") ? try Expression(.not, [call], at: sign.place) : call
     }
 
     private mutating func comparison(isNegated: Bool) throws(SQLError) -> (
         Expression.Kind, [Expression]
     ) {
         if take("IN") {
+            if isAtSubquery { return (.subquery(try subquery(), .membership), []) }
             try expect("(")
             return (.isIn, try operands(until: ")", mayBeEmpty: false))
         }
-        let sign = next
-        let symbol = ["!=": "<>", "==": "="][sign.keyword] ?? sign.keyword
+        let symbol = ["!=": "<>", "==": "="][next.keyword] ?? next.keyword
         let comparison = isNegated ? nil : Expression.Comparison(rawValue: symbol)
         guard comparison != nil || symbol == "BETWEEN" || symbol == "LIKE" else {
-            throw symbol == "ILIKE"
-                ? .unsupported("ILIKE", at: sign.place, "use LCASE(…) LIKE")
-                : expected("IN, BETWEEN or LIKE")
+            throw expected("IN, BETWEEN, LIKE or ILIKE")
         }
         advance()
         var operands = [try expression(above: .comparison)]
@@ -102,17 +146,25 @@ extension Parser {
         if take("NOT") { return try Expression(.not, [try expression(above: .not)], at: place) }
         if take("+") { return try expression(above: .sign) }
         if take("-") {
-            if next.kind == .number { return try number(sign: "-", at: place) }
+            if next.kind == .number, peek(1).keyword != "::" {
+                return try number(sign: "-", at: place)
+            }
             return try Expression(.negate, [try expression(above: .sign)], at: place)
         }
         var value = try primary()
-        while ["->", ".", "[", "::"].contains(next.keyword) { value = try part(of: value) }
+        while ["->", "->>", ".", "[", "::"].contains(next.keyword) { value = try part(of: value) }
+        if next.keyword == "AT", peek(1).keyword == "TIME", peek(2).keyword == "ZONE" {
+            throw .unsupported("AT TIME ZONE", at: next.place, "FORMAT_TIMESTAMP takes a zone")
+        }
         return value
     }
 
     private mutating func part(of whole: Expression) throws(SQLError) -> Expression {
         let sign = advance()
-        if sign.keyword == "::" { throw .unsupported("::", at: sign.place, "use CAST(… AS type)") }
+        if sign.keyword == "::" {
+            guard let target = try coercion() else { return whole }
+            return try Expression(.coercion(target), [whole], at: sign.place)
+        }
         if sign.keyword == "[" {
             let index = try expression()
             try expect("]")
@@ -121,9 +173,12 @@ extension Parser {
         if sign.keyword == "->", next.keyword == "*" {
             throw .unsupported("->*", at: sign.place, "name each member")
         }
-        if sign.keyword == "->", next.keyword == ">" || next.kind == .string {
-            throw SQLError(
-                "a member is written a->b, with one > and no single quotes", at: sign.place)
+        let isKey = [.string, .number].contains(next.kind) || ["-", "?"].contains(next.keyword)
+        if sign.keyword == "->>" || sign.keyword == "->" && isKey {
+            guard isKey else { throw expected("a name in single quotes, or an index,") }
+            let isNegative = next.keyword == "-" && peek(1).kind == .number && take("-")
+            let key = isNegative ? try number(sign: "-", at: sign.place) : try atom()
+            return try Expression(.call(sign.keyword), [whole, key], at: sign.place)
         }
         let name = try name("the name of a member", mayBeReserved: true)
         if sign.keyword == ".", let qualifier = whole.bareName {
@@ -141,6 +196,7 @@ extension Parser {
 
     private mutating func primary() throws(SQLError) -> Expression {
         try refuseLambda()
+        if isAtSubquery { return try subquery(as: .value) }
         if take("(") {
             let inner = try expression()
             try expect(")")
@@ -152,15 +208,38 @@ extension Parser {
             advance()
             return try Expression(.array, try operands(until: "]"), at: place)
         }
-        guard next.kind == .word, isAtName, peek(1).keyword == "(" else { return try atom() }
+        let isFunction = isAtName || next.keyword == "LEFT" || next.keyword == "RIGHT"
+        guard next.kind == .word, isFunction, peek(1).keyword == "(" else { return try atom() }
         let function = advance()
+        if function.keyword == "EXISTS" { return try subquery(as: .existence) }
+        if isAtSubquery, function.keyword == "ANY" || function.keyword == "ARRAY" {
+            throw .unsupported(
+                "\(function.keyword) of a subquery", at: function.place, "use IN or ARRAY_AGG")
+        }
         advance()
         switch function.keyword {
         case "CAST": return try cast(at: function.place)
-        case "EXTRACT": throw .unsupported("EXTRACT", at: function.place, "use FORMAT_TIMESTAMP")
+        case "EXTRACT": return try extraction(at: function.place)
+        case "POSITION": return try position(at: function.place)
         case "STRUCT", "MAP": return try entries(of: function)
         default: return try call(function)
         }
+    }
+
+    private mutating func subquery(as use: Subquery.Use) throws(SQLError) -> Expression {
+        let place = next.place
+        return try Expression(.subquery(subquery(), use), at: place)
+    }
+
+    /// `INTERVAL '2 hours'`, `INTERVAL '2' HOUR` or `INTERVAL 2 HOURS`.
+    private mutating func interval() throws(SQLError) -> Expression {
+        let place = advance().place
+        var text = advance().text
+        if Double(text) != nil, next.kind == .word, Interval.isUnit(next.text) {
+            text += " " + advance().text
+        }
+        return try Expression(
+            .coercion(.interval), [Expression(literal: .string(text), at: place)], at: place)
     }
 
     private mutating func atom() throws(SQLError) -> Expression {
@@ -171,7 +250,10 @@ extension Parser {
             return try Expression(.cast(type), [try atom()], at: token.place)
         }
         if token.keyword == "INTERVAL", [.string, .number].contains(peek(1).kind) {
-            throw .unsupported("INTERVAL", at: token.place, "times are numbers of milliseconds")
+            return try interval()
+        }
+        if peek(1).kind == .string, take("TIMESTAMPTZ") {
+            return try Expression(.cast(.timestamp), [try atom()], at: token.place)
         }
         if isAtName {
             return try Expression(.column(qualifier: nil, name: name()), at: token.place)
@@ -187,7 +269,9 @@ extension Parser {
     }
 
     private func notAnExpression(_ token: Token) -> SQLError {
-        if token.keyword == "SELECT" { return .unsupported("a subquery", at: token.place) }
+        if token.keyword == "SELECT" {
+            return SQLError("a subquery needs its own parentheses", at: token.place)
+        }
         if token.keyword == "?" { return SQLError("this ? has no parameter", at: token.place) }
         guard token.kind == .word else { return expected("an expression") }
         let advice = peek(-1).keyword == "," ? "remove the comma, or " : ""
@@ -222,14 +306,6 @@ extension Parser {
         return try Expression(.choice(hasSubject: hasSubject), operands, at: place)
     }
 
-    private mutating func cast(at place: TextPlace) throws(SQLError) -> Expression {
-        let value = try expression()
-        try expect("AS")
-        let type = try type()
-        try expect(")")
-        return try Expression(.cast(type), [value], at: place)
-    }
-
     /// The rest of `STRUCT(name := value, …)` or `MAP(key := value, …)`.
     private mutating func entries(of function: Token) throws(SQLError) -> Expression {
         var (operands, names) = ([Expression](), [Name]())
@@ -245,23 +321,5 @@ extension Parser {
             operands.append(try expression())
         }
         return try Expression(isMap ? .map : .structure(names), operands, at: function.place)
-    }
-
-    /// The rest of a call. `COUNT(*)` has no operand.
-    private mutating func call(_ function: Token) throws(SQLError) -> Expression {
-        var name = function.keyword.isEmpty ? function.text : function.keyword
-        if take("DISTINCT") {
-            guard name == "COUNT" else {
-                throw .unsupported("\(name)(DISTINCT …)", at: function.place)
-            }
-            name = "COUNT_DISTINCT"
-        }
-        let operands = name == "COUNT" && take("*", ")") ? [] : try operands(until: ")")
-        if next.keyword == "FILTER", peek(1).keyword == "(" {
-            throw .unsupported(
-                "FILTER", at: next.place, "put CASE WHEN … THEN … END inside the aggregate")
-        }
-        if next.keyword == "OVER" { throw .unsupported("OVER", at: next.place) }
-        return try Expression(.call(name), operands, at: function.place)
     }
 }

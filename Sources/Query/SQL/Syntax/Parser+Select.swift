@@ -8,7 +8,15 @@ extension Parser {
     /// Each record is added to so many hopping windows at most.
     private static let mostOverlap: Int64 = 1000
 
+    /// The query of a CREATE or an INSERT.
     mutating func select() throws(SQLError) -> Select {
+        let select = try clauses()
+        try select.requireNothingFinite()
+        return select
+    }
+
+    /// From SELECT on.
+    mutating func clauses() throws(SQLError) -> Select {
         var select = Select(place: advance().place)
         select.isDistinct = take("DISTINCT")
         if select.isDistinct, next.keyword == "ON", peek(1).keyword == "(" {
@@ -36,17 +44,30 @@ extension Parser {
             select.emitsFinal = take("FINAL")
             if !select.emitsFinal { try expect("CHANGES") }
         }
-        if take("LIMIT") { select.limit = Int(try wholeNumber("a number of rows")) }
+        let earlyOffset = try offset()
+        if !take("LIMIT", "ALL"), take("LIMIT") {
+            select.limit = Int(try wholeNumber("a number of rows"))
+        }
+        select.offset = if let earlyOffset { earlyOffset } else { try offset() ?? 0 }
         return select
+    }
+
+    private mutating func offset() throws(SQLError) -> Int? {
+        guard take("OFFSET") else { return nil }
+        defer { _ = take("ROWS") || take("ROW") }
+        return Int(try wholeNumber("a number of rows"))
     }
 
     /// Expressions, which may all be in one pair of parentheses.
     private mutating func terms() throws(SQLError) -> [Expression] {
         var trial = self
+        // The trial takes no subquery. Each level of them would otherwise be read twice as often.
+        trial.subqueryCount = Subquery.most
         if trial.take("("),
             let all = try? trial.list({ parser throws(SQLError) in try parser.expression() }),
             all.count > 1, trial.take(")")
         {
+            trial.subqueryCount = subqueryCount
             self = trial
             return all
         }
@@ -71,7 +92,7 @@ extension Parser {
 
     private mutating func source() throws(SQLError) -> Select.Source {
         let isTable = take("TABLE", "(")
-        var source = try topic()
+        var source = isTable ? try topic() : try topicOrQuery()
         if isTable { try expect(")") }
         (source.isTable, source.alias) = (isTable, try alias())
         if isTable { source.isTopic = true }
@@ -79,6 +100,17 @@ extension Parser {
             throw .unsupported("a list of topics", at: next.place, "use JOIN … ON")
         }
         return source
+    }
+
+    private mutating func topicOrQuery() throws(SQLError) -> Select.Source {
+        guard next.keyword == "(" else {
+            var source = try topic()
+            if !source.isTopic { source.query = namedQuery(source.topic) }
+            return source
+        }
+        let place = next.place
+        let query = try subquery()
+        return Select.Source(topic: Name("subquery_\(subqueryCount)"), place: place, query: query)
     }
 
     private mutating func join() throws(SQLError) -> Select.Join? {
@@ -161,10 +193,12 @@ extension Parser {
         return count * unit
     }
 
-    private mutating func ordering() throws(SQLError) -> Select.Ordering {
+    /// - Parameter nullsAreLargest: whether DESC puts them first, as it does within an aggregate.
+    mutating func ordering(nullsAreLargest: Bool = false) throws(SQLError) -> Select.Ordering {
         let expression = try expression()
         let isDescending = !take("ASC") && take("DESC")
-        let putsNullsFirst = !take("NULLS", "LAST") && take("NULLS", "FIRST")
+        let putsNullsFirst =
+            !take("NULLS", "LAST") && (take("NULLS", "FIRST") || nullsAreLargest && isDescending)
         return Select.Ordering(
             expression: expression, isDescending: isDescending, putsNullsFirst: putsNullsFirst)
     }

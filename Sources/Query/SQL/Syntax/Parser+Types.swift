@@ -7,6 +7,35 @@ extension Parser {
         "TIMESTAMP": .timestamp, "BYTES": .bytes,
     ]
 
+    /// PostgreSQL's names, which only casts take. Each comes before those that it begins with.
+    private static let coercions: KeyValuePairs<[String], Coercion> = [
+        ["TEXT"]: .type(.string), ["CHARACTER", "VARYING"]: .type(.string),
+        ["UUID"]: .type(.string), ["BOOL"]: .type(.boolean), ["INT4"]: .type(.int),
+        ["INT8"]: .type(.bigint), ["INT2"]: .smallInteger, ["SMALLINT"]: .smallInteger,
+        ["DOUBLE", "PRECISION"]: .type(.double), ["FLOAT8"]: .type(.double),
+        ["FLOAT"]: .type(.double), ["FLOAT4"]: .type(.double), ["REAL"]: .type(.double),
+        ["TIMESTAMPTZ"]: .instant, ["TIMESTAMP", "WITH", "TIME", "ZONE"]: .instant,
+        ["TIMESTAMP", "WITHOUT", "TIME", "ZONE"]: .type(.timestamp), ["INTERVAL"]: .interval,
+    ]
+
+    /// The target of a cast. nil for JSON, which each value is already.
+    mutating func coercion() throws(SQLError) -> Coercion? {
+        if take("JSON") || take("JSONB") { return nil }
+        if ["NUMERIC", "DECIMAL"].contains(next.keyword) {
+            let place = advance().place
+            return take("(") ? .type(try decimal(needsScale: false, at: place)) : .numeric
+        }
+        let named = Self.coercions.first { words, _ in
+            words.indices.allSatisfy { peek($0).keyword == words[$0] }
+        }
+        for _ in named?.key ?? [] { advance() }
+        let target = if let named { named.value } else { Coercion.type(try type()) }
+        guard target == .type(.string), take("(") else { return target }
+        let length = try wholeNumber("a length")
+        try expect(")")
+        return .text(length: Int(length))
+    }
+
     /// The expressions around a type count as levels, because they share the stack.
     mutating func type() throws(SQLError) -> SQLType { try type(level: depth) }
 
@@ -55,16 +84,25 @@ extension Parser {
             return type
         }
         guard take("(") else { throw expected("a precision and a scale, as in DECIMAL(10, 2),") }
+        return try decimal(needsScale: true, at: name.place)
+    }
+
+    /// After the opening parenthesis.
+    private mutating func decimal(needsScale: Bool, at place: TextPlace) throws(SQLError) -> SQLType
+    {
         let precision = try wholeNumber("a precision")
-        try expect(",")
-        let scale = try wholeNumber("a scale")
+        var scale: Int64 = 0
+        if needsScale || next.keyword != ")" {
+            try expect(",")
+            scale = try wholeNumber("a scale")
+        }
         try expect(")")
         guard precision <= SQLDecimal.mostDigits else {
-            throw .unsupported("a DECIMAL of more than 38 digits", at: name.place)
+            throw .unsupported("a DECIMAL of more than 38 digits", at: place)
         }
         guard precision > 0, scale <= precision else {
             throw SQLError(
-                "the precision is from 1 to 38, and the scale is at most that", at: name.place)
+                "the precision is from 1 to 38, and the scale is at most that", at: place)
         }
         return .decimal(precision: Int(precision), scale: Int(scale))
     }

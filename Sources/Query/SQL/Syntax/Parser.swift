@@ -14,7 +14,7 @@ struct Parser {
         "WINDOW", "WITHIN",
     ]
     private static let otherStatements = [
-        "ALTER": "use CREATE OR REPLACE", "UPDATE": "", "DELETE": "", "WITH": "", "DEFINE": "",
+        "ALTER": "use CREATE OR REPLACE", "UPDATE": "", "DELETE": "", "DEFINE": "",
         "UNDEFINE": "",
         "UNSET": "use SET", "RUN": "use apus sql --file", "PAUSE": "", "RESUME": "", "ASSERT": "",
     ]
@@ -26,6 +26,10 @@ struct Parser {
     var parameters: ArraySlice<SQLValue>
     /// How many expressions are being read.
     var depth = 0
+    /// What the WITH clauses around this place have named, outermost first.
+    var namedQueries: [(name: Name, query: Subquery)] = []
+    /// Of the statement that is being read.
+    var subqueryCount = 0
 
     /// - Parameter tokens: the last one is the end.
     init(_ tokens: [Token], parameters: [SQLValue]) {
@@ -82,6 +86,9 @@ struct Parser {
     /// An alias without AS, if one comes next.
     mutating func bareAlias() throws(SQLError) -> Name? {
         guard isAtName, next.keyword != "PARTITION" || peek(1).keyword != "BY" else { return nil }
+        if next.keyword == "OFFSET", peek(1).kind == .number || peek(1).keyword == "?" {
+            return nil
+        }
         bareAliasEnd = index + 1
         return try name()
     }
@@ -114,6 +121,7 @@ struct Parser {
         var statements: [SQLStatement] = []
         while next.kind != .end {
             if take(";") { continue }
+            subqueryCount = 0
             let (first, kind) = (next, try statement())
             let written = text[first.range.lowerBound..<peek(-1).range.upperBound]
             statements.append(
@@ -128,25 +136,25 @@ struct Parser {
         return statements
     }
 
-    private func unexpectedAfterStatement() -> SQLError {
+    func unexpectedAfterStatement(orElse end: String = "a semicolon") -> SQLError {
         let clauses = [
             "FROM", "JOIN", "WINDOW", "WHERE", "GROUP", "PARTITION", "HAVING", "ORDER", "EMIT",
             "LIMIT",
         ]
         switch next.keyword {
-        case "UNION", "EXCEPT", "INTERSECT", "OFFSET", "CASCADE":
+        case "UNION", "EXCEPT", "INTERSECT", "CASCADE":
             return .unsupported(next.keyword, at: next.place)
         case let word where clauses.contains(word):
             return SQLError(
                 "\(word) is out of place; the order is FROM, JOIN, WINDOW, WHERE, GROUP BY, PARTITION BY, "
                     + "HAVING, ORDER BY, EMIT CHANGES, LIMIT", at: next.place)
-        default: return expected("a comma, a clause or a semicolon", among: clauses)
+        default: return expected("a comma, a clause or \(end)", among: clauses)
         }
     }
 
     private mutating func statement() throws(SQLError) -> SQLStatement.Kind {
         let first = next
-        if first.keyword == "SELECT" { return .select(try select()) }
+        if first.keyword == "SELECT" || first.keyword == "WITH" { return .select(try query()) }
         if take("CREATE") { return .create(try create()) }
         if take("INSERT") { return try insert() }
         if take("DROP") { return .drop(try drop()) }
@@ -234,7 +242,6 @@ struct Parser {
                 topic: Name(advance().text, isQuoted: true), place: first.place,
                 isTopic: first.kind == .string)
         }
-        if first.keyword == "(" { throw .unsupported("a subquery", at: first.place) }
         func isPart(_ token: Token) -> Bool {
             token.kind == .word || token.kind == .number || [".", "-"].contains(token.keyword)
         }

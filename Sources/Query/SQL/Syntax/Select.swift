@@ -13,6 +13,8 @@ struct Select {
         /// Whether it means a topic even if a stream or a table has the name.
         var isTopic = false
         var alias: Name?
+        /// What gives its rows, if it is not stored. `topic` is then only a name for it.
+        var query: Subquery?
     }
 
     struct Join {
@@ -56,8 +58,10 @@ struct Select {
     var emitPlace: TextPlace?
     var emitsFinal = false
     var limit: Int?
+    var offset = 0
     /// Whether it stands for a PRINT.
     var isPrint = false
 
+    /// Those of its own FROM and JOIN. `storedSources` has all that it reads.
     var sources: [Source] { (source.map { [$0] } ?? []) + joins.map(\.source) }
 }

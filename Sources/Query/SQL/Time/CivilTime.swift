@@ -16,6 +16,13 @@ struct CivilTime {
         return (local - (offset ?? zone.offset(atLocalSecond: local))) * 1000 + millisecond
     }
 
+    /// Whether the text has at least ten bytes, with hyphens where those of a date are.
+    static func beginsWithDate(_ text: String) -> Bool {
+        let bytes = text.utf8
+        return bytes.count >= 10 && bytes.dropFirst(4).first == 0x2d
+            && bytes.dropFirst(7).first == 0x2d
+    }
+
     /// Reads ISO 8601, from `2024` to `2024-05-01T10:30:00.250+02:00`. A space may stand for the `T`, and UTC is meant
     /// unless an offset is written.
     static func parse(_ text: String) -> Int64? {

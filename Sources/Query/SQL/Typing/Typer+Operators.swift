@@ -4,7 +4,7 @@ extension Typer {
     static func negation(_ value: TypedExpression, at place: TextPlace) throws(SQLError)
         -> TypedExpression
     {
-        guard let type = value.type, type.isNumber else {
+        guard let type = value.type, type.isNumber || type == .interval else {
             throw SQLError("- takes a number, and has \(value.typeName); use CAST", at: place)
         }
         guard type == .int else {
@@ -19,13 +19,19 @@ extension Typer {
         _ sign: Expression.Arithmetic, _ left: TypedExpression, _ right: TypedExpression,
         at place: TextPlace
     ) throws(SQLError) -> TypedExpression {
+        if let first = left.type, let second = right.type,
+            let type = sign.typeForTimes(first, second)
+        {
+            return try TypedExpression(
+                .arithmetic(sign), [left.expression, right.expression], type, at: place)
+        }
         guard let first = left.type, let second = right.type, var type = first.common(with: second),
             type.isNumber || type == .string && sign == .add
         else {
             let hasTimestamp = left.type == .timestamp || right.type == .timestamp
             throw SQLError(
                 "\(sign.rawValue) takes two numbers\(sign == .add ? " or two strings" : ""), and has "
-                    + "\(left.typeName) and \(right.typeName); use \(hasTimestamp ? "UNIX_TIMESTAMP" : "CAST")",
+                    + "\(left.typeName) and \(right.typeName); use \(hasTimestamp ? "INTERVAL or UNIX_TIMESTAMP" : "CAST")",
                 at: place)
         }
         if case .decimal = type, let first = first.digits, let second = second.digits {
@@ -69,7 +75,10 @@ extension Typer {
         var operands = operands
         if kind != .isDistinct, operands.contains(where: { isRecordTime($0.expression) }) {
             for index in operands.indices
-            where try Compiler.milliseconds(in: operands[index].expression) != nil {
+            where try Compiler.milliseconds(in: operands[index].expression) != nil
+                || operands[index].type == .timestamp
+                || operands[index].type == .date && operands[index].expression.isComputed
+            {
                 operands[index].type = .bigint
             }
         }

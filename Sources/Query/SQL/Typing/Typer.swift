@@ -10,14 +10,15 @@ struct Typer {
     /// Whether a typed node is a record's or a window's time, which may be compared with a date in quotes.
     let isRecordTime: (Expression) -> Bool
     var budget = TypingBudget()
+    /// The columns of each.
+    var subqueries: [Subquery: [SQLField]] = [:]
 
     /// Keep this small: it is on the stack once for each level.
     func check(_ expression: Expression) throws(SQLError) -> TypedExpression {
         if let found = try lookUp(expression) {
             return try budget.mention(found, at: expression.place)
         }
-        // An unknown function is named first, because its arguments may only look like columns.
-        if case .call(let name) = expression.kind { _ = try Compiler.function(name, expression) }
+        try Compiler.requireKnown(expression)
         var operands: [TypedExpression] = []
         for operand in expression.operands { operands.append(try check(operand)) }
         return try combineWithinBudget(expression, operands)
@@ -66,6 +67,9 @@ struct Typer {
             return try Self.choice(operands, hasSubject: hasSubject, at: place)
         case .cast(let type), .convert(_, let type):
             return try Self.cast(operands[0], to: type, at: place)
+        case .coercion(let target): return try Self.coercion(target, of: operands[0], at: place)
+        case .statistic(let statistic): throw .misplacedAggregate(statistic.title, at: place)
+        case .subquery(let query, let use): return try subquery(node, query, use, operands)
         case .member(let name): return try Self.member(name, of: operands[0], at: place)
         case .element: return try Self.element(operands[1], of: operands[0], at: place)
         case .concatenate: return try Self.call("CONCAT", node, operands)
@@ -114,7 +118,7 @@ struct Typer {
         return try TypedExpression(.choice(hasSubject: hasSubject), rewritten, type, at: place)
     }
 
-    private static func member(_ name: Name, of whole: TypedExpression, at place: TextPlace)
+    static func member(_ name: Name, of whole: TypedExpression, at place: TextPlace)
         throws(SQLError) -> TypedExpression
     {
         guard case .structure(let fields)? = whole.type else {
@@ -133,7 +137,7 @@ struct Typer {
             at: place)
     }
 
-    private static func element(
+    static func element(
         _ index: TypedExpression, of whole: TypedExpression, at place: TextPlace
     ) throws(SQLError) -> TypedExpression {
         switch whole.type {
@@ -153,6 +157,7 @@ struct Typer {
     private static func call(_ name: String, _ node: Expression, _ operands: [TypedExpression])
         throws(SQLError) -> TypedExpression
     {
+        if let part = try part(name, operands, at: node.place) { return part }
         let function = try Compiler.function(name, node)
         let shown = node.kind == .concatenate ? "||" : name
         let types: Signature.Types
@@ -171,8 +176,10 @@ struct Typer {
             arguments.append(
                 try operand.widened(to: parameter, as: "argument \(index + 1) of \(shown)"))
         }
-        return try TypedExpression(
+        var result = try TypedExpression(
             function.variant == nil ? .call(name) : .typedCall(name, types.result), arguments,
             types.result, at: node.place)
+        result.expression.wasOperator = node.kind == .concatenate
+        return result
     }
 }

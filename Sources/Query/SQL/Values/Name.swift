@@ -17,6 +17,11 @@ struct Name: Sendable, Hashable {
         names.firstIndex { [wanted = declared.exact] in $0.exact == wanted } ?? index(in: names)
     }
 
+    /// Whether it means the present, if no column has this name.
+    var mayMeanPresent: Bool {
+        !isQuoted && ["CURRENT_DATE", "CURRENT_TIME", "CURRENT_TIMESTAMP"].contains(declared)
+    }
+
     static func folded(_ byte: UInt8) -> UInt8 { byte &- 0x41 < 26 ? byte | 0x20 : byte }
 
     func resembles(_ other: String) -> Bool {
@@ -34,9 +39,6 @@ struct Name: Sendable, Hashable {
 
     /// For a column that does not exist: what may have been meant, after a semicolon, or empty.
     func hint(amongColumns names: [String]) -> String {
-        if ["CURRENT_DATE", "CURRENT_TIME", "CURRENT_TIMESTAMP"].contains(declared) {
-            return "; for the present time, use UNIX_TIMESTAMP()"
-        }
         let mayBeString = isQuoted && !names.contains(where: Name(text.text).resembles)
         return (mayBeString ? "; a string is written in single quotes" : "")
             + text.text.hint(among: names)

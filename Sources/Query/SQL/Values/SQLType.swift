@@ -60,6 +60,7 @@ package enum SQLType: Sendable, Hashable, CustomStringConvertible {
         case .decimal(let precision, let scale): "DECIMAL(\(precision), \(scale))"
         case .array(let element): "ARRAY<\(element)>"
         case .map(let value): "MAP<STRING, \(value)>"
+        case .interval: "INTERVAL"
         case .structure(let fields):
             "STRUCT<\(fields.map { "\($0.name.inBackticks) \($0.type)" }.joined(separator: ", "))>"
         }

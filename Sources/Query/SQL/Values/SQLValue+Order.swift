@@ -31,7 +31,9 @@ extension SQLValue: Hashable {
         case .string(let text): hasher.combine(text.exact)
         case .bytes(let bytes): hasher.combine(bytes)
         case .array(let elements): hasher.combine(elements)
-        case .object(let members): hasher.combine(Self.flattened(members))
+        case .object(let members):
+            if let interval = Interval(self) { return hasher.combine(interval.length) }
+            hasher.combine(Self.flattened(members))
         }
     }
 
@@ -63,6 +65,9 @@ extension SQLValue: Hashable {
             return left == right ? 0 : left.lexicographicallyPrecedes(right) ? -1 : 1
         case (.array(let left), .array(let right)): return Self.order(lists: left, right)
         case (.object(let left), .object(let right)):
+            if let first = Interval(self), let second = Interval(other) {
+                return Self.order(first.length, second.length)
+            }
             return Self.order(lists: Self.flattened(left), Self.flattened(right))
         default:
             return family == 1 && other.family == 1 ? order(number: other) : family - other.family

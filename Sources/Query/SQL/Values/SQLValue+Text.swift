@@ -18,7 +18,7 @@ extension SQLValue: CustomStringConvertible {
             String(Self.text(ofTime: days &* millisecondsInDay).prefix { $0 != "T" })
         case .time(let milliseconds): String(Self.text(ofTime: milliseconds).suffix(12))
         case .timestamp(let milliseconds): Self.text(ofTime: milliseconds)
-        case .array, .object: json
+        case .array, .object: Interval(self)?.text ?? json
         }
     }
 
@@ -41,6 +41,7 @@ extension SQLValue: CustomStringConvertible {
             for element in elements { element.write(to: &writer) }
             writer.endArray()
         case .object(let members):
+            if let interval = Interval(self) { return writer.write(interval.text) }
             writer.beginObject()
             for member in members {
                 writer.name(member.name)

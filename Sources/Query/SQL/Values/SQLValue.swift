@@ -82,7 +82,7 @@ public enum SQLValue: Sendable {
         case .time: "TIME"
         case .timestamp: "TIMESTAMP"
         case .array: "ARRAY"
-        case .object: "STRUCT"
+        case .object: Interval(self) == nil ? "STRUCT" : "INTERVAL"
         }
     }
 

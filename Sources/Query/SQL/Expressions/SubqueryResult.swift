@@ -1,0 +1,65 @@
+internal import ApusPrimitives
+
+/// What a subquery has given. It is complete before the query that mentions it evaluates anything.
+final class SubqueryResult {
+    /// nil for a source.
+    private let use: Subquery.Use?
+    /// Of a source that is mentioned more than once.
+    private(set) var rows: [SQLRow] = []
+    private var rowCount = 0
+    private var values: Set<SQLValue> = []
+    /// The first value of each family, without null.
+    private var examples: [SQLValue] = []
+
+    init(for use: Subquery.Use?) { self.use = use }
+
+    /// Returns by how many bytes it has grown.
+    func add(_ row: SQLRow, at place: TextPlace) throws(SQLError) -> Int {
+        rowCount += 1
+        guard let use else {
+            let sharesNames =
+                rows.last?.columns.elementsEqual(row.columns) { $0.exact == $1.exact } ?? false
+            rows.append(
+                sharesNames
+                    ? SQLRow(columns: rows[rows.count - 1].columns, values: row.values) : row)
+            return 32 + row.values.weight
+                + (sharesNames ? 0 : row.columns.map(SQLValue.string).weight)
+        }
+        if use == .value, rowCount > 1 {
+            throw SQLError(
+                "this subquery stands for one value, and gives several rows; use IN, an aggregate or LIMIT 1",
+                at: place)
+        }
+        guard use != .existence, let value = row.values.first, values.insert(value).inserted else {
+            return 0
+        }
+        if !value.isNull, !examples.contains(where: { $0.family == value.family }) {
+            examples.append(value)
+        }
+        return value.weight + 48
+    }
+
+    func evaluator(_ operands: [Evaluate], _ work: WorkBudget) -> Evaluate {
+        switch use {
+        case .value, nil: { [self] _ in examples.first ?? .null }
+        case .existence: { [self] _ in .boolean(rowCount > 0) }
+        case .membership: { [self] row throws(Failure) in try contains(operands[0](row), work) }
+        }
+    }
+
+    /// Null if a null on either side leaves the answer open.
+    private func contains(_ value: SQLValue, _ work: WorkBudget) throws(Failure) -> SQLValue {
+        if rowCount == 0 { return false }
+        if value.isNull { return .null }
+        if values.contains(value) { return true }
+        for example in examples where example.family != value.family {
+            // This throws unless the two are times in different forms, which a hash cannot match.
+            _ = try value.compare(example)
+            try work.take(steps: 256 * values.count)
+            for other in values where other.family == example.family {
+                if (try? value.compare(other)) == 0 { return true }
+            }
+        }
+        return values.contains(.null) ? .null : false
+    }
+}
