@@ -63,7 +63,7 @@ package struct SQLStatement: Sendable {
     /// Whether its meaning depends on what is declared.
     package var readsCatalog: Bool {
         switch kind {
-        case .select(let select): select.isPrint || select.sources.contains { !$0.isTopic }
+        case .select(let select): select.isPrint || select.storedSources.contains { !$0.isTopic }
         case .describe(let source): !source.isTopic
         case .set, .show(.topics): false
         default: true
