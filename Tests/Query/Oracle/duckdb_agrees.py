@@ -13,11 +13,20 @@ import random
 import subprocess
 import sys
 import tempfile
+from collections.abc import Iterator
+from datetime import datetime
 from decimal import Decimal
 from pathlib import Path
 
 import duckdb
-from queries import CUSTOMER_COLUMNS, ORDER_COLUMNS, Queries, customers, orders
+from queries import (
+    CUSTOMER_COLUMNS,
+    ORDER_COLUMNS,
+    Queries,
+    customers,
+    for_duckdb,
+    orders,
+)
 
 END = "SELECT 0 AS done"
 
@@ -41,11 +50,13 @@ def load(round_: int, folder: Path) -> duckdb.DuckDBPyConnection:
         topic = f"{name}-{round_}"
         succeeds("topic", "create", topic, "--partitions", "3", "--config", "retention.ms=-1")
         lines = [
-            json.dumps({"key": key, "timestamp": time, "value": value and json.dumps(
+            json.dumps({"key": key, "timestamp": time, "value": value if not isinstance(value, dict) else json.dumps(
                 value, ensure_ascii=chance.random() < 0.5, indent=chance.choice([None, None, 1]))})
             for key, value, time in records]
         succeeds("produce", topic, "--from-json", given="\n".join(lines))
-        rows = [(value or {"deleted": True}) | {"rowkey": key, "rowtime": time} for key, value, time in records]
+        rows = [
+            (for_duckdb(value) if isinstance(value, dict) else {} if value else {"deleted": True})
+            | {"rowkey": key, "rowtime": time} for key, value, time in records]
         (folder / name).write_text("\n".join(map(json.dumps, rows)))
         alive = "deleted IS NULL" if name == "customers" else "true"
         database.execute(f"""
@@ -76,21 +87,36 @@ def agree(ours: object, theirs: object) -> bool:
     return type(ours) is type(theirs) and ours == theirs
 
 
-def run(round_: int, seeds: list[int], folder: Path) -> tuple[int, int]:
-    """Returns how many queries differ, and how many have rows."""
-    database = load(round_, folder)
-    queries = [Queries(seed).query() for seed in seeds]
-    script = "".join(f"{ours};\n{END};\n" for (ours, _), _ in queries)
+def answers(round_: int, texts: list[str], may_fail: bool) -> Iterator[list[list[object]]]:
+    """Yields the rows that Apus gives for each query."""
+    script = "".join(f"{text};\n{END};\n" for text in texts)
     for name in ("orders", "customers"):
         for form in (" {} ", "({})"):
             script = script.replace(form.format(name), form.format(f"{name}-{round_}"))
     result = apus("sql", "--json", given=script)
-    assert result.returncode == 0 and "failed" not in result.stderr, result.stderr
+    failures = [line for line in result.stderr.splitlines() if "failed" in line and not may_fail]
+    assert result.returncode == 0 and not failures, failures or result.stderr[-2000:]
     rows = (json.loads(line, parse_float=Decimal) for line in result.stdout.splitlines())
+    for _ in texts:
+        yield [list(row.values()) for row in itertools.takewhile(lambda row: "done" not in row, rows)]
+
+
+def as_in_json(value: object) -> object:
+    return value.isoformat(timespec="milliseconds") if isinstance(value, datetime) else value
+
+
+def run(round_: int, seeds: list[int], folder: Path) -> tuple[int, int]:
+    """Returns how many queries differ, and how many have rows."""
+    database = load(round_, folder)
+    makers = [Queries(seed) for seed in seeds]
+    queries = [(*maker.query(), maker.may_fail) for maker in makers]
+    given = {
+        flag: answers(round_, [text for (text, _), _, may_fail in queries if may_fail == flag], flag)
+        for flag in (False, True)}
     failed = filled = 0
-    for seed, ((text, translated), is_ordered) in zip(seeds, queries, strict=True):
-        ours = [list(row.values()) for row in itertools.takewhile(lambda row: "done" not in row, rows)]
-        theirs = database.execute(translated).fetchall()
+    for seed, ((text, translated), is_ordered, may_fail) in zip(seeds, queries, strict=True):
+        ours = next(given[may_fail])
+        theirs = [list(map(as_in_json, row)) for row in database.execute(translated).fetchall()]
         if not is_ordered:
             ours, theirs = (sorted(each, key=lambda row: repr(rough(row))) for each in (ours, theirs))
         filled += bool(theirs)
