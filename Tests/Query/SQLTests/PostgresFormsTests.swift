@@ -1,6 +1,8 @@
 import ApusEventsSQL
 import Testing
 
+@testable import ApusSQL
+
 /// Each case runs on topics and on streams, which have the same records.
 @Suite("The forms that come from PostgreSQL", .timeLimit(.minutes(5))) struct PostgresFormsTests {
     private let shop: Shop
@@ -143,6 +145,21 @@ import Testing
                 "2|1",
             "SELECT id FROM $v WHERE ROWOFFSET >= (SELECT MAX(id) - 1 FROM $v)": "4",
         ])
+    }
+
+    @Test("the sources that rights are checked against include those of every clause's subqueries")
+    func sources() throws {
+        let text = """
+            WITH w AS (SELECT 1 FROM a), unread AS (SELECT 1 FROM z)
+            SELECT (SELECT 1 FROM b), MEDIAN(1) FILTER (WHERE EXISTS (SELECT 1 FROM c))
+            FROM (SELECT 1 FROM w) JOIN 'D' ON 1 = (SELECT 1 FROM e) WHERE 1 IN (SELECT 1 FROM f)
+            GROUP BY (SELECT 1 FROM g) HAVING (SELECT 1 FROM h) ORDER BY (SELECT (SELECT 1 FROM i))
+            """
+        guard case .select(let select) = try SQLStatement.parse(text)[0].kind else {
+            throw Failure("a SELECT is expected")
+        }
+        #expect(select.storedSources.map(\.topic.declared).sorted().joined() == "ABCDEFGHI")
+        #expect(try SQLStatement.parse("SELECT (SELECT 1 FROM v) FROM 'visits'")[0].readsCatalog)
     }
 
     @Test("no word has become reserved")

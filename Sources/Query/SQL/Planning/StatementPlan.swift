@@ -16,7 +16,6 @@ struct StatementPlan {
     var main: Plan
 
     init(_ select: Select, in catalog: SQLCatalog, _ surroundings: Surroundings) throws(SQLError) {
-        try select.refuseCorrelation()
         let bound = try BoundStatement(select, in: catalog)
         let queries = select.allSubqueries
         let mentions = ([select] + queries.map(\.select)).flatMap(\.mentionedSubqueries)
@@ -57,6 +56,7 @@ struct BoundStatement {
 
     /// nil if it reads topics.
     init?(_ select: Select, in catalog: SQLCatalog) throws(SQLError) {
+        try select.refuseCorrelation()
         let stored = select.storedSources
         guard let first = stored.lazy.compactMap(catalog.source).first else { return nil }
         if let topic = stored.first(where: { catalog.source($0) == nil }) {
@@ -65,7 +65,6 @@ struct BoundStatement {
                     + "or write \(first.topic.enclosed(in: "'")) to read both as topics",
                 at: topic.place)
         }
-        try select.refuseCorrelation()
         let budget = TypingBudget()
         var fields: [Subquery: [SQLField]] = [:]
         func bind(_ select: Select) throws(SQLError) -> Binder {

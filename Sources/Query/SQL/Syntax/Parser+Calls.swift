@@ -63,7 +63,8 @@ extension Parser {
     }
 
     private static func expression(of call: Call) throws(SQLError) -> Expression {
-        var (name, place) = (call.name, call.place)
+        var name = call.name
+        let place = call.place
         let measure =
             Statistic.Measure(rawValue: name)
             ?? Statistic.Measure.synonyms.first { $0.key == name }?.value

@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// A query within another: in parentheses, or named by WITH. All mentions of a name share one of these.
 final class Subquery: Sendable, Hashable {
     /// What an expression asks of it.
@@ -56,6 +58,34 @@ extension Select {
     /// The topics, streams and tables that it reads, also through subqueries. Rights are checked against these.
     var storedSources: [Source] {
         (sources + allSubqueries.flatMap(\.select.sources)).filter { $0.query == nil }
+    }
+
+    /// Throws if a subquery names a source of a query around it. On a topic, that name would pass for a member.
+    func refuseCorrelation() throws(SQLError) {
+        func names(_ select: Select) -> [String] {
+            select.sources.map { ($0.alias ?? $0.topic).text.text }
+        }
+        var around: [Subquery: [String]] = [:]
+        for query in [nil] + allSubqueries.reversed() {
+            let select = query?.select ?? self
+            let own = names(select)
+            let outer = query.flatMap { around[$0] } ?? []
+            for (inner, use) in select.mentionedSubqueries {
+                // A subquery in FROM cannot see the sources beside it.
+                around[inner] = use == nil ? outer : outer + own
+            }
+            for expression in outer.isEmpty ? [] : select.allExpressions {
+                let column = expression.first { node in
+                    guard case .column(let qualifier?, _) = node.kind else { return false }
+                    return qualifier.index(in: own) == nil
+                        && outer.contains(where: qualifier.resembles)
+                }
+                guard let column else { continue }
+                throw .unsupported(
+                    "a subquery that reads a column of the query around it", at: column.place,
+                    "use JOIN or IN")
+            }
+        }
     }
 
     /// Throws if it has what only a query that ends can have.
