@@ -92,6 +92,14 @@ import Testing
             ).1
             #expect(try await warned.chunk(with: "warning").contains("failed for 1 row"))
             #expect(try await post("SELECT * FROM c", to: "query", bob, site).0.code == 40301)
+            for text in [
+                "WITH a AS (SELECT * FROM c) SELECT * FROM a", "SELECT (SELECT MAX(n) FROM c)",
+                "SELECT * FROM s WHERE k IN (SELECT k FROM (SELECT k FROM c))",
+            ] {
+                #expect(try await post(text, to: "query", bob, site).0.code == 40301, "\(text)")
+                let allowed = try await post(text, to: "query-stream", ada, site).1
+                #expect(try await allowed.chunk(with: "2]").hasSuffix("2]\n"), "\(text)")
+            }
             #expect(try await post(id, to: "close-query", bob, site).0.code == 40000)
             #expect(try await post(id, to: "close-query", ada, site).0.code == 200)
             #expect(try await push.chunk(with: "[") == "")
