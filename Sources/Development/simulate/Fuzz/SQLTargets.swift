@@ -14,6 +14,9 @@ enum SQLTargets {
         "SELECT *, a * -1 / 3 % 2 AS n, c[-1], d->e FROM t WHERE b LIKE 'x_%' OR a IN (1, 2.50) ORDER BY n DESC LIMIT 2",
         "SELECT b, SUM(a), TOPK(a, 2), HISTOGRAM(b), WINDOWEND FROM t WINDOW HOPPING (SIZE 2 DAYS, ADVANCE BY 1 DAY) "
             + "GROUP BY b HAVING COUNT(*) > 0",
+        "WITH w AS (SELECT a, b, t::timestamptz - INTERVAL '1 mon 02:00' AS u FROM t) SELECT EXTRACT(WEEK FROM u), "
+            + "MEDIAN(a), STRING_AGG(DISTINCT b, ',' ORDER BY b) FROM w WHERE a IN (SELECT a FROM w) GROUP BY 1",
+        "SELECT REGEXP_REPLACE(b, '(x|[^a-c])+?$', '\\1', 'gi'), d->>'e', POWER(a, 0.5)::numeric FROM t OFFSET 1",
         "SELECT DISTINCT x.a, y.* FROM t x LEFT JOIN TABLE(t) y WITHIN 5 SECONDS ON x.ROWKEY = y.ROWKEY",
         "SELECT CAST(a AS DECIMAL(38, 9)) / 0.7, ROUND(a, -3), SUBSTRING(b, -2, 9), INSTR(b, 'x', -1, 2), EXPLODE(c) FROM t",
         "SELECT FORMAT_TIMESTAMP(t, 'EEE dd MMM yy hh:mm a XX', '+05:30'), PARSE_TIMESTAMP('24 1', 'yy M'), "
