@@ -85,7 +85,7 @@ struct ColumnBatchTests {
         return switch dice.below(depth == 0 ? 7 : 11) {
         case 0: "s \(sign) \(dice.pick(["'ab'", "'b'", "'é'", "'2024-03-01 10:00:00'"]))"
         case 1: "\(dice.pick(["i", "s", "o", "o->x"])) IS \(not)NULL"
-        case 2: dice.pick(["b", "b = TRUE", "s \(not)LIKE 'a%'", "s LIKE '_'"])
+        case 2: dice.pick(["b", "b = TRUE", "s \(not)LIKE 'a%'", "s LIKE '_'", #"s LIKE '\b'"#, "(i > 1) = b", "(d < 2) IS FALSE"])
         case 3:
             dice.pick([
                 "i \(not)IN (1, 2.0, 6)", "s \(not)IN ('b', 'x')", "d \(not)BETWEEN 1 AND 2.5",
@@ -99,11 +99,11 @@ struct ColumnBatchTests {
 
     private static func query(on source: String, key: String, _ dice: inout Dice) -> String {
         let rest = "FROM \(source)" + (dice.below(4) == 0 ? "" : " WHERE \(condition(&dice))")
-        let group = dice.pick(["s", "i", "d", "b", "s, i", "o->x", "o", key, "i % 2"])
+        let group = dice.pick(["s", "i", "d", "b", "s, i", "o->x", "o", key, "i % 2", "i > 2", "COALESCE(i IN (1, 3), FALSE)"])
         let aggregate = dice.pick([
-            "SUM", "AVG", "MIN", "MAX", "COUNT", "COUNT_DISTINCT", "LATEST_BY_OFFSET",
+            "SUM", "AVG", "MIN", "MAX", "COUNT", "COUNT_DISTINCT", "LATEST_BY_OFFSET", "MEDIAN",
         ])
-        let calls = "COUNT(*), \(aggregate)(\(number(&dice))), MAX(s)"
+        let calls = "COUNT(*) FILTER (WHERE \(condition(&dice, depth: 1))), \(aggregate)(\(number(&dice))), MAX(s)"
         return switch dice.below(8) {
         case 0: "SELECT * \(rest)"
         case 1: "SELECT \(key), s, \(number(&dice)) AS n \(rest)"

@@ -45,6 +45,7 @@ extension ColumnBatch {
         case .decidedBy(let decisive, let left, let right):
             set(target, left, right) { $0.decided(by: decisive, or: $1) }
         case .not(let operand): set(target, operand) { $0.negation }
+        case .value(let operand): set(target, operand) { $0.met_null ? .undecided : $0 }
         case .isNull(let operand):
             set(target, operand) { $0.isUndecided ? .undecided : ColumnCell(flag: $0.isNull) }
         case .isIn(let operand, let list): set(target, operand) { $0.isIn(list) }

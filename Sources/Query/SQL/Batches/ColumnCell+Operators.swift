@@ -1,7 +1,8 @@
 internal import ApusPrimitives
 internal import CApusJSONMembers
 
-/// The operators on the commonest types. Each gives what the row evaluator gives, or else `undecided`.
+/// The operators on the commonest types. Each gives what the row evaluator gives, or else `undecided`. They leave it
+/// each row that could cause a `Surprise`.
 extension ColumnCell {
     /// Text that takes more steps than this is left to the row evaluator, which has a budget for them.
     private static var mostSteps: Int { 1 << 18 }
@@ -27,10 +28,21 @@ extension ColumnCell {
         // Both are only read, within their lengths.
         let left = unsafe memory
         let right = unsafe other.memory
+        if unsafe Self.mayDifferAsTimes(left, right) { return nil }
         for index in 0..<Int(min(count, other.count)) where unsafe left[index] != right[index] {
             return unsafe Int(left[index]) &- Int(right[index])
         }
         return Int(count) &- Int(other.count)
+    }
+
+    /// Whether `Surprise.inComparing` has to look at two texts: they may be times of one day, or have an offset.
+    @inline(__always) private static func mayDifferAsTimes(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Bool {
+        // Each read is within the lengths that are checked first.
+        guard left.count >= 10, right.count >= 10, unsafe left[4] == 0x2d, unsafe right[4] == 0x2d else { return false }
+        func hasSign(_ time: UnsafeRawBufferPointer) -> Bool {
+            (10..<time.count).contains { unsafe time[$0] == 0x2b || time[$0] == 0x2d }
+        }
+        return unsafe (0..<10).allSatisfy { unsafe left[$0] == right[$0] } || hasSign(left) || hasSign(right)
     }
 
     @inline(__always) func compared(_ comparison: Expression.Comparison, with other: ColumnCell)
@@ -49,7 +61,7 @@ extension ColumnCell {
             case .greater: order > 0
             case .atLeast: order >= 0
             }
-        return ColumnCell(flag: holds, metNull: met_null || other.met_null)
+        return ColumnCell(flag: holds)
     }
 
     /// Whether it is decided, and cheap for the row evaluator to read.

@@ -17,6 +17,7 @@ struct ColumnProgram: Sendable {
         case arithmetic(Expression.Arithmetic, Int, Int, ClosedRange<Int64>)
         case decidedBy(Bool, Int, Int)
         case not(Int)
+        case value(Int)
         case isNull(Int)
         case isIn(Int, [ColumnCell])
         case like(Int, LikePattern, length: Int)
@@ -152,6 +153,7 @@ struct ColumnProgram: Sendable {
         case .decidedBy(let decisive, let left, let right):
             return .decidedBy(decisive, column(for: left), column(for: right))
         case .not(let operand): return .not(column(for: operand))
+        case .value(let operand): return .value(column(for: operand))
         case .isNull(let operand): return .isNull(column(for: operand))
         case .isIn(let operand, let list):
             return .isIn(column(for: operand), list.map { cell(for: $0) })

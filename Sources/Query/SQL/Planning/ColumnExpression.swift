@@ -9,6 +9,8 @@ indirect enum ColumnExpression: Sendable {
     /// AND if false decides it, and OR if true does.
     case decidedBy(Bool, Self, Self)
     case not(Self)
+    /// A condition that is used as a value, where it matters whether a null has decided it.
+    case value(Self)
     case isNull(Self)
     case isIn(Self, [SQLValue])
     case like(Self, LikePattern, length: Int)
@@ -23,7 +25,9 @@ indirect enum ColumnExpression: Sendable {
     private static let mostOperands = 64
 
     /// Call it after the expression has been compiled, so that its columns have their slots.
-    init(_ node: Expression, _ columns: Columns) {
+    ///
+    /// - Parameter asCondition: whether null and false come to the same for whoever gets the value.
+    init(_ node: Expression, _ columns: Columns, asCondition: Bool) {
         if let (source, kind, inner) = columns.target(of: node) {
             let slot = source.flatMap { columns.fields[$0].first { $0.kind == kind }?.slot }
             let whole = slot.map(Self.slot) ?? .undecided
@@ -33,7 +37,8 @@ indirect enum ColumnExpression: Sendable {
         {
             self = .undecided
         } else {
-            self = Self.combining(Self.operands(of: node, columns), in: node) ?? .undecided
+            let whole = Self.combining(Self.operands(of: node, columns), in: node) ?? .undecided
+            self = node.isLogic && !asCondition ? .value(whole) : whole
         }
     }
 
@@ -44,9 +49,9 @@ indirect enum ColumnExpression: Sendable {
                 node.kind == .between || node.kind == .isIn
             }
         let hasTime = compares && node.operands.contains { columns.target(of: $0)?.kind == .time }
-        return node.operands.map { operand in
+        return node.operands.enumerated().map { index, operand in
             guard hasTime, let time = try? Compiler.milliseconds(in: operand) else {
-                return Self(operand, columns)
+                return Self(operand, columns, asCondition: node.kind == .not || node.hasCondition(at: index))
             }
             return .constant(.integer(time))
         }
@@ -69,6 +74,8 @@ indirect enum ColumnExpression: Sendable {
         case .between:
             // A column may stand twice, but an expression that does would double with each level.
             guard node.operands[0].size <= 8 else { return nil }
+            // After a null, the row evaluator may still compute the upper bound, and warn about that.
+            guard parts[2].constant != nil || !node.operands[2].isComputed else { return nil }
             return .decidedBy(
                 false, .comparison(.atLeast, parts[0], parts[1]),
                 .comparison(.atMost, parts[0], parts[2]))
@@ -76,7 +83,7 @@ indirect enum ColumnExpression: Sendable {
             let list = parts.dropFirst().compactMap(\.constant)
             return list.count == parts.count - 1 ? .isIn(parts[0], list) : nil
         case .like where parts.count == 2:
-            guard let text = parts[1].constant?.string, text.utf8.count <= 1000,
+            guard let text = parts[1].constant?.string, text.utf8.count <= 1000, !text.utf8.contains(0x5c),
                 let pattern = try? LikePattern(text, escape: nil)
             else { return nil }
             return .like(parts[0], pattern, length: text.utf8.count)

@@ -13,7 +13,7 @@ extension SQLSession {
         guard case .select(let select) = statement.kind, statement.follows,
             let binder = try bind(select), binder.sources[0].isTable || select.having != nil
         else { return false }
-        let plan = try await withTopics(plan(select))
+        let plan = try await withTopics(plan(select).main)
         // The rows of one record share its key, so they are not rows of a table.
         guard plan.explosions.isEmpty else { return false }
         var rows = LeavingRows(plan, binder, memoryLimit: memory.limit / 4)
