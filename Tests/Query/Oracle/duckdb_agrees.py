@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Runs generated queries with `apus sql` and with DuckDB, and compares their rows.
 
+Apus runs each of them twice: in batches of columns, and with the row evaluator alone.
+
     apus dev -- python Tests/Query/Oracle/duckdb_agrees.py APUS FIRST_SEED COUNT
 
 Each query has a seed of its own, so `SEED 1` runs one again. Each hundred seeds share their records.
@@ -9,6 +11,7 @@ Each query has a seed of its own, so `SEED 1` runs one again. Each hundred seeds
 import itertools
 import json
 import math
+import os
 import random
 import subprocess
 import sys
@@ -31,9 +34,10 @@ from queries import (
 END = "SELECT 0 AS done"
 
 
-def apus(*arguments: str, given: str = "") -> subprocess.CompletedProcess[str]:
+def apus(*arguments: str, given: str = "", in_columns: bool = True) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        [sys.argv[1], *arguments], input=given, encoding="utf-8", capture_output=True, timeout=1800, check=False)
+        [sys.argv[1], *arguments], input=given, encoding="utf-8", capture_output=True, timeout=1800, check=False,
+        env=os.environ | {"APUS_SQL_COLUMNS": str(int(in_columns))})
 
 
 def succeeds(*arguments: str, given: str = "") -> None:
@@ -87,13 +91,13 @@ def agree(ours: object, theirs: object) -> bool:
     return type(ours) is type(theirs) and ours == theirs
 
 
-def answers(round_: int, texts: list[str], may_fail: bool) -> Iterator[list[list[object]]]:
+def answers(round_: int, texts: list[str], may_fail: bool, in_columns: bool) -> Iterator[list[list[object]]]:
     """Yields the rows that Apus gives for each query."""
     script = "".join(f"{text};\n{END};\n" for text in texts)
     for name in ("orders", "customers"):
         for form in (" {} ", "({})"):
             script = script.replace(form.format(name), form.format(f"{name}-{round_}"))
-    result = apus("sql", "--json", given=script)
+    result = apus("sql", "--json", given=script, in_columns=in_columns)
     failures = [line for line in result.stderr.splitlines() if "failed" in line and not may_fail]
     assert result.returncode == 0 and not failures, failures or result.stderr[-2000:]
     rows = (json.loads(line, parse_float=Decimal) for line in result.stdout.splitlines())
@@ -111,19 +115,22 @@ def run(round_: int, seeds: list[int], folder: Path) -> tuple[int, int]:
     makers = [Queries(seed) for seed in seeds]
     queries = [(*maker.query(), maker.may_fail) for maker in makers]
     given = {
-        flag: answers(round_, [text for (text, _), _, may_fail in queries if may_fail == flag], flag)
-        for flag in (False, True)}
+        (flag, in_columns): answers(
+            round_, [text for (text, _), _, may_fail in queries if may_fail == flag], flag, in_columns)
+        for flag in (False, True) for in_columns in (False, True)}
     failed = filled = 0
     for seed, ((text, translated), is_ordered, may_fail) in zip(seeds, queries, strict=True):
-        ours = next(given[may_fail])
         theirs = [list(map(as_in_json, row)) for row in database.execute(translated).fetchall()]
+        ways = {"columns": next(given[may_fail, True]), "rows": next(given[may_fail, False])}
         if not is_ordered:
-            ours, theirs = (sorted(each, key=lambda row: repr(rough(row))) for each in (ours, theirs))
+            for rows in (theirs, *ways.values()):
+                rows.sort(key=lambda row: repr(rough(row)))
         filled += bool(theirs)
-        if not agree(ours, theirs):
-            failed += 1
-            first = next((pair for pair in itertools.zip_longest(ours, theirs) if not agree(*pair)), None)
-            print(f"seed {seed}: {text}\n  as {translated}\n  Apus and DuckDB first differ in {first}")
+        wrong = [way for way, ours in ways.items() if not agree(ours, theirs)]
+        failed += bool(wrong)
+        for way in wrong:
+            first = next((pair for pair in itertools.zip_longest(ways[way], theirs) if not agree(*pair)), None)
+            print(f"seed {seed}: {text}\n  as {translated}\n  Apus by {way} and DuckDB first differ in {first}")
     return failed, filled
 
 
