@@ -44,7 +44,7 @@ import Testing
                 ("HHXXXXX", "10+01:02:03", "1970-01-01T08:57:57"),
                 ("HHX:mm", "10+01:30", "1970-01-01T09:30"), ("HHX", "10+010", ""),
                 ("HH ZZZZ", "10 GMT-02:00", "1970-01-01T12:00"),
-                ("HH[XXX][X]", "10-02", "1970-01-01T12:00"),
+                ("HH[XXXXX][X]", "10-02", "1970-01-01T12:00"),
             ])
     }
 
@@ -108,7 +108,7 @@ import Testing
 
     @Test(
         "ROWTIME comes from ISO 8601 text with fractions of any length",
-        arguments: ["", ", TIMESTAMP_FORMAT = 'yyyy-MM-dd''T''HH:mm:ss[.SSSSSSS][.SSS][.S]XXX'"])
+        arguments: ["", ", TIMESTAMP_FORMAT = 'yyyy-MM-dd''T''HH:mm:ss[.SSSSSSS][.SSS][.S]XXXXX'"])
     func eventTime(pattern: String) async throws {
         let log = try LogStore.inMemory().log
         let rows = ["Z", ".2Z", ".345+00:00", ".6789012Z"].map { "('1970-01-01T00:00:01\($0)')" }

@@ -35,7 +35,11 @@ struct SQLRequest: Sendable {
         }
         properties = (given.members ?? [:]).map { ($0.name, $0.value.text ?? $0.value.compact) }
         do { statements = try SQLStatement.parse(text) } catch { throw SQLRefusal(error, in: text) }
-        try ConsoleSQL.checkWrites(statements, of: request)
+        if request.path == ConsoleSQL.readOnlyPath, let write = statements.first(where: \.writes) {
+            let error = write.error(
+                "the console is read-only; set console.write=true to change things")
+            throw SQLRefusal(RegistryError(40301, "\(error)"), in: write.terminatedText)
+        }
     }
 
     /// Returns warnings.

@@ -1,6 +1,5 @@
 internal import ApusHTTP
 internal import ApusPrimitives
-internal import ApusSQL
 
 /// What the console needs of SQL besides ksqlDB's routes: a token, and statements that cannot write.
 enum ConsoleSQL {
@@ -23,13 +22,5 @@ enum ConsoleSQL {
     /// Refuses the token of an earlier process that had logins. Its user would otherwise be anonymous.
     static func refuseToken(in request: HTTPRequest) throws {
         if hasToken(request) { throw RegistryError.notLoggedIn("This gateway has no logins.") }
-    }
-
-    static func checkWrites(_ statements: [SQLStatement], of request: HTTPRequest) throws {
-        guard request.path == readOnlyPath, let write = statements.first(where: \.writes) else {
-            return
-        }
-        let error = write.error("the console is read-only; set console.write=true to change things")
-        throw SQLRefusal(RegistryError(40301, "\(error)"), in: write.terminatedText)
     }
 }
