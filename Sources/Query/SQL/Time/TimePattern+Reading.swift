@@ -54,7 +54,8 @@ extension TimePattern {
     // MARK: Numbers
 
     private func number(
-        _ field: Field, at index: Int, from rest: inout Text, _ isTolerant: Bool, _ now: () -> Int64
+        _ field: Letters, at index: Int, from rest: inout Text, _ isTolerant: Bool,
+        _ now: () -> Int64
     ) -> Int64? {
         if field.letter == "S" { return rest.takeFraction(digits: field.width...field.width) }
         let isYear = field.letter == "y" || field.letter == "u"
@@ -81,7 +82,7 @@ extension TimePattern {
         return first + (number - first).floorDivided(by: 100).remainder
     }
 
-    private func numberField(at index: Int) -> Field? {
+    private func numberField(at index: Int) -> Letters? {
         guard index < parts.count, case .field(let field) = parts[index], field.isNumber else {
             return nil
         }
@@ -89,7 +90,7 @@ extension TimePattern {
     }
 
     /// How many digits Java takes for a number.
-    private func digits(of field: Field, at index: Int, in text: Text) -> ClosedRange<Int> {
+    private func digits(of field: Letters, at index: Int, in text: Text) -> ClosedRange<Int> {
         if dialect == .simpleDate {
             if numberField(at: index + 1) != nil { return 1...field.width }
             // With `dyyyy`, Java would take 152024 for the first day of the year 52024.
@@ -108,7 +109,7 @@ extension TimePattern {
         return field.width...max(field.width, text.digitCount(upTo: most + reserved) - reserved)
     }
 
-    private func usualDigits(of field: Field) -> ClosedRange<Int> {
+    private func usualDigits(of field: Letters) -> ClosedRange<Int> {
         switch field.letter {
         case "y", "u": field.width...(field.width == 2 ? 2 : max(field.width, 4))
         case "D": field.width...3
@@ -118,7 +119,7 @@ extension TimePattern {
 
     // MARK: Names and offsets
 
-    private func word(_ field: Field, from rest: inout Text, _ isTolerant: Bool) -> Int64? {
+    private func word(_ field: Letters, from rest: inout Text, _ isTolerant: Bool) -> Int64? {
         func position(among names: [String]) -> Int64? {
             let widths = dialect == .simpleDate && !isTolerant ? [4, 3] : [field.width]
             for width in widths {
@@ -160,7 +161,7 @@ extension TimePattern {
     }
 }
 
-extension TimePattern.Field {
+extension TimePattern.Letters {
     /// Whether a number has exactly as many digits as letters.
     fileprivate var hasFixedWidth: Bool { letter == "S" || width == (letter == "D" ? 3 : 2) }
 }

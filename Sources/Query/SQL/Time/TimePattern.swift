@@ -10,7 +10,7 @@ struct TimePattern {
     }
 
     /// A run of one letter.
-    struct Field {
+    struct Letters {
         let letter: Unicode.Scalar
         let width: Int
 
@@ -26,7 +26,7 @@ struct TimePattern {
 
     enum Part {
         case text([UInt8])
-        case field(Field)
+        case field(Letters)
         /// The brackets of an optional section. The first has the index of the second.
         case sectionStart(end: Int)
         case sectionEnd
@@ -94,7 +94,7 @@ struct TimePattern {
     }
 
     private static func field(_ letter: Unicode.Scalar, from rest: inout ArraySlice<Unicode.Scalar>)
-        throws(Failure) -> Field
+        throws(Failure) -> Letters
     {
         let width = 1 + rest.prefix { $0 == letter }.count
         rest.removeFirst(width - 1)
@@ -104,7 +104,7 @@ struct TimePattern {
                     + "in a pattern; use yyyy MM dd HH hh mm ss SSS a EEE X Z, "
                     + "and quote other letters")
         }
-        return Field(letter: letter, width: width)
+        return Letters(letter: letter, width: width)
     }
 
     func hasOnly(_ letters: String) -> Bool {
@@ -124,7 +124,7 @@ struct OffsetStyle {
     /// Hours always appear. Minutes and seconds beyond the lower bound appear unless they are zero.
     let units: ClosedRange<Int>
 
-    init(_ field: TimePattern.Field) {
+    init(_ field: TimePattern.Letters) {
         let isLocalized = field.letter == "Z" && field.width == 4
         let width = field.letter != "Z" ? field.width : field.width < 4 ? 2 : 5
         prefix = isLocalized ? "GMT" : ""
