@@ -28,6 +28,8 @@ struct ClassicMembership: Membership {
     private var joinedTopics: [String] = []
     /// What the leader divided; empty for other members.
     private var counts: [ExactString: Int32] = [:]
+    /// Whether it leads, and the coordinator keeps an assignment from before its restart (KIP-814).
+    private var hasSkippedAssignment = false
     /// The generation that it joined last. It becomes `generation` with the assignment.
     private var joinedGeneration: Int32 = -1
     private(set) var memberID = ""
@@ -67,11 +69,14 @@ struct ClassicMembership: Membership {
             }
             counts = context.catalog.counts(of: watchedTopics)
             let shares = skips ? [:] : assignor.assign(members, counts: counts)
+            hasSkippedAssignment = skips
+            let note = settings.instanceID == nil ? nil : dividedCount
             state = .readyToSync(
                 shares.sorted { $0.key < $1.key }.map { member, partitions in
                     var entry = SyncGroupRequest.SyncGroupRequestAssignment()
                     entry.memberId = member.text
-                    entry.assignment = ConsumerProtocol.encode(partitions)
+                    entry.assignment = ConsumerProtocol.encode(
+                        partitions, userData: member == memberID.exact ? note : nil)
                     return entry
                 })
             advance(context, &wake, into: &effects)
@@ -85,6 +90,12 @@ struct ClassicMembership: Membership {
             effects.append(.send(request, patience: settings.maxPollInterval.milliseconds))
         case .readyToSync, .joining, .syncing: break
         }
+    }
+
+    /// How many partitions the group's topics have. A static leader keeps this in the user data of its own
+    /// assignment, so that it can tell after a restart whether a topic has grown meanwhile.
+    private var dividedCount: Bytes {
+        Bytes("apus-partitions:\(counts.values.reduce(0) { $0 + Int($1) })")
     }
 
     /// The leader starts a rebalance when a topic is created or gets more partitions. One that is
@@ -144,6 +155,11 @@ struct ClassicMembership: Membership {
             (state, generation) = (next, joinedGeneration)
             // What this member gives up now is assigned in the next generation.
             if !target.isSuperset(of: context.owned) { needsRejoin = true }
+            if hasSkippedAssignment,
+                ConsumerProtocol.userData(ofAssignment: response.assignment) != dividedCount
+            {
+                needsRejoin = true
+            }
             effects.append(.reconcile(target))
         case let response as HeartbeatResponse:
             _ = try isAccepted(response.errorCode, into: &effects)
@@ -158,6 +174,7 @@ struct ClassicMembership: Membership {
         if response.memberId.isEmpty { throw .omitted("group \"\(group)\"") }
         (memberID, joinedGeneration) = (response.memberId, response.generationId)
         (protocolName, counts, watchedTopics) = (response.protocolName, [:], [])
+        hasSkippedAssignment = false
         guard response.leader.exact == memberID.exact else {
             state = .readyToSync([])
             return

@@ -30,8 +30,9 @@ enum ConsumerProtocol {
         return subscription.versionPrefixed(newest)
     }
 
-    static func encode(_ partitions: [TopicPartition]) -> Bytes {
+    static func encode(_ partitions: [TopicPartition], userData: Bytes? = nil) -> Bytes {
         var assignment = ConsumerProtocolAssignment()
+        assignment.userData = userData
         assignment.assignedPartitions = partitions.byTopic.map { name, indexes in
             var topic = ConsumerProtocolAssignment.TopicPartition()
             (topic.topic, topic.partitions) = (name, indexes)
@@ -63,6 +64,13 @@ enum ConsumerProtocol {
                 "the subscription of member \(member.memberId) of group \"\(group)\" "
                     + "cannot be read: \(error)")
         }
+    }
+
+    static func userData(ofAssignment bytes: Bytes) -> Bytes? {
+        var reader = ByteReader(bytes)
+        guard let version = try? reader.readInt16() else { return nil }
+        return (try? ConsumerProtocolAssignment(from: &reader, version: min(version, newest)))?
+            .userData
     }
 
     static func assignment(

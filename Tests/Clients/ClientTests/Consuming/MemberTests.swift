@@ -365,6 +365,38 @@ struct MemberTests {
         #expect(leave.memberEpoch == -2 && leave.instanceId == "one")
     }
 
+    @Test(
+        "a static leader that restarts joins again only if a topic has grown meanwhile",
+        arguments: [1, 2])
+    func grownWhileAway(partitionsThen: Int32) throws {
+        var stored = Bytes.empty
+        func start(_ rig: ConsumerRig, skips: Bool) throws {
+            try rig.respond(to: JoinGroupRequest.self) { request, response in
+                var member = JoinGroupResponse.JoinGroupResponseMember()
+                member.memberId = "m"
+                member.metadata = request.protocols[0].metadata
+                (response.memberId, response.leader, response.members) = ("m", "m", [member])
+                response.protocolName = "range"
+                response.skipAssignment = skips
+            }
+            rig.wait(50)
+            try rig.respond(to: SyncGroupRequest.self) { request, response in
+                stored = request.assignments.first?.assignment ?? stored
+                response.assignment = stored
+            }
+        }
+        let configure = { (settings: inout ConsumerSettings) in
+            (settings.groupProtocol, settings.assignors, settings.instanceID) = (
+                .classic, [.range], "one"
+            )
+        }
+        try start(ConsumerRig(member: .init(partitionsThen), configure), skips: false)
+        let restarted = ConsumerRig(member: 2, configure)
+        try start(restarted, skips: true)
+        restarted.wait(50)
+        #expect(restarted.has(JoinGroupRequest.self) == (partitionsThen != 2))
+    }
+
     @Test("a cluster without KIP-848 gets a classic member, unless the protocol was chosen")
     func fallback() throws {
         let automatic = ConsumerRig(member: 1)
