@@ -98,9 +98,8 @@ struct ClusterTopics: SQLTopics {
         var settings = kafka.settings.consumer
         settings.takesWholeBatches = true
         settings.checksWholeBatches = false
-        // A query keeps up with its fetches, and small buffers are used again while they are in the processor's cache.
-        settings.readAheadBytes = 4 << 20
-        settings.fetchMaxBytes = 2 << 20
+        // A query keeps up with its fetches, so one that is read ahead is enough.
+        settings.readAheadBytes = settings.fetchMaxBytes
         do {
             try await kafka.read(
                 starts, key: .optional(.bytes), value: .optional(.bytes),

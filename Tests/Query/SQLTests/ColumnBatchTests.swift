@@ -20,6 +20,7 @@ struct Dice {
 private struct ListedTopics: SQLTopics {
     let records: [SQLRecord]
     let blockSize: Int
+    var failsAtEnd = false
 
     func names() -> [String]? { nil }
 
@@ -27,6 +28,7 @@ private struct ListedTopics: SQLTopics {
         for start in stride(from: 0, to: records.count, by: blockSize) {
             guard try await take(Array(records[start...].prefix(blockSize))) else { return }
         }
+        if failsAtEnd { throw SQLError("the source fails", at: TextPlace()) }
     }
 }
 
@@ -85,7 +87,11 @@ struct ColumnBatchTests {
         return switch dice.below(depth == 0 ? 7 : 11) {
         case 0: "s \(sign) \(dice.pick(["'ab'", "'b'", "'é'", "'2024-03-01 10:00:00'"]))"
         case 1: "\(dice.pick(["i", "s", "o", "o->x"])) IS \(not)NULL"
-        case 2: dice.pick(["b", "b = TRUE", "s \(not)LIKE 'a%'", "s LIKE '_'", #"s LIKE '\b'"#, "(i > 1) = b", "(d < 2) IS FALSE"])
+        case 2:
+            dice.pick([
+                "b", "b = TRUE", "s \(not)LIKE 'a%'", "s LIKE '_'", #"s LIKE '\b'"#, "(i > 1) = b",
+                "(d < 2) IS FALSE",
+            ])
         case 3:
             dice.pick([
                 "i \(not)IN (1, 2.0, 6)", "s \(not)IN ('b', 'x')", "d \(not)BETWEEN 1 AND 2.5",
@@ -99,11 +105,15 @@ struct ColumnBatchTests {
 
     private static func query(on source: String, key: String, _ dice: inout Dice) -> String {
         let rest = "FROM \(source)" + (dice.below(4) == 0 ? "" : " WHERE \(condition(&dice))")
-        let group = dice.pick(["s", "i", "d", "b", "s, i", "o->x", "o", key, "i % 2", "i > 2", "COALESCE(i IN (1, 3), FALSE)"])
+        let group = dice.pick([
+            "s", "i", "d", "b", "s, i", "o->x", "o", key, "i % 2", "i > 2",
+            "COALESCE(i IN (1, 3), FALSE)",
+        ])
         let aggregate = dice.pick([
             "SUM", "AVG", "MIN", "MAX", "COUNT", "COUNT_DISTINCT", "LATEST_BY_OFFSET", "MEDIAN",
         ])
-        let calls = "COUNT(*) FILTER (WHERE \(condition(&dice, depth: 1))), \(aggregate)(\(number(&dice))), MAX(s)"
+        let calls =
+            "COUNT(*) FILTER (WHERE \(condition(&dice, depth: 1))), \(aggregate)(\(number(&dice))), MAX(s)"
         return switch dice.below(8) {
         case 0: "SELECT * \(rest)"
         case 1: "SELECT \(key), s, \(number(&dice)) AS n \(rest)"
@@ -116,10 +126,11 @@ struct ColumnBatchTests {
     /// The rows with their types, and the warnings; or the error.
     private func answer(
         _ text: String, _ records: [SQLRecord], catalog: SQLCatalog? = nil, blockSize: Int = 50,
-        threads: Int?
+        failsAtEnd: Bool = false, threads: Int?
     ) async -> [String] {
         var session = SQLSession(
-            ListedTopics(records: records, blockSize: blockSize), clock: PosixClock(),
+            ListedTopics(records: records, blockSize: blockSize, failsAtEnd: failsAtEnd),
+            clock: PosixClock(),
             files: PosixFileSystem(),
             memory: (64 << 20, "the limit")
         ) { false }
@@ -187,6 +198,21 @@ struct ColumnBatchTests {
             #expect(await answer(text, records, blockSize: 9999, threads: 2) == rows, "\(text)")
             #expect(rows.first?.hasPrefix("{") == true)
         }
+    }
+
+    @Test("the records before an error of the source count, and a member of rejected rows does not")
+    func whatCounts() async {
+        let records = (0..<200).map {
+            let value = Bytes(#"{"id":\#($0),"a":{"\#($0 < 100 ? "x" : "y")":1}}"#)
+            return SQLRecord(partition: 0, offset: Int64($0), timestamp: 0, key: nil, value: value)
+        }
+        let last = await answer(
+            "SELECT id FROM t WHERE id = 199 LIMIT 1", records, failsAtEnd: true, threads: 3)
+        #expect(last == [#"{"id":199} ["BIGINT"]"#])
+        let all = await answer("SELECT id FROM t", records, failsAtEnd: true, threads: 3)
+        #expect(all.count == 201 && all[200].contains("the source fails"))
+        let unknown = await answer("SELECT MAX(a->y) FROM t WHERE id < 100", records, threads: 1)
+        #expect(unknown.last?.contains("no struct that it was asked of has y") == true)
     }
 
     @Test(

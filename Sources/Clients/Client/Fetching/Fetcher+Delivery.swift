@@ -134,8 +134,10 @@ extension PartitionReader {
 
     /// The next record of the fetch that is being read; nil at its end.
     fileprivate mutating func take(ask: Int, marks: Bool) -> RawRecord? {
-        let record = next()
         let end = end ?? Offset(.max)
+        // What follows the end is not opened, because it may be damaged.
+        let isPastEnd = open != nil && position?.offset ?? .none >= end
+        let record = isPastEnd ? nil : next()
         if let record, record.place.offset < end {
             if marks ? unmarkedEnd == nil : heldBy != ask { done = position }
             let next = record.next

@@ -4,40 +4,61 @@ internal import CApusJSONMembers
 /// Puts the members of records into columns. A record is deferred unless all its wanted members can be read.
 extension ColumnBatch {
     /// Once a batch has built so much, further records that need building are deferred.
-    private static let mostBuiltBytes = 4 << 20
+    private static let mostBuiltBytes = 2 << 20
 
     func readMembers() {
         let places = places
         var isDeferred = places.map { $0.value.isNull || $0.needsDecoding }
         defer { self.isDeferred = isDeferred }
-        if program.members.count == 0 { return }
+        guard program.members.count > 0 else {
+            for row in places.indices where program.decodesValues && places[row].value.mayNameSchema
+            {
+                isDeferred[row] = true
+            }
+            return
+        }
         program.members.scan(
             rows: places.count, into: column(0), text: { isDeferred[$0] ? nil : places[$0].value },
             declined: { isDeferred[$0] = true })
-        for index in 0..<program.members.count {
+        // All are checked first, so that nothing is built for a record that is deferred anyway.
+        let unbuilt = (0..<program.members.count).filter { check(member: $0, &isDeferred) }
+        for index in unbuilt {
             let cells = column(index)
-            let layout = program.layouts.isEmpty ? nil : program.layouts[index]
-            let fitting = layout.map { Self.fittingKind($0.type) }
-            let integers =
-                layout?.type == .int ? Int64(Int32.min)...Int64(Int32.max) : .min ... .max
-            var wasFound = false
-            for row in places.indices where !isDeferred[row] {
-                let cell = cells[row]
-                if cell.kind == .missing {
-                    cells[row] = .null
-                    continue
-                }
-                wasFound = true
-                let isReady = fitting.map { cell.kind == $0 || cell.isNull } ?? (cell.kind != .raw)
-                if isReady, !cell.isInteger || integers.contains(cell.integer) { continue }
-                if let converted = convert(cell, to: layout) {
+            for row in places.indices where !isDeferred[row] && cells[row].kind == .raw {
+                if let converted = convert(cells[row], to: program.layout(ofMember: index)) {
                     cells[row] = converted
                 } else {
                     isDeferred[row] = true
                 }
             }
-            if wasFound { hasMember[index] = true }
         }
+    }
+
+    /// Defers the records in which a member does not have its declared type. Returns whether it has raw cells.
+    private func check(member index: Int, _ isDeferred: inout [Bool]) -> Bool {
+        let cells = column(index)
+        let type = program.layout(ofMember: index)?.type
+        let fitting = type.map(Self.fittingKind)
+        let integers = type == .int ? Int64(Int32.min)...Int64(Int32.max) : .min ... .max
+        var wasFound = false
+        var hasRaw = false
+        for row in isDeferred.indices where !isDeferred[row] {
+            let cell = cells[row]
+            if cell.kind == .missing {
+                cells[row] = .null
+                continue
+            }
+            wasFound = true
+            if cell.kind == .raw { hasRaw = true }
+            guard let fitting, cell.kind != .raw, !cell.isNull else { continue }
+            if cell.isInteger, fitting == .double {
+                cells[row] = ColumnCell(double: Double(cell.integer))
+            } else if cell.kind != fitting || cell.isInteger && !integers.contains(cell.integer) {
+                isDeferred[row] = true
+            }
+        }
+        if wasFound { hasMember[index] = true }
+        return hasRaw
     }
 
     /// The kind of cell that needs no conversion for a declared type.
@@ -51,14 +72,9 @@ extension ColumnBatch {
         }
     }
 
-    /// Builds a value as the row evaluator does. nil if it is not readable or too large.
-    func convert(_ cell: ColumnCell, to layout: TypeLayout?) -> ColumnCell? {
-        if cell.isInteger, layout?.type == .double {
-            return ColumnCell(double: Double(cell.integer))
-        }
-        guard cell.kind == .raw, built.weight + Int(cell.count) < Self.mostBuiltBytes else {
-            return nil
-        }
+    /// Builds the value of a raw cell as the row evaluator does. nil if it is not readable or too large.
+    private func convert(_ cell: ColumnCell, to layout: TypeLayout?) -> ColumnCell? {
+        guard built.weight + Int(cell.count) < Self.mostBuiltBytes else { return nil }
         // The cell lies in a record of the block.
         let text = unsafe Bytes(copying: cell.memory)
         var reader = JSONColumns(for: text, allowsEntries: false)
@@ -73,23 +89,26 @@ extension ColumnBatch {
 
     /// Finds a member of structs. Until one has had it, the row evaluator gets those without it, for its warning.
     func readMember(
-        _ wanted: ScannedMembers, of whole: CellColumn, at place: TextPlace, into target: CellColumn
+        _ wanted: ScannedMembers, of whole: CellColumn, at place: TextPlace, on rows: [Int32],
+        into target: CellColumn
     ) {
-        let isDeferred = isDeferred
-        wanted.scan(
-            rows: isDeferred.count, into: target,
-            text: { row in
-                target[row] = whole[row].isNull ? .null : .undecided
-                guard !isDeferred[row], whole[row].kind == .nested else { return nil }
-                // The cell lies in a record of the block.
-                return unsafe SQLRecordPlace.Part(whole[row].memory)
-            }, declined: { target[$0] = .undecided })
-        let wasFound = isDeferred.indices.contains {
-            !whole[$0].isNull && !target[$0].isUndecided && target[$0].kind != .missing
+        var nested = [SQLRecordPlace.Part?](repeating: nil, count: places.count)
+        var scanned: [Int] = []
+        for row in rows.lazy.map(Int.init) {
+            target[row] = whole[row].isNull ? .null : .undecided
+            guard whole[row].kind == .nested else { continue }
+            // The cell lies in a record of the block.
+            nested[row] = unsafe SQLRecordPlace.Part(whole[row].memory)
+            scanned.append(row)
         }
-        if wasFound { foundPlaces.insert(place) }
+        wanted.scan(
+            rows: nested.count, into: target, text: { nested[$0] },
+            declined: { target[$0] = .undecided })
+        if scanned.contains(where: { !target[$0].isUndecided && target[$0].kind != .missing }) {
+            foundPlaces.insert(place)
+        }
         let missing: ColumnCell = foundPlaces.contains(place) ? .null : .undecided
-        for row in isDeferred.indices {
+        for row in scanned {
             if target[row].kind == .missing { target[row] = missing }
             if target[row].kind == .raw {
                 target[row] = convert(target[row], to: nil) ?? .undecided

@@ -2,63 +2,77 @@ internal import CApusJSONMembers
 
 /// Each step is one loop over the rows.
 extension ColumnBatch {
-    /// Sets the cells of the rows that are not deferred. The others may refer to records that are gone.
-    @inline(__always) private func set(_ target: CellColumn, _ cell: (Int) -> ColumnCell) {
+    func runSteps() {
         let isDeferred = isDeferred
-        for row in isDeferred.indices where !isDeferred[row] { target[row] = cell(row) }
+        selections = [[Int32]?](repeating: nil, count: program.selections.count + 1)
+        selections[0] = (0..<Int32(isDeferred.count)).filter { !isDeferred[Int($0)] }
+        for (index, (step, selection)) in program.steps.enumerated() {
+            if case .constant = step { continue }
+            run(step, on: rows(of: selection), into: column(program.members.count + index))
+        }
     }
 
-    @inline(__always) private func set(
-        _ target: CellColumn, _ left: Int, _ right: Int,
-        _ cell: (ColumnCell, ColumnCell) -> ColumnCell
-    ) {
-        let left = column(left)
-        let right = column(right)
-        set(target) { cell(left[$0], right[$0]) }
+    private func rows(of selection: Int) -> [Int32] {
+        if let known = selections[selection] { return known }
+        let written = program.selections[selection - 1]
+        let cells = column(written.column)
+        let found = rows(of: written.parent).filter {
+            written.truth == nil ? cells[Int($0)].isNull : cells[Int($0)].truth == written.truth
+        }
+        selections[selection] = found
+        return found
     }
 
-    @inline(__always) private func set(
-        _ target: CellColumn, _ operand: Int, _ cell: (ColumnCell) -> ColumnCell
-    ) {
-        let operand = column(operand)
-        set(target) { cell(operand[$0]) }
-    }
-
-    func run(_ step: ColumnProgram.Step, into target: CellColumn) {
+    /// The cells of other rows may refer to records that are gone, so their memory is never read.
+    private func run(_ step: ColumnProgram.Step, on rows: [Int32], into target: CellColumn) {
+        @inline(__always) func set(_ cell: (Int) -> ColumnCell) {
+            for row in rows { target[Int(row)] = cell(Int(row)) }
+        }
+        @inline(__always) func set(_ operand: Int, _ cell: (ColumnCell) -> ColumnCell) {
+            let operand = column(operand)
+            set { cell(operand[$0]) }
+        }
+        @inline(__always) func set(
+            _ left: Int, _ right: Int, _ cell: (ColumnCell, ColumnCell) -> ColumnCell
+        ) {
+            let left = column(left)
+            let right = column(right)
+            set { cell(left[$0], right[$0]) }
+        }
         let places = places
         switch step {
         case .constant: break
-        case .partition: set(target) { ColumnCell(integer: Int64(places[$0].partition)) }
-        case .offset: set(target) { ColumnCell(integer: places[$0].offset) }
-        case .timestamp: set(target) { ColumnCell(integer: places[$0].timestamp) }
-        case .bareKey: set(target) { Self.cell(ofKey: places[$0].key, as: .string) }
+        case .partition: set { ColumnCell(integer: Int64(places[$0].partition)) }
+        case .offset: set { ColumnCell(integer: places[$0].offset) }
+        case .timestamp: set { ColumnCell(integer: places[$0].timestamp) }
+        case .bareKey: set { Self.cell(ofKey: places[$0].key, as: .string) }
         case .declaredKey(let type):
-            set(target) { Self.cell(ofKey: places[$0].key, as: type) }
+            set { Self.cell(ofKey: places[$0].key, as: type) }
             // Any bytes are a string, but a number may have a wrong length.
-            for row in places.indices where type != .string && target[row].isUndecided {
-                isDeferred[row] = true
+            for row in rows where type != .string && target[Int(row)].isUndecided {
+                isDeferred[Int(row)] = true
             }
         case .comparison(let comparison, let left, let right):
-            set(target, left, right) { $0.compared(comparison, with: $1) }
+            set(left, right) { $0.compared(comparison, with: $1) }
         case .arithmetic(let sign, let left, let right, let range):
-            set(target, left, right) { $0.applying(sign, $1, within: range) }
+            set(left, right) { $0.applying(sign, $1, within: range) }
         case .decidedBy(let decisive, let left, let right):
-            set(target, left, right) { $0.decided(by: decisive, or: $1) }
-        case .not(let operand): set(target, operand) { $0.negation }
-        case .value(let operand): set(target, operand) { $0.met_null ? .undecided : $0 }
+            set(left, right) { $0.decided(by: decisive, or: $1) }
+        case .not(let operand): set(operand) { $0.negation }
+        case .value(let operand): set(operand) { $0.met_null ? .undecided : $0 }
         case .isNull(let operand):
-            set(target, operand) { $0.isUndecided ? .undecided : ColumnCell(flag: $0.isNull) }
-        case .isIn(let operand, let list): set(target, operand) { $0.isIn(list) }
+            set(operand) { $0.isUndecided ? .undecided : ColumnCell(flag: $0.isNull) }
+        case .isIn(let operand, let list): set(operand) { $0.isIn(list) }
         case .like(let operand, let pattern, let length):
-            set(target, operand) { $0.like(pattern, length: length) }
+            set(operand) { $0.like(pattern, length: length) }
         case .member(let wanted, let whole, let place):
-            readMember(wanted, of: column(whole), at: place, into: target)
-        case .coalesce(let first, let second): set(target, first, second) { $0.isNull ? $1 : $0 }
+            readMember(wanted, of: column(whole), at: place, on: rows, into: target)
+        case .coalesce(let first, let second): set(first, second) { $0.isNull ? $1 : $0 }
         case .choice(let when, let then, let otherwise):
             let when = column(when)
             let then = column(then)
             let otherwise = column(otherwise)
-            set(target) { row in
+            set { row in
                 when[row].truth.map { $0 ? then[row] : otherwise[row] } ?? .undecided
             }
         }

@@ -40,6 +40,8 @@ internal import CApusJSONMembers
     private(set) var keys = GroupKeys()
     /// By row: whether the record is left to the row evaluator, which makes its cells meaningless.
     var isDeferred: [Bool] = []
+    /// The rows of each of the program's selections; nil until a step needs them.
+    var selections: [[Int32]?] = []
     var built = BuiltValues()
     /// By member: whether a record has had it, in this filling or an earlier one.
     var hasMember: [Bool]
@@ -53,7 +55,7 @@ internal import CApusJSONMembers
         // All cells are initialised here, and live until `deinit`.
         unsafe cells = .allocate(capacity: count)
         unsafe cells.initialize(repeating: .undecided, count: count)
-        for case (let index, .constant(let cell)) in program.steps.enumerated() {
+        for case (let index, .constant(let cell)) in program.steps.map(\.step).enumerated() {
             let target = column(program.members.count + index)
             for row in 0..<CellColumn.capacity { target[row] = cell }
         }
@@ -73,9 +75,7 @@ internal import CApusJSONMembers
         block.locate(range, into: &places)
         built.removeAll()
         readMembers()
-        for (index, step) in program.steps.enumerated() {
-            run(step, into: column(program.members.count + index))
-        }
+        runSteps()
         select()
     }
 

@@ -26,6 +26,14 @@ struct ColumnProgram: Sendable {
         case coalesce(Int, Int)
     }
 
+    /// Some rows of another selection. Selection 0 has all that are not deferred.
+    struct Selection: Sendable {
+        let parent: Int
+        let column: Int
+        /// What the column must be as a condition; nil if it must be null.
+        let truth: Bool?
+    }
+
     struct Grouping: Sendable {
         let keys: [Int]
         let arguments: [Int]
@@ -37,10 +45,17 @@ struct ColumnProgram: Sendable {
     private(set) var members = ScannedMembers()
     /// For a declared source, the type of each member. It is empty for a topic.
     private(set) var layouts: [TypeLayout] = []
-    private(set) var steps: [Step] = []
+    /// A step computes only the rows for which the row evaluator would, and its other cells mean nothing.
+    private(set) var steps: [(step: Step, selection: Int)] = []
+    /// Selection `i` is at index `i - 1`.
+    private(set) var selections: [Selection] = []
+    /// The one that new steps get.
+    private var selection = 0
     /// The slot of each of the source's fields, and its column.
     private(set) var inputs: [(slot: Int, column: Int)] = []
     private(set) var filter: Int?
+    /// Whether a value that names a schema has to be decoded, even if no member of it is wanted.
+    private(set) var decodesValues = false
     /// nil unless a row that satisfies the filter can go straight into a group.
     private(set) var grouping: Grouping?
     /// It keeps the texts of the constants.
@@ -48,11 +63,14 @@ struct ColumnProgram: Sendable {
 
     var columnCount: Int { members.count + steps.count }
 
+    func layout(ofMember index: Int) -> TypeLayout? { layouts.isEmpty ? nil : layouts[index] }
+
     /// nil if the source is read row by row.
     init?(_ plan: Plan, source index: Int) {
         let source = plan.sources[index]
         guard !plan.follows, !source.written.isTable, source.fields.count <= Self.mostColumns / 2
         else { return nil }
+        decodesValues = source.scan.needsValues
         if let declared = source.coder?.source {
             guard addInputs(source.fields, of: declared) else { return nil }
         } else {
@@ -67,6 +85,7 @@ struct ColumnProgram: Sendable {
         }
         let filtering = self
         if let written = plan.grouping, written.window == nil {
+            if let filter { narrow(to: filter, true) }
             grouping = Grouping(
                 keys: written.keys.map { column(for: $0.inColumns) },
                 arguments: written.calls.map { column(for: $0.argument.inColumns) })
@@ -129,7 +148,7 @@ struct ColumnProgram: Sendable {
     // MARK: Expressions
 
     private mutating func add(_ step: Step) -> Int {
-        steps.append(step)
+        steps.append((step, selection))
         return columnCount - 1
     }
 
@@ -142,6 +161,20 @@ struct ColumnProgram: Sendable {
         return add(step(for: expression))
     }
 
+    private mutating func narrow(to column: Int, _ truth: Bool?) {
+        selections.append(Selection(parent: selection, column: column, truth: truth))
+        selection = selections.count
+    }
+
+    private mutating func column(
+        for expression: ColumnExpression, where condition: Int, is truth: Bool?
+    ) -> Int {
+        let outer = selection
+        defer { selection = outer }
+        narrow(to: condition, truth)
+        return column(for: expression)
+    }
+
     private mutating func step(for expression: ColumnExpression) -> Step {
         switch expression {
         case .undecided, .slot: return .constant(.undecided)
@@ -151,7 +184,8 @@ struct ColumnProgram: Sendable {
         case .arithmetic(let sign, let left, let right, let range):
             return .arithmetic(sign, column(for: left), column(for: right), range)
         case .decidedBy(let decisive, let left, let right):
-            return .decidedBy(decisive, column(for: left), column(for: right))
+            let first = column(for: left)
+            return .decidedBy(decisive, first, column(for: right, where: first, is: !decisive))
         case .not(let operand): return .not(column(for: operand))
         case .value(let operand): return .value(column(for: operand))
         case .isNull(let operand): return .isNull(column(for: operand))
@@ -164,10 +198,13 @@ struct ColumnProgram: Sendable {
             wanted.add(name.text.text, ignoresCase: !name.isQuoted)
             return .member(wanted, of: column(for: whole), place)
         case .choice(let when, let then, let otherwise):
+            let condition = column(for: when)
             return .choice(
-                when: column(for: when), then: column(for: then), otherwise: column(for: otherwise))
-        case .coalesce(let first, let second):
-            return .coalesce(column(for: first), column(for: second))
+                when: condition, then: column(for: then, where: condition, is: true),
+                otherwise: column(for: otherwise, where: condition, is: false))
+        case .coalesce(let left, let right):
+            let first = column(for: left)
+            return .coalesce(first, column(for: right, where: first, is: nil))
         }
     }
 

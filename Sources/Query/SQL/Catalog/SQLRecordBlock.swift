@@ -27,6 +27,9 @@ package protocol SQLRecordBlock: Sendable {
 
         var isNull: Bool { count < 0 }
 
+        /// Whether it begins as the id of a schema does. Call it only while the record's block lives.
+        var mayNameSchema: Bool { unsafe memory?.first ?? .max <= 1 }
+
         /// It is valid only while the record's block lives.
         package var memory: UnsafeRawBufferPointer? {
             isNull

@@ -43,7 +43,9 @@ extension SQLSession {
                 spare.append(batch)
             }
         }
-        try await topics.read(pipeline.plan.sources[source].scan) { block in
+        var isTaking = false
+        nonisolated(nonsending) func take(_ block: any SQLRecordBlock) async throws -> Bool {
+            isTaking = true
             let isAlone = threads == 1 || block.byteCount > Self.largestSharedBlock
             if isAlone || block.count == 0 { try await takeFilled(leaving: 0) }
             for range in block.batchRanges where !pipeline.results.isComplete {
@@ -59,12 +61,19 @@ extension SQLSession {
                         batch.fill(range, of: block)
                         return batch
                     })
-                try await takeFilled(leaving: 2 * threads)
+                try await takeFilled(leaving: threads + 2)
             }
             try await handOver(&pipeline, receive)
+            isTaking = false
             return !pipeline.results.isComplete
         }
+        var failure: (any Error)?
+        do { try await topics.read(pipeline.plan.sources[source].scan, take) } catch
+            where !isTaking
+        { failure = error }
+        // The records before an error of the source count, and may be all that the query needs.
         try await takeFilled(leaving: 0)
+        if let failure, !pipeline.results.isComplete { throw failure }
     }
 
     private nonisolated(nonsending) func feed(
