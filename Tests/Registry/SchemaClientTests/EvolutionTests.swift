@@ -249,6 +249,17 @@ private let secondBill = record(
         #expect(try await site.rows() == wanted)
     }
 
+    @Test("a column keeps the number of its renamed field when its stream gains a column")
+    func replacedAfterRename() async throws {
+        let site = try await Site(.protobuf)
+        try await site.evolve("message M { int32 amount = 2; }", "{'amount':1}")
+        try await site.declare("(amount INT)")
+        try await site.evolve(
+            "message M { int32 cents = 2; string note = 3; }", "{'cents':2,'note':'n'}")
+        try await site.declare("(amount INT, note STRING)")
+        #expect(try await site.rows() == ["1 null", "2 'n'"])
+    }
+
     @Test("recursive schemas give hints, and their deepest records fit a small stack")
     func recursion() async throws {
         let cases: [(SchemaType, String, Int)] = [

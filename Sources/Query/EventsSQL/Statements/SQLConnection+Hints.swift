@@ -19,7 +19,7 @@ extension SQLConnection {
             do {
                 hints =
                     try await options.registry(for: source.title)
-                    .hints(for: type, subject: subject, format: format) ?? hints
+                    .hints(for: type, subject: subject, format: format)?.keeping(hints) ?? hints
             } catch  where !(error is CancellationError) {
                 warnings.append(
                     "\(source.title) is declared without the aliases, defaults and field numbers that \(subject) "

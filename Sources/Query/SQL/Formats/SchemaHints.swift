@@ -52,6 +52,27 @@ package struct SchemaHints: Sendable, Equatable {
         return (try? reader.whole(json, as: TypeLayout(type, isAvro: false))) ?? .null
     }
 
+    /// Adds what was known of the same columns when they were declared. The latest schema may have renamed their
+    /// fields since, and then does not match them any more.
+    package func keeping(_ earlier: SchemaHints) -> SchemaHints {
+        // A column keeps its field's number, and whatever was said of that field.
+        if self == SchemaHints() || earlier.number != nil && earlier.number != number {
+            return earlier
+        }
+        // The numbers of another message mean something else.
+        if !earlier.typeNames.isEmpty,
+            !earlier.typeNames.contains(where: typeNames.contains(exactly:))
+        {
+            return self
+        }
+        var merged = self
+        merged.aliases += earlier.aliases.filter { !aliases.contains(exactly: $0) }
+        merged.parts = (0..<max(parts.count, earlier.parts.count)).map {
+            self[part: $0].keeping(earlier[part: $0])
+        }
+        return merged
+    }
+
     subscript(part position: Int) -> SchemaHints {
         position < parts.count ? parts[position] : SchemaHints()
     }
