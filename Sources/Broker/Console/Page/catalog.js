@@ -81,6 +81,9 @@ const fieldTable = fields =>
     'Type.code': f => typeText(f.schema),
   });
 
+/** Shows an entry of a list as a result of this type. @type {(type: string) => (entry: Decoded) => Content} */
+const describedAs = type => entry => resultViews.get(type)({ [type]: entry });
+
 /** By the `@type` of a statement's result. @type {Map<string, (result: Decoded) => Content>} */
 const resultViews = new Map(
   Object.entries({
@@ -88,6 +91,8 @@ const resultViews = new Map(
     streams: r => sourceTable(r.streams),
     tables: r => sourceTable(r.tables),
     queries: r => queryTable(r.queries),
+    source_descriptions: r => r.sourceDescriptions.map(describedAs('sourceDescription')),
+    query_descriptions: r => r.queryDescriptions.map(describedAs('queryDescription')),
     kafka_topics: r =>
       table(r.topics, {
         Topic: (/** @type {Decoded} */ t) => topicLink(t.name),

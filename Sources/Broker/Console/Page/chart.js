@@ -28,12 +28,11 @@ const momentOf = cell =>
  * @param {number} value
  * @param {number} by -1 for one line
  */
-function seriesOf({ columns, kept, follows }, when, value, by) {
+function seriesOf({ columns, kept }, when, value, by) {
   // A later row of the same window and key takes the place of an earlier one.
-  const isUpdated = follows && /WINDOW/.test(columns[when].name);
   /** @param {ResultRow} row */
   const identity = ({ cells, number }) =>
-    isUpdated ? cells.filter((_, i) => i === when || i === by || !isNumeric(columns[i])).join() : number;
+    columns[when].isOfGroup ? cells.filter((_, i) => columns[i].isOfGroup).join() : number;
   const points = [...new Map(kept.map(row => [identity(row), row])).values()]
     .filter(row => !row.isDeleted)
     .map(({ cells }) => ({ x: momentOf(cells[when]), y: Number(cells[value]), cells }))
@@ -120,7 +119,7 @@ function lineChart(all, column, value) {
 function chartOf(rows) {
   const when = timeColumn(rows);
   const others = [...rows.columns.entries()].filter(([i, c]) => i !== when && !isMilliseconds(c));
-  const numbers = others.filter(([, c]) => isNumeric(c) && !/(^|_)ROW(OFFSET|PARTITION)$/.test(c.name));
+  const numbers = others.filter(([, c]) => isNumeric(c) && !c.isOfGroup && !/(^|_)ROW(OFFSET|PARTITION)$/.test(c.name));
   if (when < 0 || !numbers.length) return null;
   /** @param {[number, { name: string }][]} options @param {number} chosen */
   const choice = (options, chosen) =>
@@ -130,7 +129,8 @@ function chartOf(rows) {
       options.map(([value, c]) => el('option', { value, selected: value === chosen }, c.name)),
     );
   const value = choice(numbers, numbers.at(-1)[0]);
-  const by = choice([[-1, { name: 'nothing' }], ...others], others.find(([, c]) => c.type === 'STRING')?.[0]);
+  const group = others.find(([, c]) => c.isOfGroup) ?? others.find(([, c]) => c.type === 'STRING');
+  const by = choice([[-1, { name: 'nothing' }], ...others], group?.[0]);
   const content = el('div');
   function draw() {
     const index = Number(value.value);

@@ -84,6 +84,7 @@ class Rows {
     }
     if (item.header) {
       this.columns = columnsOf(item.header.schema);
+      for (const column of this.columns) column.isOfGroup = item.header.groupColumns?.includes(column.name);
       this.hasHeader = true;
       this.follows = item.header.queryId.startsWith('transient');
     } else if (item.warning) {

@@ -180,6 +180,8 @@ interface Windowing {
 interface Column {
   name: string;
   type: string;
+  /** Whether it says which group a push query's row is about. */
+  isOfGroup?: boolean;
 }
 
 interface ResultRow {

@@ -7,6 +7,10 @@ internal import ApusSQL
 /// them at work. Once it has other entries, those count, because two queries must not write the same results. Either
 /// way there is a problem until each result that had a query has one again.
 struct FollowedCatalog {
+    private static let startingOver =
+        "compute their results again, because a new query has no state: delete the results' topics, and send all "
+        + "definitions after SET 'auto.offset.reset' = 'earliest'"
+
     private(set) var catalog: SQLCatalog
     private var isTopicBehind = false
     /// The queries that have stopped because their entries are gone.
@@ -29,11 +33,11 @@ struct FollowedCatalog {
         if isTopicBehind {
             return
                 "the topic \(topic) has lost entries, and their queries go on only until this instance stops or "
-                + "that topic gets another entry; restore it, or send all definitions again"
+                + "that topic gets another entry; restore it. Otherwise \(Self.startingOver)"
         }
         if lost.isEmpty { return nil }
         return
             "the topic \(topic) has lost the entries of \(lost.map(\.id).joined(separator: ", ")), which have "
-            + "stopped; define them again, or restart this instance to give them up"
+            + "stopped; restart this instance to give them up, or \(Self.startingOver)"
     }
 }

@@ -4,6 +4,14 @@ internal import ApusPrimitives
 extension SQLSession {
     private struct LimitReached: Error {}
 
+    /// The columns that say which group a row of a push query is about; none unless it aggregates.
+    package func groupColumns(of statement: SQLStatement) throws(SQLError) -> [String] {
+        guard case .select(let select) = statement.kind, statement.follows, select.isGrouped,
+            let binder = try bind(select)
+        else { return [] }
+        return zip(binder.items, binder.itemsAreKeys).filter { $1 }.map(\.0.name)
+    }
+
     /// Runs a push query that needs no job, and gives a row with `isDeletion` for each row that leaves its result.
     ///
     /// Returns false at once for any other statement, and for a query whose rows cannot leave.

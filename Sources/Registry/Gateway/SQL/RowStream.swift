@@ -55,13 +55,23 @@ final class RowStream: Sendable {
     /// Only one format can tell a deletion from a row.
     var marksDeletions: Bool { format == .objects }
 
-    func setHeader(_ fields: [SQLField], keys: [String], hasFinalMessage: Bool) {
+    /// Whether the client takes what ksqlDB does not send.
+    private var wantsWarnings: Bool { open.head.fields["apus-warnings"]?.lowercased() == "true" }
+
+    /// - Parameter groupColumns: those that tell the rows of an aggregate apart.
+    func setHeader(
+        _ fields: [SQLField], keys: [String], groupColumns: [String], hasFinalMessage: Bool
+    ) {
         if format == .text { return }
         let schema = fields.map { $0.ksqlText + (keys.contains($0.name) ? " KEY" : "") }.joined(
             separator: ", ")
+        var described: JSONMembers = ["queryId": .string(id), "schema": .string(schema)]
+        if wantsWarnings, !groupColumns.isEmpty {
+            described["groupColumns"] = .array(groupColumns.map(JSONValue.string))
+        }
         let header: JSONValue =
             if format == .objects {
-                ["header": ["queryId": .string(id), "schema": .string(schema)]]
+                ["header": .object(described)]
             } else {
                 [
                     "queryId": .string(id), "columnNames": .array(fields.map { .string($0.name) }),
@@ -94,7 +104,7 @@ final class RowStream: Sendable {
 
     /// Only if the request asks for warnings, because ksqlDB's clients would take one for a row or an error.
     func warn(_ text: String) {
-        guard open.head.fields["apus-warnings"]?.lowercased() == "true" else { return }
+        guard wantsWarnings else { return }
         let item: JSONValue = ["warning": ["message": .string(text)]]
         state.withLock { state in
             add(format == .text ? "warning: \(text.printable)" : item.compact, &state)

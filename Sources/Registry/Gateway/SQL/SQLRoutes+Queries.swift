@@ -126,7 +126,7 @@ extension SQLRoutes {
         let keys = (table?.columns ?? []).filter { $0.role == .key }.map(\.name)
         rows.setHeader(
             fields, keys: keys + (table?.window == nil ? [] : ["WINDOWSTART", "WINDOWEND"]),
-            hasFinalMessage: table == nil)
+            groupColumns: try session.groupColumns(of: statement), hasFinalMessage: table == nil)
         topics.finish(.success(sources.map(\.topic)))
         // A job does not read through `CallerTopics`, and has its start when it names its columns.
         let isJob = try session.streamPlan(of: statement) != nil
