@@ -28,7 +28,8 @@ import Testing
             "SELECT g, MEDAIN(n) FROM o GROUP BY g": "did you mean MEDIAN?",
             "SELECT DISTINCT ON (a) a": "DISTINCT ON is not",
             "DROP TABLE c CASCADE": "CASCADE is not",
-            "SELECT TO_CHAR(1, 'YYYY')": "FORMAT_TIMESTAMP", "SELECT UNNEST(1)": "EXPLODE",
+            "SELECT TO_CHAR(1, 'YYYY')": "FORMAT_TIMESTAMP",
+            "SELECT UNNEST(1)": "an array is expected",
             #"\dt"#: "SHOW TOPICS",
         ]
         for (text, words) in advice {

@@ -193,7 +193,7 @@ import Testing
             "SELECT id FROM v EMIT CHANGES OFFSET 1": "streaming query, OFFSET",
             "SELECT * FROM (SELECT * FROM v EMIT CHANGES)": "EMIT in a subquery",
             "SELECT id FROM v WHERE id IN (SELECT id FROM 'visits')": "not a stream or a table",
-            "SELECT id FROM visits a WHERE EXISTS (SELECT 1 FROM visits b WHERE b.id = a.id)":
+            "SELECT id FROM visits a WHERE EXISTS (SELECT 1 UNION SELECT a.id)":
                 "query around it",
             "SELECT (SELECT id FROM v)": "several rows",
             "SELECT 1 IN (SELECT * FROM visits)": "one column",

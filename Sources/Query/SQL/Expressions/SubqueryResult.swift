@@ -3,7 +3,9 @@ internal import ApusPrimitives
 /// What a subquery has given. It is complete before the query that mentions it evaluates anything.
 final class SubqueryResult {
     /// nil for a source.
-    private let use: Subquery.Use?
+    let use: Subquery.Use?
+    /// A correlated subquery has no rows of its own. This gives its result for the columns of an outer row.
+    var lookUp: (([SQLValue]) throws(Failure) -> SubqueryResult)?
     /// Of a source that is mentioned more than once.
     private(set) var rows: [SQLRow] = []
     private var rowCount = 0
@@ -39,11 +41,18 @@ final class SubqueryResult {
         return value.weight + 48
     }
 
+    /// - Parameter operands: the value that IN looks for, and then the outer columns.
     func evaluator(_ operands: [Evaluate], _ work: WorkBudget) -> Evaluate {
-        switch use {
-        case .value, nil: { [self] _ in examples.first ?? .null }
-        case .existence: { [self] _ in .boolean(rowCount > 0) }
-        case .membership: { [self] row throws(Failure) in try contains(operands[0](row), work) }
+        let outer = operands.dropFirst(use == .membership ? 1 : 0)
+        return { [self] row throws(Failure) in
+            var values: [SQLValue] = []
+            for column in outer { values.append(try column(row)) }
+            let result = try lookUp?(values) ?? self
+            switch use {
+            case .value, nil: return result.examples.first ?? .null
+            case .existence: return .boolean(result.rowCount > 0)
+            case .membership: return try result.contains(operands[0](row), work)
+            }
         }
     }
 

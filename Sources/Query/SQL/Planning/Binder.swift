@@ -31,6 +31,7 @@ final class Binder {
     private var bound: Select
     private var hasSeenStar = false
     private let subqueries: [Subquery: [SQLField]]
+    private weak var queries: BoundQueries?
     let budget: TypingBudget
 
     var resultFields: [SQLField] { items.map { SQLField($0.name, $0.value.type ?? .string) } }
@@ -38,8 +39,10 @@ final class Binder {
     /// - Parameter subqueries: the columns of each.
     init(
         _ select: Select, sources: [DeclaredSource], isStreaming: Bool,
-        subqueries: [Subquery: [SQLField]] = [:], budget: TypingBudget = TypingBudget()
+        subqueries: [Subquery: [SQLField]] = [:], budget: TypingBudget = TypingBudget(),
+        queries: BoundQueries? = nil
     ) throws(SQLError) {
+        self.queries = queries
         self.subqueries = subqueries
         self.budget = budget
         (written, bound, self.sources, self.isStreaming) = (select, select, sources, isStreaming)
@@ -47,7 +50,7 @@ final class Binder {
         fields = sources.map(\.rowFields)
         // The rows of a subquery have no place in a topic.
         names = zip(select.sources, fields).map { source, fields in
-            fields.dropLast(source.query == nil ? 0 : DeclaredSource.placeFields.count).map(\.name)
+            fields.dropLast(source.isStored ? 0 : DeclaredSource.placeFields.count).map(\.name)
         }
         generatedNames = Set(names.joined().map(\.exact))
         try bindSources()
@@ -94,7 +97,8 @@ final class Binder {
             Select.Source(
                 topic: Name(found.0.topic, isQuoted: true), place: written.place,
                 isTable: found.0.isTable && !isStreaming, alias: Name(found.1, isQuoted: true),
-                query: written.query)
+                query: written.query, branches: written.branches, function: written.function,
+                arguments: written.arguments)
         }
         _ = try Columns(all, declared: sources)
         bound.source = all.first
@@ -104,7 +108,59 @@ final class Binder {
                 isStreaming
                 ? try equality(join.condition, of: index + 1)
                 : try condition(join.condition, in: .rows)
+            guard !join.sharedColumns.isEmpty else { continue }
+            bound.joins[index].sharedColumns = []
+            bound.joins[index].condition = try condition(sharing: join, of: index + 1)
         }
+    }
+
+    /// The equalities that USING stands for.
+    private func condition(sharing join: Select.Join, of source: Int) throws(SQLError) -> Expression
+    {
+        let place = join.source.place
+        let equalities = try join.sharedColumns.map { name throws(SQLError) in
+            let earlier = places(of: name, in: 0..<source)
+            guard earlier.count == 1 || isShared(name, earlier) else {
+                throw SQLError(
+                    "USING needs exactly one column \(name.declared) on its left", at: place)
+            }
+            let sides = [
+                try merged(name, earlier, at: place), try qualified(name, source, at: place),
+            ]
+            return try Expression(.comparison(.equal), sides, at: place)
+        }
+        return try condition(
+            equalities.count == 1 ? equalities[0] : Expression(.and, equalities, at: place),
+            in: .rows)
+    }
+
+    /// Whether USING has made one column of these.
+    private func isShared(_ name: Name, _ found: [(source: Int, index: Int)]) -> Bool {
+        found.count > 1
+            && found.dropFirst().allSatisfy { source, index in
+                written.joins[source - 1].sharedColumns.contains {
+                    $0.index(amongDeclared: names[source]) == index
+                }
+            }
+    }
+
+    /// The one column that USING has made of these.
+    private func merged(_ name: Name, _ found: [(source: Int, index: Int)], at place: TextPlace)
+        throws(SQLError) -> Expression
+    {
+        let all = try found.map { own throws(SQLError) in try qualified(name, own.source, at: place)
+        }
+        guard found.dropFirst().contains(where: { written.joins[$0.source - 1].isRight }) else {
+            return all[0]
+        }
+        return try Expression(.call("COALESCE"), all, at: place)
+    }
+
+    private func qualified(_ name: Name, _ source: Int, at place: TextPlace) throws(SQLError)
+        -> Expression
+    {
+        try Expression(
+            .column(qualifier: Name(aliases[source], isQuoted: true), name: name), at: place)
     }
 
     private func equality(_ condition: Expression, of source: Int) throws(SQLError) -> Expression {
@@ -157,6 +213,28 @@ final class Binder {
         return try typer.check(expression)
     }
 
+    func checkInRows(_ expression: Expression) throws(SQLError) -> TypedExpression {
+        try check(expression, in: .rows)
+    }
+
+    /// Binds a correlated subquery. The last operands of its node are the columns that it reads here.
+    private func correlated(
+        _ node: Expression, _ query: Subquery, _ use: Subquery.Use, in scope: Scope
+    ) throws(SQLError) -> TypedExpression {
+        let operands = try node.operands.map { operand throws(SQLError) in
+            try check(operand, in: scope)
+        }
+        let outer = operands.suffix(query.outerColumnCount)
+        let fields = try queries?.bind(query, outer: outer.map(\.type)) ?? []
+        let typer = Typer(
+            lookUp: { _ in nil }, isRecordTime: { _ in false }, budget: budget,
+            subqueries: [query: fields])
+        let whole = try typer.subquery(node, query, use, operands.dropLast(outer.count))
+        return try TypedExpression(
+            node.kind, whole.expression.operands + outer.map(\.expression), whole.type,
+            at: node.place)
+    }
+
     private func condition(_ expression: Expression, in scope: Scope) throws(SQLError) -> Expression
     {
         let checked = try check(expression, in: scope)
@@ -168,6 +246,9 @@ final class Binder {
     private func lookUp(_ node: Expression, in scope: Scope) throws(SQLError) -> TypedExpression? {
         if case .column(let qualifier, let name) = node.kind {
             return try column(qualifier, name, node, in: scope)
+        }
+        if case .subquery(let query, let use) = node.kind, query.isCorrelated {
+            return try correlated(node, query, use, in: scope)
         }
         if scope == .rows { return nil }
         if let aggregate = Aggregate(of: node) { return try call(aggregate, node) }
@@ -236,11 +317,18 @@ final class Binder {
         if found.count == 1 {
             return try column(found[0].index, of: found[0].source, at: node.place)
         }
+        if isShared(name, found) {
+            return try check(merged(name, found, at: node.place), in: scope)
+        }
         guard found.isEmpty else {
             let choices = found.map { "\(aliases[$0.source]).\(name.declared)" }.joined(
                 separator: " or ")
             throw SQLError(
                 "several sources have \(name.declared); write \(choices)", at: node.place)
+        }
+        for source in candidates {
+            guard let index = written.sources[source].function?.index(of: name) else { continue }
+            return try column(index, of: source, at: node.place)
         }
         if qualifier == nil, let key = unnamedJoinKey, key.name == name.declared {
             return key.value
@@ -257,11 +345,12 @@ final class Binder {
             qualifier == nil ? name.hint(amongColumns: known) : name.declared.hint(among: known)
         if hint.isEmpty { hint = "; there are \(known.prefix(12).joined(separator: ", "))" }
         if name.declared == "ROWKEY" || name.declared == "ROWVALUE", let first = written.source,
-            first.query == nil
+            first.isStored
         {
             hint +=
                 ". FROM \(sources[0].topic.enclosed(in: "'")) reads the topic without its declaration"
         }
+        if qualifier == nil { hint += written.sources.adviceOnOuterColumn(name) }
         throw SQLError("there is no column \(name.declared)\(hint)", at: node.place)
     }
 
@@ -333,7 +422,8 @@ final class Binder {
             if qualifier == nil, let key = unnamedJoinKey {
                 items.append(Item(value: try budget.mention(key.value, at: place), name: key.name))
             }
-            for source in try sources(calledBy: qualifier, at: place) {
+            for source in try sources(calledBy: qualifier, at: place)
+            where !written.sources[source].isHidden {
                 try addColumns(of: source, at: place)
             }
         }
@@ -365,8 +455,9 @@ final class Binder {
             partitioning.isEmpty
             ? keys + rest.dropLast(DeclaredSource.placeFields.count) + values
             : values + (sources.count > 1 ? rest : []) + keys
+        let hasPrefix = written.sources.count { !$0.isHidden } > 1
         for index in order {
-            let name = (sources.count > 1 ? aliases[source] + "_" : "") + names[source][index]
+            let name = (hasPrefix ? aliases[source] + "_" : "") + names[source][index]
             let value = try budget.mention(column(index, of: source, at: place), at: place)
             items.append(Item(value: value, name: name))
         }
@@ -382,7 +473,9 @@ final class Binder {
                     of: name, in: try sources(calledBy: qualifier, at: expression.place)
                 ).first
             else { return name.declared }
-            return (places(of: name, in: sources.indices).count > 1 ? aliases[source] + "_" : "")
+            let all = places(of: name, in: sources.indices)
+            let isOwn = all.count == 1 || qualifier == nil && isShared(name, all)
+            return (isOwn ? "" : aliases[source] + "_")
                 + names[source][index]
         case .member(let name): (stem, isMember) = (name.declared, true)
         default: break

@@ -42,13 +42,21 @@ final class Columns {
 
     /// By source: its alias, or its topic.
     let names: [String]
+    /// `*` stands for the sources at these indexes.
+    let shownSources: [Int]
+    private let functions: [RowFunction?]
+    /// A name without a qualifier is looked for in so many of the first sources.
+    var visibleCount: Int
     private(set) var fields: [[Field]]
     private(set) var mentions: [Mention] = []
     private(set) var innerMembers: [InnerMember] = []
     private(set) var slotCount = 0
 
     init(_ sources: [Select.Source], declared: [DeclaredSource] = []) throws(SQLError) {
-        names = sources.map { ($0.alias ?? $0.topic).text.text }
+        names = sources.map(\.name)
+        shownSources = sources.indices.filter { !sources[$0].isHidden }
+        functions = sources.map(\.function)
+        visibleCount = sources.count
         fields = sources.map { _ in [] }
         for (index, name) in names.enumerated() where names[..<index].contains(exactly: name) {
             throw SQLError(
@@ -61,6 +69,22 @@ final class Columns {
                 fields[index].append(Field(kind: kind, slot: try newSlot(at: sources[index].place)))
             }
         }
+        for case (let index, let function?) in functions.enumerated() where declared.isEmpty {
+            for column in function.columns.indices {
+                fields[index].append(
+                    Field(kind: .declared(column), slot: try newSlot(at: sources[index].place)))
+            }
+        }
+    }
+
+    /// The visible sources that may have any name.
+    private var openSources: [Int] { (0..<visibleCount).filter { functions[$0] == nil } }
+
+    /// The columns of visible functions that have this name.
+    private func functionColumns(_ name: Name) -> [(source: Int, index: Int)] {
+        (0..<visibleCount).compactMap { source in
+            functions[source]?.index(of: name).map { (source, $0) }
+        }
     }
 
     func newSlot(at place: TextPlace) throws(SQLError) -> Int {
@@ -72,6 +96,12 @@ final class Columns {
     }
 
     func slot(of kind: Field.Kind, in source: Int, at place: TextPlace) throws(SQLError) -> Int {
+        if functions[source] != nil, let name = kind.name {
+            let known = shownSources.compactMap { functions[$0] }.flatMap(\.columns).prefix(12)
+            throw SQLError(
+                "there is no column \(name.text); there are "
+                    + known.map(\.text.text).joined(separator: ", "), at: place)
+        }
         if let known = fields[source].first(where: { $0.kind == kind }) { return known.slot }
         fields[source].append(Field(kind: kind, slot: try newSlot(at: place)))
         return slotCount - 1
@@ -88,17 +118,38 @@ final class Columns {
             return (source, .declared(index), nil)
         }
         guard case .column(let qualifier, let name) = column.kind else { return nil }
-        if let source = qualifier?.index(in: names) { return (source, Self.kind(of: name), nil) }
+        if let source = qualifier?.index(in: names) {
+            guard let function = functions[source] else {
+                return (source, Self.kind(of: name), nil)
+            }
+            if let index = function.index(of: name) { return (source, .declared(index), nil) }
+            return function.wholeName == nil
+                ? (source, Self.kind(of: name), nil) : (source, .declared(0), name)
+        }
+        let inner = qualifier == nil ? nil : name
+        if let (source, index) = functionColumns(qualifier ?? name).first {
+            return (source, .declared(index), inner)
+        }
         let kind = Self.kind(of: qualifier ?? name)
-        let isAnywhere = if case .member = kind { names.count > 1 } else { false }
-        return (isAnywhere ? nil : 0, kind, qualifier == nil ? nil : name)
+        let open = openSources
+        let isAnywhere = if case .member = kind { open.count > 1 } else { false }
+        return (isAnywhere ? nil : open.first ?? 0, kind, inner)
     }
 
     /// nil for an expression that is not a column.
     func lookUp(_ column: Expression) throws(SQLError) -> Evaluate? {
         guard let (source, kind, inner) = target(of: column) else { return nil }
-        if names.isEmpty { throw SQLError("a column needs a topic; add FROM", at: column.place) }
-        let slots = try (source.map { [$0] } ?? Array(names.indices)).map {
+        if visibleCount == 0 {
+            throw SQLError("a column needs a topic; add FROM", at: column.place)
+        }
+        if let source, source >= visibleCount {
+            throw SQLError("\(names[source]) must come earlier in FROM", at: column.place)
+        }
+        if let name = column.bareName, case let found = functionColumns(name), found.count > 1 {
+            let choices = found.map { "\(names[$0.source]).\(name.text)" }.joined(separator: " or ")
+            throw SQLError("several sources have \(name.text); write \(choices)", at: column.place)
+        }
+        let slots = try (source.map { [$0] } ?? openSources).map {
             source throws(SQLError) in
             try slot(of: kind, in: source, at: column.place)
         }
@@ -121,7 +172,7 @@ final class Columns {
     }
 
     private func only(_ name: Name, among slots: [Int]) -> Evaluate {
-        { [names] row throws(Failure) in
+        { [names = openSources.map { self.names[$0] }] row throws(Failure) in
             var found = SQLValue.null
             for slot in slots where !row[slot].isNull {
                 guard found.isNull || found == row[slot] else {

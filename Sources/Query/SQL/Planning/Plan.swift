@@ -24,6 +24,9 @@ struct Plan {
         var scan: SQLScan
         /// nil for a topic without a declaration.
         var coder: SourceCoder?
+        var arguments: [Clause] = []
+        /// It gives the rows of a lateral subquery.
+        var result: SubqueryResult?
     }
 
     /// The source at the same index plus one is held in memory by its keys.
@@ -32,6 +35,9 @@ struct Plan {
         /// Of the sources before it, and of its own.
         let probes: [Clause], keys: [Clause]
         let conditions: [Clause]
+        var isRight = false
+        /// Whether its source is not held, because its rows depend on the sources before it.
+        var isLateral = false
     }
 
     /// Turns rows into rows of the keys, the window's start and end, and the results of the calls.

@@ -1,20 +1,28 @@
 internal import ApusPrimitives
 
-extension Planner {
+extension Select {
     /// Each join recurses once.
     private static let mostJoins = 16
 
+    func requireFewJoins() throws(SQLError) {
+        guard let excess = joins.dropFirst(Self.mostJoins).first else { return }
+        throw SQLError("a query may have at most \(Self.mostJoins) joins", at: excess.source.place)
+    }
+}
+
+extension Planner {
     // MARK: Joins
 
     func planJoins() throws(SQLError) {
+        try select.requireFewJoins()
+        defer { columns.visibleCount = columns.names.count }
         for (index, join) in select.joins.enumerated() {
-            guard index < Self.mostJoins else {
-                throw SQLError(
-                    "a query may have at most \(Self.mostJoins) joins", at: join.source.place)
-            }
+            columns.visibleCount = index + 2
             plan.joins.append(try planJoin(join, source: index + 1))
         }
     }
+
+    private var keepsRightRows: Bool { select.joins.contains(where: \.isRight) }
 
     private func planJoin(_ join: Select.Join, source own: Int) throws(SQLError) -> Plan.Join {
         let unclear = join.condition.first { node in
@@ -25,35 +33,84 @@ extension Planner {
                 "in ON, write each column with this source or an earlier one, as in \(columns.names[own]).id",
                 at: unclear.place)
         }
-        func reads(_ side: Expression, where matches: (Int) -> Bool) -> Bool {
-            side.first { columns.target(of: $0)?.source.map(matches) ?? false } != nil
+        let isLateral =
+            join.source.arguments.contains { $0.first { $0.columnName != nil } != nil }
+            || join.source.query?.isCorrelated == true
+        if isLateral, join.isRight {
+            throw SQLError(
+                "the source of a RIGHT or FULL JOIN cannot read the sources before it",
+                at: join.source.place)
         }
         var (probes, keys, conditions) = ([Clause](), [Clause](), [Clause]())
-        for condition in join.condition.conjuncts {
-            let sides = condition.kind == .comparison(.equal) ? condition.operands : []
-            if let key = sides.first(where: { side in
-                reads(side) { $0 == own } && !reads(side) { $0 < own }
-            }),
-                let probe = sides.first(where: { side in
-                    reads(side) { $0 < own } && !reads(side) { $0 == own }
-                })
-            {
+        for name in join.sharedColumns {
+            let (probe, key) = try sides(sharing: name, in: join, source: own)
+            guard !isLateral else {
+                throw .unsupported("USING with a lateral source", at: probe.place, "use ON")
+            }
+            probes.append(probe)
+            keys.append(key)
+        }
+        for condition in join.condition.conjuncts where condition.literal != true {
+            if !isLateral, let (probe, key) = sides(of: condition, joining: own) {
                 keys.append(try ofRows(key))
                 probes.append(try ofRows(probe))
             } else {
                 conditions.append(try ofRows(condition: condition))
             }
         }
-        guard !keys.isEmpty else {
-            throw .unsupported(
-                "a join without an equality of its two sides", at: join.condition.place,
-                "add one such as \(columns.names[0]).id = \(columns.names[own]).id")
+        if keys.isEmpty, !isLateral, !join.isLeft, !keepsRightRows {
+            // WHERE still checks its equalities, and reports their surprises. Its names may mean any source.
+            columns.visibleCount = columns.names.count
+            let watches = exchange(&watchesSurprises, with: false)
+            defer { watchesSurprises = watches }
+            for condition in select.filter?.conjuncts ?? [] {
+                guard let (probe, key) = sides(of: condition, joining: own) else { continue }
+                keys.append(try ofRows(key))
+                probes.append(try ofRows(probe))
+            }
         }
         if let span = join.within {
             plan.needsTimes.formUnion([0, own])
             conditions.append(try nearness(span, of: own, at: join.source.place))
         }
-        return Plan.Join(isLeft: join.isLeft, probes: probes, keys: keys, conditions: conditions)
+        return Plan.Join(
+            isLeft: join.isLeft, probes: probes, keys: keys, conditions: conditions,
+            isRight: join.isRight, isLateral: isLateral)
+    }
+
+    /// nil unless it is an equality of which one side reads only this source, and the other only earlier ones.
+    private func sides(of condition: Expression, joining own: Int) -> (
+        probe: Expression, key: Expression
+    )? {
+        func reads(_ side: Expression, only matches: (Int) -> Bool) -> Bool {
+            side.first { columns.target(of: $0) != nil } != nil
+                && side.first {
+                    columns.target(of: $0).map { !matches($0.source ?? .max) } ?? false
+                }
+                    == nil
+        }
+        let sides = condition.kind == .comparison(.equal) ? condition.operands : []
+        guard let key = sides.first(where: { side in reads(side) { $0 == own } }),
+            let probe = sides.first(where: { side in reads(side) { $0 < own } })
+        else { return nil }
+        return (probe, key)
+    }
+
+    /// Compiles a column of USING. On the left it is that of whichever source has it.
+    private func sides(sharing name: Name, in join: Select.Join, source own: Int) throws(SQLError)
+        -> (probe: Clause, key: Clause)
+    {
+        let place = join.source.place
+        // Without a qualifier, the name means the function's column, even where an outer join has made that null.
+        let outer = join.isRight ? select.sources.prefix(own) : []
+        if (outer + [join.source]).contains(where: { $0.function?.index(of: name) != nil }) {
+            throw .unsupported("USING with this column of a function", at: place, "use ON")
+        }
+        let qualifier = Name(columns.names[own], isQuoted: true)
+        let key = try ofRows(Expression(.column(qualifier: qualifier, name: name), at: place))
+        columns.visibleCount = own
+        defer { columns.visibleCount = own + 1 }
+        return (try ofRows(Expression(.column(qualifier: nil, name: name), at: place)), key)
     }
 
     private func nearness(_ span: Int64, of source: Int, at place: TextPlace) throws(SQLError)
@@ -75,11 +132,17 @@ extension Planner {
 
     /// Call it last, when all columns are known.
     func planSources() throws(SQLError) {
+        var arguments: [[Clause]] = []
+        for (index, source) in select.sources.enumerated() {
+            columns.visibleCount = index
+            arguments.append(try source.arguments.map(ofRows(_:)))
+        }
+        columns.visibleCount = columns.names.count
         // What is compiled from here on repeats parts of the filter, which reports their surprises itself.
         watchesSurprises = false
         for (index, (source, fields)) in zip(select.sources, columns.fields).enumerated() {
             let coder =
-                declared.isEmpty || source.query != nil
+                declared.isEmpty || !source.isStored
                 ? nil : try SourceCoder(declared[index], at: source.place)
             var scan = SQLScan(
                 topic: source.topic.text.text, follows: plan.follows, isDeclared: coder != nil)
@@ -91,18 +154,23 @@ extension Planner {
                 }
             scan.members = WantedMembers(fields)
             // A table needs the records that replace those within the bounds, too.
-            if plan.sources.isEmpty, !source.isTable {
+            if plan.sources.isEmpty, !source.isTable, !keepsRightRows {
                 for condition in select.filter?.conjuncts ?? [] { try narrow(&scan, by: condition) }
             }
             if source.isTable, !plan.follows, let coder {
                 scan.table = coder
-                if index == 0 { scan.keys = coder.keys(allowedBy: select.filter?.conjuncts ?? []) }
+                if index == 0, !keepsRightRows {
+                    scan.keys = coder.keys(allowedBy: select.filter?.conjuncts ?? [])
+                }
             }
             if coder?.source.timeColumn != nil { scan.firstTime = nil }
             plan.sources.append(
-                Plan.Source(written: source, fields: fields, scan: scan, coder: coder))
+                Plan.Source(
+                    written: source, fields: fields, scan: scan, coder: coder,
+                    arguments: arguments[index],
+                    result: source.query.flatMap { surroundings.subqueries[$0] }))
         }
-        if select.source?.isTable == true, let table = declared.first {
+        if select.source?.isTable == true, !keepsRightRows, let table = declared.first {
             plan.keyFilters = try (select.filter?.conjuncts ?? []).filter {
                 Self.readsOnlyKeys($0, of: table)
             }.map(ofRows(_:))

@@ -108,7 +108,9 @@ final class Planner {
     }
 
     private func ofRows(_ expression: Expression, asCondition: Bool) throws(SQLError) -> Clause {
-        var compiled = try clause(expression, work: rowWork ?? WorkBudget(), asCondition: asCondition) {
+        var compiled = try clause(
+            expression, work: rowWork ?? WorkBudget(), asCondition: asCondition
+        ) {
             [self] node throws(SQLError) in
             guard windowBound(node) == nil else {
                 throw SQLError(
@@ -333,7 +335,7 @@ final class Planner {
                 plan.outputs.append(expressions.removeFirst())
                 continue
             }
-            let sources = columns.names.indices.filter {
+            let sources = columns.shownSources.filter {
                 name == nil || name?.index(in: columns.names) == $0
             }
             guard !sources.isEmpty else {
@@ -342,7 +344,7 @@ final class Planner {
                     at: place)
             }
             for source in sources {
-                let prefix = columns.names.count > 1 ? columns.names[source] + "_" : ""
+                let prefix = columns.shownSources.count > 1 ? columns.names[source] + "_" : ""
                 plan.outputs.append(
                     .all(slot: try columns.slot(of: .all, in: source, at: place), prefix: prefix))
             }

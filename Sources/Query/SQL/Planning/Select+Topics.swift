@@ -13,12 +13,13 @@ extension Select {
             })
         else { return self }
         var aliases: [String] = []
+        var readsRecords = sources.contains { $0.function == nil }
         func changed(_ expression: Expression) throws(SQLError) -> Expression {
             try expression.replacing { node throws(SQLError) in
                 guard let name = node.bareName, name.mayMeanPresent, name.index(in: aliases) == nil
                 else { return nil }
                 return try Expression(
-                    .call(name.declared), source == nil ? [] : [node], at: node.place)
+                    .call(name.declared), readsRecords ? [node] : [], at: node.place)
             }
         }
         var select = self
@@ -36,6 +37,22 @@ extension Select {
         for index in orderings.indices {
             select.orderings[index].expression = try changed(orderings[index].expression)
         }
+        // In the arguments of a source, such a name is always the present.
+        aliases = []
+        readsRecords = false
+        for (index, var source) in sources.enumerated() {
+            source.arguments = try source.arguments.map(changed)
+            select.setSource(source, at: index)
+        }
         return select
+    }
+}
+
+extension [Select.Source] {
+    /// For a name that these sources lack. It is empty unless they are those of a subquery.
+    func adviceOnOuterColumn(_ name: Name) -> String {
+        lazy.compactMap(\.outerName).first.map {
+            "; if it is a column of the query around this one, qualify it, as in \($0).\(name.text)"
+        } ?? ""
     }
 }

@@ -23,10 +23,12 @@ struct StatementPlan {
         var parts: [Part] = []
         func plan(_ select: Select, _ binder: Binder?) throws(SQLError) -> Plan {
             try select.requireNoJob()
-            let plan =
+            var plan =
                 if let binder { try binder.plan(surroundings) } else {
-                    try Planner.plan(select.onTopics(), surroundings)
+                    try Planner.plan(select.namingColumns(of: parts).onTopics(), surroundings)
                 }
+            try plan.renameColumns(select.columnNames)
+            try plan.requireEqualWidths(of: parts)
             try plan.requireColumns(of: parts, isDeclared: binder != nil)
             return plan
         }
@@ -34,7 +36,7 @@ struct StatementPlan {
             let uses = mentions.filter { $0.query == query }.map(\.use)
             var inner = try plan(query.select, bound?.subqueries[query])
             try inner.becomeSubquery(for: uses[0])
-            let result = uses == [nil] ? nil : SubqueryResult(for: uses[0])
+            let result = uses == [nil] && !query.isCorrelated ? nil : SubqueryResult(for: uses[0])
             surroundings.subqueries[query] = result
             parts.append(Part(query: query, plan: inner, result: result))
         }
@@ -49,65 +51,54 @@ struct StatementPlan {
     func part(for query: Subquery?) -> Part? { parts.first { $0.query == query } }
 }
 
-/// A SELECT on streams and tables, and its subqueries, with their names looked up.
-struct BoundStatement {
-    let main: Binder
-    let subqueries: [Subquery: Binder]
-
-    /// nil if it reads topics.
-    init?(_ select: Select, in catalog: SQLCatalog) throws(SQLError) {
-        try select.refuseCorrelation()
-        let stored = select.storedSources
-        guard let first = stored.lazy.compactMap(catalog.source).first else { return nil }
-        if let topic = stored.first(where: { catalog.source($0) == nil }) {
-            throw SQLError(
-                "\(topic.topic.text) is not a stream or a table, so it cannot be read together with \(first.title); declare it, "
-                    + "or write \(first.topic.enclosed(in: "'")) to read both as topics",
-                at: topic.place)
+extension Select {
+    /// The same with names in place of a lone `*`, if it stands for the known columns of a function or a subquery.
+    fileprivate func namingColumns(of parts: [StatementPlan.Part]) throws(SQLError) -> Select {
+        let shown = sources.filter { !$0.isHidden }
+        guard items.count == 1, case .all(nil, let place) = items[0], shown.count == 1 else {
+            return self
         }
-        let budget = TypingBudget()
-        var fields: [Subquery: [SQLField]] = [:]
-        func bind(_ select: Select) throws(SQLError) -> Binder {
-            let sources = select.sources.compactMap { source in
-                source.query.map { Self.source(source.topic, fields[$0] ?? [], like: first) }
-                    ?? catalog.source(source)
-            }
-            if let term = select.partitioning.first, sources.isEmpty || !fields.isEmpty {
-                throw .unsupported("PARTITION BY with a subquery", at: term.place)
-            }
-            let binder = try Binder(
-                select, sources: sources, isStreaming: select.emitPlace != nil, subqueries: fields,
-                budget: budget)
-            if select.emitPlace != nil, select.isGrouped { try binder.requireStreamable() }
-            if let term = select.partitioning.first, binder.makesTable {
-                throw .unsupported("PARTITION BY on a table", at: term.place)
-            }
-            return binder
+        let plan = parts.first { $0.query == shown[0].query }?.plan
+        let known = plan?.hasFixedColumns == true ? plan?.columnNames : nil
+        guard let names = shown[0].function?.columns.map(\.text.text) ?? known else { return self }
+        let qualifier = Name(shown[0].name, isQuoted: true)
+        var select = self
+        select.items = try names.map { text throws(SQLError) in
+            let name = Name(text, isQuoted: true)
+            return .expression(
+                try Expression(.column(qualifier: qualifier, name: name), at: place), alias: nil)
         }
-        var subqueries: [Subquery: Binder] = [:]
-        for query in select.allSubqueries {
-            let binder = try bind(query.select)
-            subqueries[query] = binder
-            fields[query] = binder.resultFields
-        }
-        main = try bind(select)
-        self.subqueries = subqueries
-    }
-
-    /// A stream with a subquery's columns. Nothing is decoded, so its formats do not matter.
-    private static func source(_ name: Name, _ fields: [SQLField], like model: DeclaredSource)
-        -> DeclaredSource
-    {
-        DeclaredSource(
-            name: name.declared, isTable: false, topic: name.text.text,
-            columns: fields.map { SQLColumn($0, .value) }, keyFormat: model.keyFormat,
-            valueFormat: model.valueFormat, text: "")
+        return select
     }
 }
 
 extension Plan {
     /// Whether it has no `*` of a topic.
     var hasFixedColumns: Bool { columnNames.count == outputs.count }
+
+    fileprivate mutating func renameColumns(_ names: [Name]) throws(SQLError) {
+        for (index, name) in names.enumerated() {
+            guard index < outputs.count, case .column(_, let clause) = outputs[index] else {
+                throw .tooManyNames(at: place)
+            }
+            outputs[index] = .column(name.text.text, clause)
+        }
+        guard !names.isEmpty, columnNames.exactSet.count < columnNames.count else { return }
+        throw SQLError("two columns of this query have the same name; rename one", at: place)
+    }
+
+    /// Throws unless the queries of its set operation have as many columns as each other.
+    fileprivate func requireEqualWidths(of parts: [StatementPlan.Part]) throws(SQLError) {
+        func width(_ query: Subquery?) -> [Int]? {
+            parts.first { $0.query == query }.map {
+                [$0.plan.outputs.count, $0.plan.columnNames.count]
+            }
+        }
+        guard let source = sources.first?.written else { return }
+        for branch in source.branches where width(branch.query) != width(source.query) {
+            throw branch.unequalWidths
+        }
+    }
 
     fileprivate mutating func becomeSubquery(for use: Subquery.Use?) throws(SQLError) {
         // The query around it cannot tell a record without a value from one with nulls.

@@ -13,7 +13,7 @@ final class Evaluation {
     /// Of a subquery: the query that it runs for, whose memory it draws on.
     var enclosing: Evaluation?
     /// What it holds of that memory.
-    private var borrowed = 0
+    private(set) var borrowed = 0
     /// Whether the query that reads its rows needs no more of them.
     var isAbandoned = false
 
@@ -78,7 +78,7 @@ final class Evaluation {
         if troubles.countAgain(.failure(place)) { return }
         let record = current.map { source, origin in
             let topic = plan.sources[source].scan.topic
-            return plan.sources[source].written.query == nil
+            return plan.sources[source].written.isStored
                 ? ", first at \(origin.description(in: topic))"
                 : ", first at row \(origin.offset) of \(topic)"
         }

@@ -28,24 +28,33 @@ struct NewestRecords {
 
 /// The rows of a join's right side, by their keys.
 struct JoinIndex {
-    private var rows: [[SQLValue]: [[SQLValue]]] = [:]
+    private(set) var rows: [[SQLValue]] = []
+    /// For each row, whether it has found a partner.
+    var hasMatched: [Bool] = []
+    private var numbersByKey: [[SQLValue]: [Int]] = [:]
     /// For each part of the key, a value of each family that it has had.
     private var examples: [[SQLValue]]
 
     init(keyCount: Int) { examples = Array(repeating: [], count: keyCount) }
 
-    /// Returns by how many bytes it has grown.
-    mutating func add(_ values: [SQLValue], for key: [SQLValue]) -> Int {
-        let count = rows.count
-        rows[key, default: []].append(values)
+    /// Returns by how many bytes it has grown. A row without a key matches nothing.
+    mutating func add(_ values: [SQLValue], for key: [SQLValue]?) -> Int {
+        rows.append(values)
+        hasMatched.append(false)
+        guard let key else { return values.weight + 16 }
+        let count = numbersByKey.count
+        numbersByKey[key, default: []].append(rows.count - 1)
         for (index, part) in key.enumerated()
         where !examples[index].contains(where: { $0.family == part.family }) {
             examples[index].append(part)
         }
-        return values.weight + 16 + (rows.count > count ? key.weight + 96 : 0)
+        return values.weight + 32 + (numbersByKey.count > count ? key.weight + 96 : 0)
     }
 
-    func rows(for key: [SQLValue]) -> [[SQLValue]] { rows[key] ?? [] }
+    /// The indexes of the rows that have this key.
+    func numbers(for key: [SQLValue]) -> [Int] { numbersByKey[key] ?? [] }
+
+    var unmatched: [[SQLValue]] { rows.indices.filter { !hasMatched[$0] }.map { rows[$0] } }
 
     /// A part of the key that could match no row because of its type, and a value that the rows have there.
     func mismatch(in key: [SQLValue]) -> (index: Int, example: SQLValue)? {

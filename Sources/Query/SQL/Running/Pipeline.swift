@@ -10,11 +10,13 @@ struct Pipeline {
     private let isStopped: () -> Bool
     var readers: [RecordReader]
     /// At the indexes of the sources that are subqueries.
-    private var subqueryReaders: [SubqueryReader?]
+    var subqueryReaders: [SubqueryReader?]
     var row: Row
     /// Of the source that is being read, if it is a table.
     private var table = NewestRecords()
-    private var joinIndexes: [JoinIndex]
+    var joinIndexes: [JoinIndex]
+    /// It numbers the rows of functions, as offsets number records.
+    var generatedCount: Int64 = 0
     var groups: Groups?
     private var decoded = Row()
     var schemas: (any SQLSchemas)?
@@ -131,47 +133,12 @@ struct Pipeline {
         evaluation.current = (source, origin)
         plan.rowWork.beginRow()
         if source == 0 { return try join(0, from: origin) }
-        var key: [SQLValue] = []
-        guard try evaluation.fill(&key, with: plan.joins[source - 1].keys, row) else { return }
-        let growth = joinIndexes[source - 1].add(readers[source].slots.map { row[$0] }, for: key)
-        try evaluation.hold(growth, for: "the right side of a join")
+        try hold(rowOf: source)
     }
 
     // MARK: Stages
 
-    private mutating func join(_ index: Int, from origin: RecordOrigin) throws {
-        guard index < plan.joins.count else { return try filter(from: origin) }
-        let (written, slots) = (plan.joins[index], readers[index + 1].slots)
-        var (key, hasMatch) = ([SQLValue](), false)
-        if try evaluation.fill(&key, with: written.probes, row) {
-            let candidates = joinIndexes[index].rows(for: key)
-            if candidates.isEmpty { noteMismatch(of: key, in: index) }
-            for values in candidates where !results.isComplete {
-                try step()
-                plan.rowWork.beginRow()
-                for (slot, value) in zip(slots, values) { row[slot] = value }
-                guard try written.conditions.allSatisfy({ try evaluation.holds($0, row) }) else {
-                    continue
-                }
-                hasMatch = true
-                try join(index + 1, from: origin)
-            }
-        }
-        guard written.isLeft, !hasMatch else { return }
-        for slot in slots { row[slot] = .null }
-        try join(index + 1, from: origin)
-    }
-
-    private func noteMismatch(of key: [SQLValue], in join: Int) {
-        guard let (index, example) = joinIndexes[join].mismatch(in: key) else { return }
-        let place = plan.joins[join].probes[index].place
-        evaluation.troubles.note(.mismatch(place)) {
-            "\(place): \($0.counted("row")) could join nothing, because \(key[index].sample) has another "
-                + "type than \(example.sample); use CAST on one of them"
-        }
-    }
-
-    private mutating func filter(from origin: RecordOrigin) throws {
+    mutating func filter(from origin: RecordOrigin) throws {
         if let filter = plan.filter, try !evaluation.holds(filter, row) { return }
         try accept(from: origin)
     }
@@ -258,6 +225,7 @@ struct Pipeline {
         if hint.isEmpty, !known.isEmpty {
             hint = "; there are \(known.prefix(12).joined(separator: ", "))"
         }
+        hint += plan.sources.map(\.written).adviceOnOuterColumn(name)
         evaluation.troubles.note(key) { [hint] _ in "\(place): \(subject) has \(text)\(hint)" }
     }
 }

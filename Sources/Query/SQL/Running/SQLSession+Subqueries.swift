@@ -1,12 +1,25 @@
-/// Runs subqueries. Each runs at most once, and all draw on the memory of their statement.
+/// Runs subqueries. Each reads its sources at most once, and all draw on the memory of their statement.
 extension SQLSession {
     /// Runs those whose results are kept. Returns their warnings.
-    nonisolated(nonsending) func storeSubqueries(of plans: StatementPlan, for main: Evaluation)
+    ///
+    /// - Parameter correlated: gets the correlated ones, which must be kept until the statement ends.
+    nonisolated(nonsending) func storeSubqueries(
+        of plans: StatementPlan, for main: Evaluation, _ correlated: inout [CorrelatedQuery]
+    )
         async throws -> [String]
     {
         var warnings: [String] = []
         for part in plans.parts {
             guard let result = part.result else { continue }
+            if part.query.isCorrelated {
+                var pipeline = try Pipeline(part.plan, memory, isStopped: isStopped)
+                pipeline.evaluation.enclosing = main
+                warnings += try await read(1..<part.plan.sources.count, of: plans, into: &pipeline)
+                { _ in }
+                correlated.append(
+                    CorrelatedQuery(pipeline, answering: result, memoryLimit: memory.limit))
+                continue
+            }
             warnings += try await run(part, of: plans, within: main) { rows in
                 for row in rows {
                     try main.hold(
@@ -28,10 +41,20 @@ extension SQLSession {
             return []
         }
         let evaluation = pipeline.evaluation
-        return try await run(part, of: plans, within: evaluation) { rows in
-            try await feed(rows, &pipeline, receive) { try $0.add($1, ofSubquery: source) }
-            return !pipeline.results.isComplete
+        var combined = CombinedRows(
+            part, pipeline.plan.sources[source].written.branches, evaluation)
+        var warnings: [String] = []
+        for operand in combined.operands where !pipeline.results.isComplete {
+            guard let part = plans.part(for: operand.query) else { continue }
+            warnings += try await run(part, of: plans, within: evaluation) { rows in
+                try await feed(rows, &pipeline, receive) { pipeline, row in
+                    guard let kept = try combined.add(row, of: operand) else { return }
+                    try pipeline.add(kept, ofSubquery: source)
+                }
+                return !pipeline.results.isComplete
+            }
         }
+        return warnings
     }
 
     /// - Parameter take: returns whether it wants more rows.

@@ -169,7 +169,7 @@ package struct SQLSession {
         var plan = plan
         plan.sources[0].scan.startsAtEnd = plan.follows && !plan.hasStart && !followsFromStart
         guard let names = try await topics.names() else { return plan }
-        for (index, source) in plan.sources.enumerated() where source.written.query == nil {
+        for (index, source) in plan.sources.enumerated() where source.written.isStored {
             guard let found = source.written.topic.index(in: names) else {
                 let name = source.scan.topic
                 let hint = name.hint(
@@ -193,8 +193,15 @@ package struct SQLSession {
         }
         var pipeline = try Pipeline(plans.main, memory, isStopped: isStopped)
         try await receive(.columns(plans.main.columnNames))
-        var warnings = try await storeSubqueries(of: plans, for: pipeline.evaluation)
-        warnings += try await run(&pipeline, of: plans, receive)
+        var correlated: [CorrelatedQuery] = []
+        var warnings: [String] = []
+        do {
+            warnings += try await storeSubqueries(of: plans, for: pipeline.evaluation, &correlated)
+            warnings += try await run(&pipeline, of: plans, receive)
+        } catch {
+            throw correlated.lazy.compactMap(\.error).first ?? error
+        }
+        warnings += correlated.flatMap { $0.takeWarnings() }
         var seen: Set<ExactString> = []
         for warning in warnings where seen.insert(warning.exact).inserted {
             try await receive(.warning(warning))
@@ -208,22 +215,42 @@ package struct SQLSession {
         async throws -> [String]
     {
         let plan = pipeline.plan
-        var warnings: [String] = []
-        pipeline.schemas = schemas
         if plan.sources.isEmpty { try pipeline.addEmptyRow() }
-        for source in plan.sources.indices.reversed() where !pipeline.results.isComplete {
-            if let part = plans.part(for: plan.sources[source].written.query) {
-                warnings += try await read(part, of: plans, as: source, into: &pipeline, receive)
-                continue
-            }
-            try await read(source, into: &pipeline, receive)
-            try await feed(pipeline.endSource(), &pipeline, receive) {
-                try $0.add(entry: $1, of: source)
+        let warnings = try await read(plan.sources.indices, of: plans, into: &pipeline, receive)
+        for join in plan.joins.indices {
+            try await feed(pipeline.unmatchedRows(of: join), &pipeline, receive) {
+                try $0.add(unmatched: $1, of: join)
             }
         }
         try await feed(pipeline.endInput(), &pipeline, receive) { try $0.emit($1) }
         try pipeline.results.finish()
         try await handOver(&pipeline, receive)
         return warnings + pipeline.takeWarnings(isAtEnd: true)
+    }
+
+    /// Gives the pipeline these sources, the last one first. Returns the warnings of the subqueries among them.
+    nonisolated(nonsending) func read(
+        _ sources: Range<Int>, of plans: StatementPlan, into pipeline: inout Pipeline,
+        _ receive: Receive
+    ) async throws -> [String] {
+        let plan = pipeline.plan
+        var warnings: [String] = []
+        pipeline.schemas = schemas
+        for source in sources.reversed() where !pipeline.results.isComplete {
+            if source > 0, plan.joins[source - 1].isLateral { continue }
+            if let part = plans.part(for: plan.sources[source].written.query) {
+                warnings += try await read(part, of: plans, as: source, into: &pipeline, receive)
+            } else if plan.sources[source].written.function != nil {
+                try await feed(pipeline.generatedRows(of: source), &pipeline, receive) {
+                    try $0.add(generated: $1, of: source)
+                }
+            } else {
+                try await read(source, into: &pipeline, receive)
+                try await feed(pipeline.endSource(), &pipeline, receive) {
+                    try $0.add(entry: $1, of: source)
+                }
+            }
+        }
+        return warnings
     }
 }

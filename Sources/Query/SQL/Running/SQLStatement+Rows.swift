@@ -6,28 +6,70 @@ extension SQLStatement {
         guard case .select(let select) = kind else { return [] }
         let plans = try StatementPlan(
             select, in: SQLCatalog(named: ""), Surroundings(files: PosixFileSystem()) { 0 })
+        let memory = MemoryBudget(limit: memoryLimit, setting: "memoryLimit")
         var results: [Subquery: [SQLRow]] = [:]
-        func rows(of plan: Plan) throws -> [SQLRow] {
-            let memory = MemoryBudget(limit: memoryLimit, setting: "memoryLimit")
-            var pipeline = try Pipeline(plan, memory) { false }
-            if plan.sources.isEmpty { try pipeline.addEmptyRow() }
-            for source in plan.sources.indices.reversed() {
-                if let query = plan.sources[source].written.query {
-                    for row in results[query] ?? [] { try pipeline.add(row, ofSubquery: source) }
-                    continue
+        // A series can be endless, so the query is stopped after so many steps.
+        var stepsLeft = 100_000
+        func pipeline(_ plan: Plan) throws -> Pipeline {
+            try Pipeline(plan, memory) {
+                stepsLeft -= 1
+                return stepsLeft < 0
+            }
+        }
+        func read(_ source: Int, into pipeline: inout Pipeline) throws {
+            if source > 0, pipeline.plan.joins[source - 1].isLateral { return }
+            let written = pipeline.plan.sources[source].written
+            if let part = plans.part(for: written.query) {
+                var combined = CombinedRows(part, written.branches, pipeline.evaluation)
+                for operand in combined.operands {
+                    for row in results[operand.query] ?? [] {
+                        guard let kept = try combined.add(row, of: operand) else { continue }
+                        try pipeline.add(kept, ofSubquery: source)
+                    }
                 }
-                for record in records { try pipeline.add(record, of: source) }
-                for entry in try pipeline.endSource() { try pipeline.add(entry: entry, of: source) }
+                return
+            }
+            for values in try pipeline.generatedRows(of: source) {
+                try pipeline.step()
+                try pipeline.add(generated: values, of: source)
+            }
+            for record in records where written.isStored { try pipeline.add(record, of: source) }
+            for entry in try pipeline.endSource() { try pipeline.add(entry: entry, of: source) }
+        }
+        func rows(of plan: Plan) throws -> [SQLRow] {
+            var pipeline = try pipeline(plan)
+            if plan.sources.isEmpty { try pipeline.addEmptyRow() }
+            for source in plan.sources.indices.reversed() { try read(source, into: &pipeline) }
+            for join in plan.joins.indices {
+                for row in pipeline.unmatchedRows(of: join) {
+                    try pipeline.add(unmatched: row, of: join)
+                }
             }
             for group in pipeline.endInput() { try pipeline.emit(group) }
             try pipeline.results.finish()
             _ = pipeline.takeWarnings(isAtEnd: true)
             return try pipeline.results.takeReady()
         }
-        for part in plans.parts {
-            results[part.query] = try rows(of: part.plan)
-            for row in results[part.query] ?? [] { _ = try part.result?.add(row, at: place) }
+        var correlated: [CorrelatedQuery] = []
+        defer { withExtendedLifetime(correlated) {} }
+        do {
+            for part in plans.parts {
+                if part.query.isCorrelated, let result = part.result {
+                    var inner = try pipeline(part.plan)
+                    inner.evaluation.enclosing = Evaluation(plans.main, memory)
+                    for source in part.plan.sources.indices.dropFirst() {
+                        try read(source, into: &inner)
+                    }
+                    correlated.append(
+                        CorrelatedQuery(inner, answering: result, memoryLimit: memoryLimit))
+                    continue
+                }
+                results[part.query] = try rows(of: part.plan)
+                for row in results[part.query] ?? [] { _ = try part.result?.add(row, at: place) }
+            }
+            return try rows(of: plans.main)
+        } catch is CancellationError {
+            throw SQLError("the query takes too many steps", at: place)
         }
-        return try rows(of: plans.main)
     }
 }

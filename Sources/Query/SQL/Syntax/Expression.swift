@@ -1,5 +1,5 @@
 /// An expression as it was written. Each node keeps its children in `operands`.
-struct Expression {
+struct Expression: Sendable {
     enum Kind: Hashable {
         case literal(SQLValue)
         /// The qualifier names a source, or else a column of which `name` is a member.

@@ -23,10 +23,7 @@ extension Parser {
             throw .unsupported("DISTINCT ON", at: next.place, "use GROUP BY with LATEST_BY_OFFSET")
         }
         select.items = try list { parser throws(SQLError) in try parser.item() }
-        if take("FROM") {
-            select.source = try source()
-            while let join = try join() { select.joins.append(join) }
-        }
+        if take("FROM") { try sources(of: &select) }
         if next.keyword == "WINDOW" { select.window = try window() }
         if take("WHERE") { select.filter = try expression() }
         if take("GROUP") {
@@ -35,6 +32,13 @@ extension Parser {
         }
         if take("PARTITION", "BY") { select.partitioning = try terms() }
         if take("HAVING") { select.having = try expression() }
+        try ending(of: &select)
+        try select.moveRowFunctionsToSource()
+        return select
+    }
+
+    /// From ORDER BY on.
+    mutating func ending(of select: inout Select) throws(SQLError) {
         if take("ORDER") {
             try expect("BY")
             select.orderings = try list { parser throws(SQLError) in try parser.ordering() }
@@ -48,8 +52,21 @@ extension Parser {
         if !take("LIMIT", "ALL"), take("LIMIT") {
             select.limit = Int(try wholeNumber("a number of rows"))
         }
+        if select.limit == nil { select.limit = try fetchCount() }
         select.offset = if let earlyOffset { earlyOffset } else { try offset() ?? 0 }
-        return select
+    }
+
+    /// `FETCH FIRST count ROWS ONLY`, if that comes next.
+    private mutating func fetchCount() throws(SQLError) -> Int? {
+        guard take("FETCH", "FIRST") || take("FETCH", "NEXT") else { return nil }
+        let count =
+            ["ROW", "ROWS"].contains(next.keyword) ? 1 : try wholeNumber("a number of rows")
+        if !take("ROW") { try expect("ROWS") }
+        if next.keyword == "WITH" {
+            throw .unsupported("WITH TIES", at: next.place, "filter by RANK() in a subquery")
+        }
+        try expect("ONLY")
+        return Int(count)
     }
 
     private mutating func offset() throws(SQLError) -> Int? {
@@ -85,53 +102,9 @@ extension Parser {
         return .expression(try expression(), alias: try alias())
     }
 
-    private mutating func alias() throws(SQLError) -> Name? {
+    mutating func alias() throws(SQLError) -> Name? {
         if take("AS") { return try name(mayBeReserved: next.keyword != "FROM") }
         return try bareAlias()
-    }
-
-    private mutating func source() throws(SQLError) -> Select.Source {
-        let isTable = take("TABLE", "(")
-        var source = isTable ? try topic() : try topicOrQuery()
-        if isTable { try expect(")") }
-        (source.isTable, source.alias) = (isTable, try alias())
-        if isTable { source.isTopic = true }
-        if next.keyword == "," {
-            throw .unsupported("a list of topics", at: next.place, "use JOIN … ON")
-        }
-        return source
-    }
-
-    private mutating func topicOrQuery() throws(SQLError) -> Select.Source {
-        guard next.keyword == "(" else {
-            var source = try topic()
-            if !source.isTopic { source.query = namedQuery(source.topic) }
-            return source
-        }
-        let place = next.place
-        let query = try subquery()
-        return Select.Source(topic: Name("subquery_\(subqueryCount)"), place: place, query: query)
-    }
-
-    private mutating func join() throws(SQLError) -> Select.Join? {
-        if ["RIGHT", "FULL", "CROSS"].contains(next.keyword) {
-            throw .unsupported("\(next.keyword) JOIN", at: next.place, "use JOIN or LEFT JOIN")
-        }
-        let isLeft = take("LEFT", "OUTER") || take("LEFT")
-        guard isLeft || take("INNER") || next.keyword == "JOIN" else { return nil }
-        try expect("JOIN")
-        let source = try source()
-        var (within, grace): (Int64?, Int64?) = (nil, nil)
-        if take("WITHIN") {
-            if next.keyword == "(" { throw .unsupported("WITHIN with two spans", at: next.place) }
-            within = try span()
-            if take("GRACE", "PERIOD") { grace = try span() }
-        }
-        if next.keyword == "USING" { throw .unsupported("USING", at: next.place, "use ON") }
-        try expect("ON")
-        return Select.Join(
-            source: source, isLeft: isLeft, within: within, grace: grace,
-            condition: try expression())
     }
 
     private mutating func window() throws(SQLError) -> Select.Window {
@@ -177,7 +150,7 @@ extension Parser {
     }
 
     /// In milliseconds.
-    private mutating func span() throws(SQLError) -> Int64 {
+    mutating func span() throws(SQLError) -> Int64 {
         let place = next.place
         let count = try wholeNumber("a span such as 5 MINUTES")
         guard let unit = Self.units[next.keyword] ?? Self.units[String(next.keyword.dropLast())],

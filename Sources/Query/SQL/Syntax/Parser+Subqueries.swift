@@ -9,9 +9,23 @@ extension Parser {
     var isAtSubquery: Bool {
         guard next.keyword == "(" else { return false }
         if peek(1).keyword == "SELECT" { return true }
+        if peek(1).keyword == "VALUES", peek(2).keyword == "(" { return true }
+        if peek(1).keyword == "(", peek(2).keyword == "SELECT" { return isAtEnclosedOperand }
         // A column may be called `with`.
         let isNamed = [.word, .quotedName].contains(peek(2).kind)
         return peek(1).keyword == "WITH" && isNamed && !Self.reserved.contains(peek(2).keyword)
+    }
+
+    /// Whether `((SELECT …)` goes on with a set operation. Otherwise it begins an expression.
+    private var isAtEnclosedOperand: Bool {
+        var open = 1
+        var ahead = 2
+        while open > 0, peek(ahead).kind != .end {
+            let keyword = peek(ahead).keyword
+            open += keyword == "(" ? 1 : keyword == ")" ? -1 : 0
+            ahead += 1
+        }
+        return Select.Branch.Operation(rawValue: peek(ahead).keyword) != nil
     }
 
     /// A SELECT, with the WITH before it if it has one.
@@ -20,12 +34,13 @@ extension Parser {
         defer { namedQueries.removeLast(namedQueries.count - outerCount) }
         if take("WITH") {
             if next.keyword == "RECURSIVE", peek(1).keyword != "AS" {
-                throw .unsupported("WITH RECURSIVE", at: next.place)
+                throw .unsupported(
+                    "WITH RECURSIVE", at: next.place,
+                    "use GENERATE_SERIES for a sequence, or one join for each level")
             }
             repeat { try namedQuery(after: outerCount) } while take(",")
         }
-        guard next.keyword == "SELECT" else { throw expected("SELECT", among: ["SELECT"]) }
-        let select = try clauses()
+        let select = try combinedQuery()
         if select.emitPlace != nil { try select.requireNothingFinite() }
         return select
     }
@@ -38,32 +53,26 @@ extension Parser {
         }) {
             throw SQLError("WITH has two queries called \(title.text); rename one", at: place)
         }
-        var columns: [Name] = []
-        if take("(") {
-            columns = try list { parser throws(SQLError) in try parser.name() }
-            try expect(")")
-        }
+        let columns = try columnNames()
         try expect("AS")
         _ = take("MATERIALIZED") || take("NOT", "MATERIALIZED")
         var select = try enclosedQuery()
-        for (index, column) in columns.enumerated() {
-            guard index < select.items.count, case .expression(let item, _) = select.items[index]
-            else {
-                throw SQLError("the query needs an item other than * for each name", at: place)
-            }
-            select.items[index] = .expression(item, alias: column)
-        }
-        namedQueries.append((title, Subquery(select)))
+        select.columnNames = columns
+        namedQueries.append((title, Subquery(select, isNamed: true)))
     }
 
     mutating func subquery() throws(SQLError) -> Subquery { Subquery(try enclosedQuery()) }
 
-    private mutating func enclosedQuery() throws(SQLError) -> Select {
+    mutating func countSubquery() throws(SQLError) {
         subqueryCount += 1
         guard subqueryCount <= Subquery.most else {
             throw SQLError(
                 "a statement may have at most \(Subquery.most) subqueries", at: next.place)
         }
+    }
+
+    mutating func enclosedQuery() throws(SQLError) -> Select {
+        try countSubquery()
         depth += Self.levelsOfSubquery
         defer { depth -= Self.levelsOfSubquery }
         try requireRoomToNest()

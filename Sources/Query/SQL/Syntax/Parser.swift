@@ -89,6 +89,7 @@ struct Parser {
         if next.keyword == "OFFSET", peek(1).kind == .number || peek(1).keyword == "?" {
             return nil
         }
+        if next.keyword == "FETCH", ["FIRST", "NEXT"].contains(peek(1).keyword) { return nil }
         bareAliasEnd = index + 1
         return try name()
     }
@@ -142,8 +143,9 @@ struct Parser {
             "LIMIT",
         ]
         switch next.keyword {
-        case "UNION", "EXCEPT", "INTERSECT", "CASCADE":
-            return .unsupported(next.keyword, at: next.place)
+        case "UNION", "EXCEPT", "INTERSECT":
+            return .unsupported("in a streaming query, \(next.keyword)", at: next.place)
+        case "CASCADE": return .unsupported(next.keyword, at: next.place)
         case let word where clauses.contains(word):
             return SQLError(
                 "\(word) is out of place; the order is FROM, JOIN, WINDOW, WHERE, GROUP BY, PARTITION BY, "
@@ -154,7 +156,9 @@ struct Parser {
 
     private mutating func statement() throws(SQLError) -> SQLStatement.Kind {
         let first = next
-        if first.keyword == "SELECT" || first.keyword == "WITH" { return .select(try query()) }
+        if ["SELECT", "WITH", "VALUES", "("].contains(first.keyword) {
+            return .select(try Correlation.resolve(query()))
+        }
         if take("CREATE") { return .create(try create()) }
         if take("INSERT") { return try insert() }
         if take("DROP") { return .drop(try drop()) }

@@ -1,11 +1,13 @@
-struct Select {
-    enum Item {
+internal import ApusPrimitives
+
+struct Select: Sendable {
+    enum Item: Sendable {
         /// `*`, or `name.*`.
         case all(source: Name?, TextPlace)
         case expression(Expression, alias: Name?)
     }
 
-    struct Source {
+    struct Source: Sendable {
         let topic: Name
         let place: TextPlace
         /// Whether it is each key's newest record.
@@ -15,15 +17,51 @@ struct Select {
         var alias: Name?
         /// What gives its rows, if it is not stored. `topic` is then only a name for it.
         var query: Subquery?
+        /// The queries whose rows are combined with those of `query`, from left to right.
+        var branches: [Branch] = []
+        var function: RowFunction?
+        /// These are its function's arguments, or the outer columns that its correlated query reads.
+        var arguments: [Expression] = []
+        /// Whether it says LATERAL.
+        var isLateral = false
+        /// In a subquery, this is a source of the query around it, which a warning can suggest.
+        var outerName: String?
+
+        var isStored: Bool { query == nil && function == nil }
+        var isHidden: Bool { function?.isHidden == true }
+        var name: String { (alias ?? topic).text.text }
     }
 
-    struct Join {
+    struct Branch: Sendable {
+        enum Operation: String {
+            case union = "UNION"
+            case except = "EXCEPT"
+            case intersect = "INTERSECT"
+        }
+
+        let operation: Operation
+        let keepsDuplicates: Bool
+        var query: Subquery
+    }
+
+    struct Join: Sendable {
         var source: Source
-        let isLeft: Bool
+        /// Each says whether that side's rows without a partner are kept. A FULL JOIN has both.
+        var isLeft = false
+        var isRight = false
+        /// Whether it was written without a condition.
+        var isCross = true
+        /// These are the columns of USING.
+        var sharedColumns: [Name] = []
         /// How far apart the records' timestamps may be, in milliseconds.
-        let within: Int64?
-        let grace: Int64?
+        var within: Int64?
+        var grace: Int64?
         var condition: Expression
+
+        init(crossing source: Source) {
+            self.source = source
+            condition = Expression(literal: true, at: source.place)
+        }
     }
 
     /// In milliseconds.
@@ -37,7 +75,7 @@ struct Select {
         var retention: Int64?
     }
 
-    struct Ordering {
+    struct Ordering: Sendable {
         var expression: Expression
         let isDescending: Bool
         let putsNullsFirst: Bool
@@ -61,7 +99,19 @@ struct Select {
     var offset = 0
     /// Whether it stands for a PRINT.
     var isPrint = false
+    /// The query around it gives these names to its first columns.
+    var columnNames: [Name] = []
 
     /// Those of its own FROM and JOIN. `storedSources` has all that it reads.
     var sources: [Source] { (source.map { [$0] } ?? []) + joins.map(\.source) }
+
+    mutating func setSource(_ changed: Source, at index: Int) {
+        if index == 0 { source = changed } else { joins[index - 1].source = changed }
+    }
+}
+
+extension Select {
+    init(everythingOf source: Source) {
+        self.init(place: source.place, items: [.all(source: nil, source.place)], source: source)
+    }
 }

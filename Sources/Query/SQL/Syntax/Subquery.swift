@@ -5,12 +5,26 @@ final class Subquery: Sendable, Hashable {
     /// What an expression asks of it.
     enum Use { case value, membership, existence }
 
-    /// A statement has at most so many. Each of them runs at most once.
+    /// A statement has at most so many. Each of them reads its sources at most once.
     static let most = 32
 
     let select: Select
 
-    init(_ select: Select) { self.select = select }
+    /// Whether WITH has named it.
+    let isNamed: Bool
+
+    init(_ select: Select, isNamed: Bool = false) {
+        self.select = select
+        self.isNamed = isNamed
+    }
+
+    /// How many columns of the queries around it `Correlation` has found in it.
+    var outerColumnCount: Int {
+        guard let function = select.source?.function, function.isOuterRow else { return 0 }
+        return function.columns.count
+    }
+
+    var isCorrelated: Bool { outerColumnCount > 0 }
 
     static func == (left: Subquery, right: Subquery) -> Bool { left === right }
 
@@ -26,6 +40,7 @@ extension Select {
     var allExpressions: [Expression] {
         var all = joins.map(\.condition) + groups + partitioning + orderings.map(\.expression)
         for case .expression(let expression, _) in items { all.append(expression) }
+        all += sources.flatMap(\.arguments)
         return all + [filter, having].compactMap(\.self)
     }
 
@@ -33,6 +48,7 @@ extension Select {
     var mentionedSubqueries: [(query: Subquery, use: Subquery.Use?)] {
         var found: [(query: Subquery, use: Subquery.Use?)] = []
         for case let query? in sources.map(\.query) { found.append((query, nil)) }
+        for branch in sources.flatMap(\.branches) { found.append((branch.query, nil)) }
         for expression in allExpressions {
             _ = expression.first { node in
                 if case .subquery(let query, let use) = node.kind { found.append((query, use)) }
@@ -57,35 +73,7 @@ extension Select {
 
     /// The topics, streams and tables that it reads, also through subqueries. Rights are checked against these.
     var storedSources: [Source] {
-        (sources + allSubqueries.flatMap(\.select.sources)).filter { $0.query == nil }
-    }
-
-    /// Throws if a subquery names a source of a query around it. On a topic, that name would pass for a member.
-    func refuseCorrelation() throws(SQLError) {
-        func names(_ select: Select) -> [String] {
-            select.sources.map { ($0.alias ?? $0.topic).text.text }
-        }
-        var around: [Subquery: [String]] = [:]
-        for query in [nil] + allSubqueries.reversed() {
-            let select = query?.select ?? self
-            let own = names(select)
-            let outer = query.flatMap { around[$0] } ?? []
-            for (inner, use) in select.mentionedSubqueries {
-                // A subquery in FROM cannot see the sources beside it.
-                around[inner] = use == nil ? outer : outer + own
-            }
-            for expression in outer.isEmpty ? [] : select.allExpressions {
-                let column = expression.first { node in
-                    guard case .column(let qualifier?, _) = node.kind else { return false }
-                    return qualifier.index(in: own) == nil
-                        && outer.contains(where: qualifier.resembles)
-                }
-                guard let column else { continue }
-                throw .unsupported(
-                    "a subquery that reads a column of the query around it", at: column.place,
-                    "use JOIN or IN")
-            }
-        }
+        (sources + allSubqueries.flatMap(\.select.sources)).filter(\.isStored)
     }
 
     /// Throws if it has what only a query that ends can have.
@@ -95,6 +83,22 @@ extension Select {
         }
         if let (query, _) = mentionedSubqueries.first {
             throw refusal("a subquery or WITH", at: query.select.place)
+        }
+        for source in sources {
+            if let call = source.function?.calls.first {
+                throw refusal(call.name, at: source.place)
+            }
+        }
+        for join in joins {
+            let features: KeyValuePairs = [
+                "a list of sources or a CROSS JOIN": join.isCross,
+                join.isLeft ? "FULL JOIN" : "RIGHT JOIN": join.isRight,
+                "USING": !join.sharedColumns.isEmpty,
+            ]
+            guard let feature = features.first(where: \.value)?.key else { continue }
+            throw .unsupported(
+                "in a streaming query, \(feature)", at: join.source.place,
+                "use JOIN or LEFT JOIN with ON")
         }
         if offset > 0 { throw refusal("OFFSET", at: place) }
         for expression in allExpressions {
