@@ -74,6 +74,8 @@ struct SourceFormsTests {
             "SELECT (SELECT n FROM $s WHERE id = p.id ORDER BY n DESC LIMIT 1) FROM $p p":
                 "20|null|10",
             "SELECT (SELECT COUNT(*) FROM $s s WHERE s.id > p.id) FROM $p p": "2|2|1",
+            "SELECT g FROM GENERATE_SERIES(1, 4) g WHERE NOT EXISTS (SELECT 1 FROM $s WHERE id = g)":
+                "2|4",
             "SELECT id FROM $p p WHERE 20 IN (SELECT n FROM $s s WHERE s.id = p.id)": "1",
             "SELECT id FROM $p WHERE EXISTS (SELECT 1 FROM UNNEST(tags) t WHERE t = 'y')": "1|3",
             "SELECT id FROM $p p WHERE EXISTS (SELECT 1 FROM $s s WHERE n = 20 AND EXISTS (SELECT 1 WHERE s.id = p.id))":
@@ -145,6 +147,8 @@ struct SourceFormsTests {
             "SELECT id FROM dp UNION SELECT 1, 2": "same number of columns",
             "SELECT id FROM dp UNION SELECT who FROM dp": "must have one type",
             "SELECT (SELECT n FROM sales s WHERE s.id = p.id) FROM people p": "several rows",
+            "SELECT (SELECT MAX(n) FROM sales) FROM GENERATE_SERIES(1, 2) n": "qualify it",
+            "SELECT (SELECT MAX(n) FROM ds) FROM GENERATE_SERIES(1, 2) n": "qualify it",
             "SELECT x FROM GENERATE_SERIES(1, 2) g": "there is no column x",
             "SELECT 1 FROM UNNEST(p.tags), people p": "add FROM",
             "SELECT GENERATE_SERIES(1, 2, 0)": "must not be zero",

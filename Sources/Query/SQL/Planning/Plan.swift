@@ -38,6 +38,8 @@ struct Plan {
         var isRight = false
         /// Whether its source is not held, because its rows depend on the sources before it.
         var isLateral = false
+        /// The rows of its source must have nothing in these slots.
+        var presumed: [(name: Name, slot: Int)] = []
     }
 
     /// Turns rows into rows of the keys, the window's start and end, and the results of the calls.

@@ -19,6 +19,17 @@ extension Planner {
         for (index, join) in select.joins.enumerated() {
             columns.visibleCount = index + 2
             plan.joins.append(try planJoin(join, source: index + 1))
+            for name in select.source?.function?.presumedNames ?? []
+            where join.source.function == nil {
+                if declared.isEmpty {
+                    let slot = try columns.slot(
+                        of: .member(name), in: index + 1, at: join.source.place)
+                    plan.joins[index].presumed.append((name, slot))
+                } else if name.index(amongDeclared: declared[index + 1].columns.map(\.name)) != nil
+                {
+                    throw .presumedWrongly(name, in: join.source)
+                }
+            }
         }
     }
 

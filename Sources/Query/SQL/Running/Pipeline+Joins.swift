@@ -44,6 +44,9 @@ extension Pipeline {
 
     /// Keeps the source's part of `row` for its join.
     mutating func hold(rowOf source: Int) throws(SQLError) {
+        for (name, slot) in plan.joins[source - 1].presumed where !row[slot].isNull {
+            throw .presumedWrongly(name, in: plan.sources[source].written)
+        }
         var key: [SQLValue] = []
         let hasKey = try fill(&key, with: plan.joins[source - 1].keys)
         guard hasKey || plan.joins[source - 1].isRight else { return }

@@ -17,12 +17,12 @@ struct Correlation {
         return try correlation.resolveSubqueries(of: select, within: [])
     }
 
-    /// - Parameter outer: the names of the sources around it, innermost first.
-    private mutating func resolveSubqueries(of written: Select, within outer: [String])
+    /// - Parameter outer: the sources around it, innermost first.
+    private mutating func resolveSubqueries(of written: Select, within outer: [Select.Source])
         throws(SQLError) -> Select
     {
         var select = written
-        let own = written.sources.map(\.name)
+        let own = written.sources
         try select.changeExpressions { expression, visible, _ throws(SQLError) in
             try resolve(expression, within: own.prefix(visible) + outer)
         }
@@ -43,7 +43,7 @@ struct Correlation {
         return select
     }
 
-    private mutating func resolve(_ expression: Expression, within outer: [String])
+    private mutating func resolve(_ expression: Expression, within outer: [Select.Source])
         throws(SQLError) -> Expression
     {
         try expression.replacing { node throws(SQLError) in
@@ -55,7 +55,8 @@ struct Correlation {
         }
     }
 
-    private mutating func independent(_ written: Subquery, within outer: [String]) throws(SQLError)
+    private mutating func independent(_ written: Subquery, within outer: [Select.Source])
+        throws(SQLError)
         -> Subquery
     {
         if let known = named[written] { return known }
@@ -70,13 +71,14 @@ struct Correlation {
     }
 
     /// Returns the columns that it reads of the queries around it, too.
-    private mutating func resolve(_ query: Subquery, within outer: [String]) throws(SQLError)
+    private mutating func resolve(_ query: Subquery, within outer: [Select.Source]) throws(SQLError)
         -> (Subquery, [Expression])
     {
         var select = try resolveSubqueries(of: query.select, within: outer)
         if outer.isEmpty { return (Subquery(select), []) }
-        select.source?.outerName = outer.first
-        let columns = try Self.takeOuterColumns(of: &select, within: outer)
+        select.source?.outerName = outer.first?.name
+        var presumed: [Name] = []
+        let columns = try Self.takeOuterColumns(of: &select, within: outer, &presumed)
         guard let first = columns.first else { return (Subquery(select), []) }
         let refused: KeyValuePairs = [
             "a RIGHT or FULL JOIN": select.joins.contains(where: \.isRight),
@@ -89,12 +91,16 @@ struct Correlation {
         }
         var row = Select.Source(topic: Self.outerRow, place: select.place)
         row.function = RowFunction(calls: [], columns: columns.map(Self.name), isHidden: true)
+        row.function?.presumedNames = presumed
         if let source = select.source { select.joins.insert(Select.Join(crossing: source), at: 0) }
         select.source = row
         return (Subquery(select), columns)
     }
 
-    private static func takeOuterColumns(of select: inout Select, within outer: [String])
+    /// - Parameter presumed: gets the names that are taken for outer ones, although its own sources might have them.
+    private static func takeOuterColumns(
+        of select: inout Select, within outer: [Select.Source], _ presumed: inout [Name]
+    )
         throws(SQLError) -> [Expression]
     {
         let sources = select.sources
@@ -105,16 +111,21 @@ struct Correlation {
             guard case .column(let qualifier, let name) = node.kind else { return false }
             if let qualifier {
                 if qualifier.index(in: own.prefix(visible)) != nil { return false }
-                if outer.contains(where: qualifier.resembles) { return true }
+                if outer.contains(where: { qualifier.resembles($0.name) }) { return true }
             }
             let first = qualifier ?? name
             if first.mayMeanPresent || knowsAliases && first.index(in: aliases) != nil {
                 return false
             }
             // Only the columns of functions are known here. Any other source may have the name.
-            return sources.prefix(visible).allSatisfy { source in
-                source.function.map { $0.index(of: first) == nil } ?? false
-            }
+            let seen = sources.prefix(visible)
+            if seen.contains(where: { $0.function?.index(of: first) != nil }) { return false }
+            if seen.allSatisfy({ $0.function != nil }) { return true }
+            guard outer.contains(where: { $0.function?.index(of: first) != nil }),
+                seen.allSatisfy({ $0.query?.isCorrelated != true })
+            else { return false }
+            if !presumed.contains(first) { presumed.append(first) }
+            return true
         }
         for case (let index, .expression(let item, nil)) in select.items.enumerated() {
             guard isOuter(item, sources.count, false), case .column(_, let name) = item.kind else {

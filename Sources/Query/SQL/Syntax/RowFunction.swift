@@ -38,6 +38,9 @@ struct RowFunction {
     var isHidden = false
     /// The alias of a function with one column stands for that column.
     var wholeName: Name?
+    /// An outer row lists here the columns of outer functions that its subquery names without a qualifier. The query
+    /// fails if one of its own sources has such a name too.
+    var presumedNames: [Name] = []
 
     /// Whether it is the one row that a correlated subquery gets from the query around it.
     var isOuterRow: Bool { calls.isEmpty }
@@ -63,6 +66,14 @@ struct RowFunction {
         case "JSON_EACH_TEXT": return .entries(areSorted: isBinary, asText: true)
         default: return nil
         }
+    }
+}
+
+extension SQLError {
+    static func presumedWrongly(_ name: Name, in source: Select.Source) -> SQLError {
+        SQLError(
+            "both \(source.name) and a function around this subquery have \(name.text); qualify it",
+            at: source.place)
     }
 }
 
