@@ -26,7 +26,7 @@ import Testing
             "SELECT NOW() AT TIME ZONE 'UTC'": "FORMAT_TIMESTAMP",
             "SELECT g, SKEWNESS(n) FROM j GROUP BY g": "there is no function SKEWNESS",
             "SELECT g, MEDAIN(n) FROM o GROUP BY g": "did you mean MEDIAN?",
-            "SELECT DISTINCT ON (a) a": "DISTINCT ON is not",
+            "SELECT DISTINCT ON (g) g FROM o EMIT CHANGES": "DISTINCT ON is not",
             "DROP TABLE c CASCADE": "CASCADE is not",
             "SELECT TO_CHAR(1, 'YYYY')": "FORMAT_TIMESTAMP", "SELECT UNNEST(1)": "EXPLODE",
             #"\dt"#: "SHOW TOPICS",

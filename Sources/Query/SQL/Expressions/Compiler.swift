@@ -105,6 +105,7 @@ struct Compiler {
         case .isNull: return Self.unary(operands) { .boolean($0.isNull) }
         case .cast(let type): return Self.unary(operands, type.cast)
         case .coercion(let target): return try Self.coercion(target, expression, operands)
+        case .over: throw .misplacedWindowCall(at: expression.place)
         case .statistic(let statistic):
             throw .misplacedAggregate(statistic.title, at: expression.place)
         case .subquery(let query, _):

@@ -170,6 +170,9 @@ final class Binder {
             return try column(qualifier, name, node, in: scope)
         }
         if scope == .rows { return nil }
+        let analytic = try analyticCall(node) { part throws(SQLError) in try check(part, in: .items)
+        }
+        if let analytic { return analytic }
         if let aggregate = Aggregate(of: node) { return try call(aggregate, node) }
         guard node.kind == .call("EXPLODE") else { return nil }
         try Compiler.require(1...1, "EXPLODE", node)
@@ -311,7 +314,9 @@ final class Binder {
             if let index { try budget.mention(items[index].value, at: term.place) } else {
                 try check(term, in: .rows)
             }
-        if groups.contains(where: { $0.expression.matches(group.expression) }) {
+        if written.groupingSets == nil,
+            groups.contains(where: { $0.expression.matches(group.expression) })
+        {
             throw SQLError("GROUP BY has this twice", at: term.place)
         }
         groups.append(group)

@@ -72,12 +72,17 @@ struct Plan {
     /// Each slot gets the elements of its array in turn.
     var explosions: [(slot: Int, array: Clause)] = []
     var grouping: Grouping?
+    /// It takes the place of `grouping`. A set has indexes into the keys, and a group's row has its set's number after them.
+    var groupingSets: (grouping: Grouping, sets: [Set<Int>])?
+    var windows = WindowPlan()
     var outputs: [Output] = []
     /// For each output of declared sources: whether it is null for a record without a value.
     var needsValue: [Bool] = []
     var aliases: [String] = []
     var isDistinct = false
     var orderings: [(written: Select.Ordering, key: Clause)] = []
+    /// How many of the first orderings are the keys of DISTINCT ON.
+    var distinctKeyCount = 0
     var limit = Int.max
     /// How many rows are skipped before the limit counts.
     var offset = 0

@@ -15,6 +15,7 @@ final class Planner {
     /// Compiled, at the same indexes.
     private var itemClauses: [Clause] = []
     private var groups: [Expression] = []
+    private var sets: [Set<Int>]?
     private var calls: [Plan.Grouping.Call] = []
     private var isStreaming = false
     /// For the expressions of rows; nil while each needs its own.
@@ -35,6 +36,11 @@ final class Planner {
         planner.plan.filter = try select.filter.map(planner.ofRows(condition:))
         if select.isGrouped { try planner.planGroups() } else { try planner.planRows() }
         try planner.planSources()
+        if select.groupingSets != nil || !planner.plan.windows.calls.isEmpty {
+            // Like any aggregate, these leave out records without a value.
+            planner.plan.dropsTombstones =
+                planner.columns.fields.first?.contains { $0.kind == .value } == false
+        }
         return planner.plan
     }
 
@@ -108,7 +114,9 @@ final class Planner {
     }
 
     private func ofRows(_ expression: Expression, asCondition: Bool) throws(SQLError) -> Clause {
-        var compiled = try clause(expression, work: rowWork ?? WorkBudget(), asCondition: asCondition) {
+        var compiled = try clause(
+            expression, work: rowWork ?? WorkBudget(), asCondition: asCondition
+        ) {
             [self] node throws(SQLError) in
             guard windowBound(node) == nil else {
                 throw SQLError(
@@ -177,6 +185,7 @@ final class Planner {
     private func planOrderings(lookUp: @escaping (Expression) throws(SQLError) -> Evaluate?)
         throws(SQLError)
     {
+        var terms: [Expression] = []
         for ordering in select.orderings {
             let index =
                 try item(numberedBy: ordering.expression) ?? item(calledBy: ordering.expression)
@@ -196,7 +205,9 @@ final class Planner {
                     try clause(ordering.expression, lookUp: lookUp)
                 }
             plan.orderings.append((ordering, key))
+            terms.append(index.map { items[$0].expression } ?? ordering.expression)
         }
+        try planDistinctKeys(terms)
     }
 
     // MARK: Without groups
@@ -204,7 +215,7 @@ final class Planner {
     private func planRows() throws(SQLError) {
         itemClauses = try items.map { item throws(SQLError) in
             try clause(item.expression) { [self] node throws(SQLError) in
-                guard node.kind == .call("EXPLODE") else { return try columns.lookUp(node) }
+                guard node.kind == .call("EXPLODE") else { return try ofWindowedRow(node) }
                 try Compiler.require(1...1, "EXPLODE", node)
                 let slot = try columns.newSlot(at: node.place)
                 plan.explosions.append((slot, try ofRows(node.operands[0])))
@@ -214,8 +225,16 @@ final class Planner {
         try planOutputs()
         try planOrderings { [self] node throws(SQLError) in
             if let index = item(standingFor: node) { return itemClauses[index].evaluate }
-            return try columns.lookUp(node)
+            return try ofWindowedRow(node)
         }
+    }
+
+    private func ofWindowedRow(_ node: Expression) throws(SQLError) -> Evaluate? {
+        if node.kind == .call("GROUPING") {
+            throw SQLError("GROUPING needs GROUP BY", at: node.place)
+        }
+        if let result = try windowResult(of: node, lookUp: columns.lookUp) { return result }
+        return try columns.lookUp(node)
     }
 
     // MARK: With groups
@@ -228,31 +247,71 @@ final class Planner {
         if let window = select.window, select.source == nil {
             throw SQLError("WINDOW needs FROM", at: window.place)
         }
+        if let written = select.groupingSets { try planKeys(of: written) } else { try planKeys() }
+        let keys = try groups.map(ofRows(_:))
+        itemClauses = try items.map { item throws(SQLError) in
+            try clause(item.expression) { [self] node throws(SQLError) in
+                try ofWindowedGroup(node, knowsAliases: false)
+            }
+        }
+        try planOutputs()
+        let having = try select.having.map { having throws(SQLError) in
+            try clause(having, asCondition: true, lookUp: ofHaving)
+        }
+        try planOrderings { [self] node throws(SQLError) in
+            try ofWindowedGroup(node, knowsAliases: true)
+        }
+        let window = try select.window.map { window throws(SQLError) in
+            (window, try columns.slot(of: .time, in: 0, at: window.place))
+        }
+        let grouping = Plan.Grouping(keys: keys, window: window, calls: calls, having: having)
+        if let sets { plan.groupingSets = (grouping, sets) } else { plan.grouping = grouping }
+    }
+
+    private func planKeys() throws(SQLError) {
         var grouped: Set<Int> = []
         for group in select.groups {
             let index = try item(numberedBy: group) ?? item(standingFor: group)
             if let index, !grouped.insert(index).inserted { continue }
             groups.append(index.map { items[$0].expression } ?? group)
         }
-        let keys = try groups.map(ofRows(_:))
-        itemClauses = try items.map { item throws(SQLError) in
-            try clause(item.expression) { [self] node throws(SQLError) in
-                try ofGroup(node, knowsAliases: false)
-            }
+    }
+
+    /// A term that several sets have is one key.
+    private func planKeys(of written: [[Int]]) throws(SQLError) {
+        if let window = select.window {
+            throw .unsupported(
+                "WINDOW with ROLLUP, CUBE or GROUPING SETS", at: window.place, "group by DATE_BIN")
         }
-        try planOutputs()
-        let lookUp = { [self] (node: Expression) throws(SQLError) in
-            try ofGroup(node, knowsAliases: true)
+        var keys: [Int] = []
+        for group in select.groups {
+            let index = try item(numberedBy: group) ?? item(standingFor: group)
+            let term = index.map { items[$0].expression } ?? group
+            let known = groups.firstIndex { columns.areSame($0, term, ignoringCase: true) }
+            keys.append(known ?? groups.count)
+            if known == nil { groups.append(term) }
         }
-        let having = try select.having.map { having throws(SQLError) in
-            try clause(having, asCondition: true, lookUp: lookUp)
+        sets = written.map { set in Set(set.map { keys[$0] }) }
+    }
+
+    private func ofWindowedGroup(_ node: Expression, knowsAliases: Bool) throws(SQLError)
+        -> Evaluate?
+    {
+        let result = try windowResult(of: node) { [self] inner throws(SQLError) in
+            try ofGroup(inner, knowsAliases: false)
         }
-        try planOrderings(lookUp: lookUp)
-        let window = try select.window.map { window throws(SQLError) in
-            (window, try columns.slot(of: .time, in: 0, at: window.place))
+        if let result { return result }
+        return try ofGroup(node, knowsAliases: knowsAliases)
+    }
+
+    /// HAVING comes before the calls with OVER, so it cannot read one through its alias.
+    private func ofHaving(_ node: Expression) throws(SQLError) -> Evaluate? {
+        if let index = item(calledBy: node), items[index].expression.hasWindowCall,
+            !groups.contains(where: { columns.areSame($0, node, ignoringCase: true) })
+        {
+            throw .misplacedWindowCall(at: node.place)
         }
-        plan.grouping = Plan.Grouping(
-            keys: keys, window: window, calls: calls, having: having)
+        return try ofGroup(node, knowsAliases: true)
     }
 
     private func ofGroup(_ node: Expression, knowsAliases: Bool) throws(SQLError) -> Evaluate? {
@@ -265,6 +324,9 @@ final class Planner {
             return { $0[key] }
         }
         if let bound = windowBound(node) { return { [slot = groups.count + bound] in $0[slot] } }
+        if node.kind == .call("GROUPING") {
+            return try groupingBits(node, keys: groups, sets: sets)
+        }
         if Aggregate(of: node) != nil { return try result(of: node, mayWarn: true) }
         if watchesSurprises, let sum = node.sumOrZero {
             // The sum is never null, so it stands for the whole.

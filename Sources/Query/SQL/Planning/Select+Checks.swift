@@ -16,7 +16,7 @@ extension Select {
     }
 
     var isGrouped: Bool {
-        !groups.isEmpty || having != nil || window != nil
+        !groups.isEmpty || groupingSets != nil || having != nil || window != nil
             || (expressions + orderings.map(\.expression)).contains {
                 $0.first { Aggregate(of: $0) != nil } != nil
             }

@@ -16,6 +16,8 @@ struct Pipeline {
     private var table = NewestRecords()
     private var joinIndexes: [JoinIndex]
     var groups: Groups?
+    var groupingSets: GroupingSets?
+    let windowRows: WindowRows?
     private var decoded = Row()
     var schemas: (any SQLSchemas)?
     var results: ResultRows
@@ -33,6 +35,10 @@ struct Pipeline {
         groups = try plan.grouping.map { grouping throws(SQLError) in
             try Groups(grouping, evaluation)
         }
+        groupingSets = try plan.groupingSets.map { planned throws(SQLError) in
+            try GroupingSets(planned.grouping, sets: planned.sets, evaluation)
+        }
+        windowRows = WindowRows(evaluation, isStopped: isStopped)
         results = ResultRows(evaluation)
     }
 
@@ -178,6 +184,7 @@ struct Pipeline {
 
     /// The row satisfies the filter.
     mutating func accept(from origin: RecordOrigin) throws {
+        if try holdBack(from: origin) { return }
         if groups == nil { return plan.explosions.isEmpty ? try results.add(row) : try explode() }
         try groups?.add(row, from: origin)
         guard plan.follows else { return }
@@ -205,13 +212,15 @@ struct Pipeline {
     // MARK: The end
 
     /// Call it after the last record. Returns the groups to `emit`.
-    func endInput() -> Range<Int> {
+    mutating func endInput() throws -> Range<Int> {
         evaluation.current = nil
+        if let held = try endHeldRows() { return held }
         return 0..<(plan.follows ? 0 : groups?.count ?? 0)
     }
 
-    mutating func emit(_ group: Int) throws(SQLError) {
+    mutating func emit(_ group: Int) throws {
         plan.resultWork.beginRow()
+        if try emitHeldRow(group) { return }
         if let row = try groups?.row(of: group) { try results.add(row) }
     }
 

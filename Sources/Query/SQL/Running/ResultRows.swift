@@ -1,12 +1,14 @@
 internal import ApusPrimitives
 
-/// The last stages of a query: its columns, DISTINCT, ORDER BY and LIMIT.
+/// The last stages of a query: its columns, DISTINCT, DISTINCT ON, ORDER BY and LIMIT.
 struct ResultRows {
     private let evaluation: Evaluation
     private let outputs: [Plan.Output]
     private let names: [String]
     private var seen: Set<SQLValue> = []
     private var unsorted: [(keys: [SQLValue], row: SQLRow)] = []
+    /// For each key of DISTINCT ON, where the first of its rows so far is in `unsorted`.
+    private var firstRows: [[SQLValue]: Int] = [:]
     /// The keys of the last row within the limit, once so many have come.
     private var cutoff: [SQLValue]?
     /// For each key of ORDER BY, the family of its first value that is not null, and how that is shown.
@@ -39,6 +41,8 @@ struct ResultRows {
         }
         noteMixedTypes(in: keys)
         if let cutoff, !Self.precedes(keys, cutoff, evaluation.plan) { return }
+        let rival = firstRows.isEmpty ? nil : firstRows[distinctKey(in: keys)]
+        if let rival, !Self.precedes(keys, unsorted[rival].keys, evaluation.plan) { return }
         var row = try project(source)
         if evaluation.plan.isDistinct {
             let whole: SQLValue =
@@ -62,9 +66,35 @@ struct ResultRows {
             (room, readyWeight) = (room - 1, readyWeight + weight)
             return ready.append(row)
         }
+        if let rival {
+            try evaluation.hold(-self.weight(of: unsorted[rival]), for: "")
+            unsorted[rival] = (keys, row)
+            return try evaluation.hold(self.weight(of: (keys, row)), for: "DISTINCT ON")
+        }
         unsorted.append((keys, row))
-        try evaluation.hold(weight + keys.weight, for: "ORDER BY without a lower LIMIT")
-        if unsorted.count / 2 >= max(room, 32) { try sortAndCut() }
+        if evaluation.plan.distinctKeyCount > 0 {
+            firstRows[distinctKey(in: keys)] = unsorted.count - 1
+            try evaluation.hold(self.weight(of: (keys, row)), for: "DISTINCT ON")
+        } else {
+            try evaluation.hold(weight + keys.weight, for: "ORDER BY without a lower LIMIT")
+        }
+        guard unsorted.count / 2 >= max(room, 32) else { return }
+        try sortAndCut()
+        if firstRows.isEmpty { return }
+        firstRows.removeAll(keepingCapacity: true)
+        for (index, entry) in unsorted.enumerated() {
+            firstRows[distinctKey(in: entry.keys)] = index
+        }
+    }
+
+    private func distinctKey(in keys: [SQLValue]) -> [SQLValue] {
+        Array(keys.prefix(evaluation.plan.distinctKeyCount))
+    }
+
+    /// With DISTINCT ON, the keys are held a second time in a table that is partly empty.
+    private func weight(of entry: (keys: [SQLValue], row: SQLRow)) -> Int {
+        entry.row.weight(sharingNames: names.count == outputs.count)
+            + entry.keys.weight * (evaluation.plan.distinctKeyCount > 0 ? 2 : 1)
     }
 
     private mutating func noteMixedTypes(in keys: [SQLValue]) {
@@ -119,10 +149,7 @@ struct ResultRows {
         let plan = evaluation.plan
         unsorted.sort { Self.precedes($0.keys, $1.keys, plan) }
         guard unsorted.count > room else { return }
-        for (keys, row) in unsorted[room...] {
-            try evaluation.hold(
-                -row.weight(sharingNames: names.count == outputs.count) - keys.weight, for: "")
-        }
+        for entry in unsorted[room...] { try evaluation.hold(-weight(of: entry), for: "") }
         unsorted.removeLast(unsorted.count - room)
         cutoff = unsorted.last?.keys
     }

@@ -19,7 +19,7 @@ extension SQLStatement {
                 for record in records { try pipeline.add(record, of: source) }
                 for entry in try pipeline.endSource() { try pipeline.add(entry: entry, of: source) }
             }
-            for group in pipeline.endInput() { try pipeline.emit(group) }
+            for group in try pipeline.endInput() { try pipeline.emit(group) }
             try pipeline.results.finish()
             _ = pipeline.takeWarnings(isAtEnd: true)
             return try pipeline.results.takeReady()

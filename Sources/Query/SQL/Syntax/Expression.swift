@@ -30,6 +30,7 @@ struct Expression {
         /// One operand for each name.
         case structure([Name])
         case statistic(Statistic)
+        indirect case over(WindowCall)
         /// For IN, its operand is the value that is looked for.
         case subquery(Subquery, Subquery.Use)
 

@@ -29,7 +29,7 @@ extension Parser {
             repeat { call.arguments.append(try expression()) } while take(",")
         }
         try rest(of: &call)
-        return try Self.expression(of: call)
+        return try windowed(Self.expression(of: call))
     }
 
     private mutating func rest(of call: inout Call) throws(SQLError) {
@@ -50,7 +50,6 @@ extension Parser {
             call.filter = try expression()
             try expect(")")
         }
-        if next.keyword == "OVER" { throw .unsupported("OVER", at: next.place) }
     }
 
     /// `FROM position FOR length`, or `FROM 'pattern'`.

@@ -19,26 +19,29 @@ extension Parser {
     mutating func clauses() throws(SQLError) -> Select {
         var select = Select(place: advance().place)
         select.isDistinct = take("DISTINCT")
-        if select.isDistinct, next.keyword == "ON", peek(1).keyword == "(" {
-            throw .unsupported("DISTINCT ON", at: next.place, "use GROUP BY with LATEST_BY_OFFSET")
-        }
+        let distinctKeys = try distinctKeys(of: &select)
         select.items = try list { parser throws(SQLError) in try parser.item() }
         if take("FROM") {
             select.source = try source()
             while let join = try join() { select.joins.append(join) }
         }
-        if next.keyword == "WINDOW" { select.window = try window() }
+        if next.keyword == "WINDOW", !isAtNamedWindow { select.window = try window() }
         if take("WHERE") { select.filter = try expression() }
         if take("GROUP") {
             try expect("BY")
-            select.groups = try terms()
+            if try !takeGroupingSets(of: &select) { select.groups = try terms() }
         }
         if take("PARTITION", "BY") { select.partitioning = try terms() }
         if take("HAVING") { select.having = try expression() }
+        var windows = try namedWindows()
         if take("ORDER") {
             try expect("BY")
-            select.orderings = try list { parser throws(SQLError) in try parser.ordering() }
+            select.orderings = try list { parser throws(SQLError) in
+                try parser.ordering(nullsAreLargest: !distinctKeys.isEmpty)
+            }
         }
+        select.orderings += distinctKeys
+        try windows.resolve(in: &select)
         if next.keyword == "EMIT" {
             select.emitPlace = advance().place
             select.emitsFinal = take("FINAL")

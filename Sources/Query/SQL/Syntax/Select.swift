@@ -41,6 +41,8 @@ struct Select {
         var expression: Expression
         let isDescending: Bool
         let putsNullsFirst: Bool
+        /// Whether it is a key of DISTINCT ON. Those come after the terms of ORDER BY.
+        var isDistinctKey = false
     }
 
     let place: TextPlace
@@ -51,6 +53,8 @@ struct Select {
     var window: Window?
     var filter: Expression?
     var groups: [Expression] = []
+    /// Each has indexes into `groups`. It is nil for a plain GROUP BY.
+    var groupingSets: [[Int]]?
     var partitioning: [Expression] = []
     var having: Expression?
     var orderings: [Ordering] = []

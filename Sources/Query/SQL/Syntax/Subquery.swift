@@ -97,6 +97,7 @@ extension Select {
             throw refusal("a subquery or WITH", at: query.select.place)
         }
         if offset > 0 { throw refusal("OFFSET", at: place) }
+        try refuseAnalyticForms()
         for expression in allExpressions {
             guard let node = expression.first(where: { $0.statistic != nil }),
                 let statistic = node.statistic

@@ -68,6 +68,7 @@ struct Typer {
         case .cast(let type), .convert(_, let type):
             return try Self.cast(operands[0], to: type, at: place)
         case .coercion(let target): return try Self.coercion(target, of: operands[0], at: place)
+        case .over: throw .misplacedWindowCall(at: place)
         case .statistic(let statistic): throw .misplacedAggregate(statistic.title, at: place)
         case .subquery(let query, let use): return try subquery(node, query, use, operands)
         case .member(let name): return try Self.member(name, of: operands[0], at: place)
