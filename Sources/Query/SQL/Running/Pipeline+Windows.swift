@@ -1,5 +1,13 @@
 /// The stages between the filter and the results that need the end of the input: grouping sets, and calls with OVER.
 extension Pipeline {
+    /// Starts these stages without any rows.
+    mutating func beginHeldRows() throws(SQLError) {
+        if let (grouping, sets) = plan.groupingSets {
+            groupingSets = try GroupingSets(grouping, sets: sets, evaluation)
+        }
+        windowRows = WindowRows(evaluation, isStopped: isStopped)
+    }
+
     /// Returns whether one of these stages has taken the row, which satisfies the filter.
     mutating func holdBack(from origin: RecordOrigin) throws(SQLError) -> Bool {
         if groupingSets != nil {

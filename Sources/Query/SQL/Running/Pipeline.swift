@@ -7,7 +7,7 @@ internal import ApusPrimitives
 struct Pipeline {
     let evaluation: Evaluation
     let plan: Plan
-    private let isStopped: () -> Bool
+    let isStopped: () -> Bool
     var readers: [RecordReader]
     /// At the indexes of the sources that are subqueries.
     private var subqueryReaders: [SubqueryReader?]
@@ -17,7 +17,7 @@ struct Pipeline {
     private var joinIndexes: [JoinIndex]
     var groups: Groups?
     var groupingSets: GroupingSets?
-    let windowRows: WindowRows?
+    var windowRows: WindowRows?
     private var decoded = Row()
     var schemas: (any SQLSchemas)?
     var results: ResultRows
@@ -35,11 +35,8 @@ struct Pipeline {
         groups = try plan.grouping.map { grouping throws(SQLError) in
             try Groups(grouping, evaluation)
         }
-        groupingSets = try plan.groupingSets.map { planned throws(SQLError) in
-            try GroupingSets(planned.grouping, sets: planned.sets, evaluation)
-        }
-        windowRows = WindowRows(evaluation, isStopped: isStopped)
         results = ResultRows(evaluation)
+        try beginHeldRows()
     }
 
     /// Call it for each record or row. Throws if the query is stopped. It asks each time, because one row can be costly.

@@ -5,25 +5,35 @@ extension Parser {
     private static let mostTermsOfAllSets = 100_000
 
     /// Reads `ON (…)` after DISTINCT. Its keys become the last terms of ORDER BY.
-    mutating func distinctKeys(of select: inout Select) throws(SQLError) -> [Select.Ordering] {
-        guard select.isDistinct, take("ON", "(") else { return [] }
+    mutating func distinctKeys(of select: inout Select) throws(SQLError) {
+        guard select.isDistinct, take("ON", "(") else { return }
         select.isDistinct = false
         let keys = try list { parser throws(SQLError) in try parser.expression() }
         try expect(")")
-        return keys.map {
+        select.orderings = keys.map {
             Select.Ordering(
                 expression: $0, isDescending: false, putsNullsFirst: false, isDistinctKey: true)
         }
+    }
+
+    /// Reads the terms of ORDER BY. Beside keys of DISTINCT ON they choose the rows, so nulls sort as in PostgreSQL.
+    mutating func orderings(before distinctKeys: [Select.Ordering]) throws(SQLError)
+        -> [Select.Ordering]
+    {
+        let written = try list { parser throws(SQLError) in
+            try parser.ordering(nullsAreLargest: !distinctKeys.isEmpty)
+        }
+        return written + distinctKeys
     }
 
     /// Reads the terms after GROUP BY if they have grouping sets. Returns whether they do.
     mutating func takeGroupingSets(of select: inout Select) throws(SQLError) -> Bool {
         guard hasGroupingSetsAhead else { return false }
         var sets: [[Int]] = [[]]
-        repeat {
-            let place = next.place
-            sets = try Self.product(sets, groupingElement(&select.groups), at: place)
-        } while take(",")
+        _ = try list { parser throws(SQLError) in
+            let place = parser.next.place
+            sets = try Self.product(sets, parser.groupingElement(&select.groups), at: place)
+        }
         select.groupingSets = sets
         return true
     }
@@ -82,7 +92,7 @@ extension Parser {
             try expect("(")
             repeat {
                 sets += try groupingElement(&terms)
-                try Self.requireRoom(forSets: sets.count, terms: sets.joined().count, at: place)
+                try Self.requireRoom(forSets: sets.count, terms: sets.termCount, at: place)
             } while take(",")
         } else if take("ROLLUP", "(") {
             let units = try list { parser throws(SQLError) in try parser.groupingUnit(&terms) }
@@ -114,7 +124,7 @@ extension Parser {
     {
         try requireRoom(
             forSets: left.count * right.count,
-            terms: left.joined().count * right.count + right.joined().count * left.count, at: place)
+            terms: left.termCount * right.count + right.termCount * left.count, at: place)
         return left.flatMap { first in right.map { first + $0 } }
     }
 
@@ -126,6 +136,10 @@ extension Parser {
             "a query may have at most \(mostSets) grouping sets, with \(mostTermsOfAllSets) terms in all",
             at: place)
     }
+}
+
+extension [[Int]] {
+    fileprivate var termCount: Int { reduce(0) { $0 + $1.count } }
 }
 
 extension Select {

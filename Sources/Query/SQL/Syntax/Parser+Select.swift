@@ -19,7 +19,7 @@ extension Parser {
     mutating func clauses() throws(SQLError) -> Select {
         var select = Select(place: advance().place)
         select.isDistinct = take("DISTINCT")
-        let distinctKeys = try distinctKeys(of: &select)
+        try distinctKeys(of: &select)
         select.items = try list { parser throws(SQLError) in try parser.item() }
         if take("FROM") {
             select.source = try source()
@@ -36,12 +36,8 @@ extension Parser {
         var windows = try namedWindows()
         if take("ORDER") {
             try expect("BY")
-            select.orderings = try list { parser throws(SQLError) in
-                try parser.ordering(nullsAreLargest: !distinctKeys.isEmpty)
-            }
+            select.orderings = try orderings(before: select.orderings)
         }
-        select.orderings += distinctKeys
-        try windows.resolve(in: &select)
         if next.keyword == "EMIT" {
             select.emitPlace = advance().place
             select.emitsFinal = take("FINAL")
@@ -52,6 +48,7 @@ extension Parser {
             select.limit = Int(try wholeNumber("a number of rows"))
         }
         select.offset = if let earlyOffset { earlyOffset } else { try offset() ?? 0 }
+        try windows.resolve(in: &select)
         return select
     }
 
