@@ -22,6 +22,7 @@ from decimal import Decimal
 from pathlib import Path
 
 import duckdb
+from analytic import AnalyticQueries
 from queries import (
     CUSTOMER_COLUMNS,
     ORDER_COLUMNS,
@@ -112,7 +113,7 @@ def as_in_json(value: object) -> object:
 def run(round_: int, seeds: list[int], folder: Path) -> tuple[int, int]:
     """Returns how many queries differ, and how many have rows."""
     database = load(round_, folder)
-    makers = [Queries(seed) for seed in seeds]
+    makers = [(AnalyticQueries if seed % 5 == 4 else Queries)(seed) for seed in seeds]
     queries = [(*maker.query(), maker.may_fail) for maker in makers]
     given = {
         (flag, in_columns): answers(
