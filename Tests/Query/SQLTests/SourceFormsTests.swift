@@ -76,6 +76,8 @@ struct SourceFormsTests {
             "SELECT (SELECT COUNT(*) FROM $s s WHERE s.id > p.id) FROM $p p": "2|2|1",
             "SELECT g FROM GENERATE_SERIES(1, 4) g WHERE NOT EXISTS (SELECT 1 FROM $s WHERE id = g)":
                 "2|4",
+            "SELECT (SELECT SUM(n) OVER () FROM $s WHERE id = p.id LIMIT 1) FROM $p p":
+                "30|null|10",
             "SELECT id FROM $p p WHERE 20 IN (SELECT n FROM $s s WHERE s.id = p.id)": "1",
             "SELECT id FROM $p WHERE EXISTS (SELECT 1 FROM UNNEST(tags) t WHERE t = 'y')": "1|3",
             "SELECT id FROM $p p WHERE EXISTS (SELECT 1 FROM $s s WHERE n = 20 AND EXISTS (SELECT 1 WHERE s.id = p.id))":
@@ -92,6 +94,7 @@ struct SourceFormsTests {
         await expect([
             "SELECT id FROM $p UNION SELECT id FROM $s ORDER BY 1 LIMIT 5": "1|2|3|9|null",
             "SELECT id FROM $p UNION ALL SELECT n FROM $s ORDER BY id DESC LIMIT 3": "20|10|10",
+            "SELECT 0 AS n UNION ALL SELECT DISTINCT ON (n) n FROM $s ORDER BY n": "0|5|7|10|20",
             "SELECT id FROM $s EXCEPT SELECT id FROM $p": "9|null",
             "SELECT id FROM $s EXCEPT ALL SELECT id FROM $p": "1|9|null",
             "SELECT id FROM $s INTERSECT SELECT id FROM $s WHERE n <> 5": "1|3|null",
@@ -149,6 +152,7 @@ struct SourceFormsTests {
             "SELECT (SELECT n FROM sales s WHERE s.id = p.id) FROM people p": "several rows",
             "SELECT (SELECT MAX(n) FROM sales) FROM GENERATE_SERIES(1, 2) n": "qualify it",
             "SELECT (SELECT MAX(n) FROM ds) FROM GENERATE_SERIES(1, 2) n": "qualify it",
+            "SELECT UNNEST(tags), ROW_NUMBER() OVER () FROM people": "beside OVER",
             "SELECT x FROM GENERATE_SERIES(1, 2) g": "there is no column x",
             "SELECT 1 FROM UNNEST(p.tags), people p": "add FROM",
             "SELECT GENERATE_SERIES(1, 2, 0)": "must not be zero",

@@ -63,8 +63,9 @@ extension Pipeline {
         try step()
         results = ResultRows(evaluation)
         if let grouping = plan.grouping { groups = try Groups(grouping, evaluation) }
+        try beginHeldRows()
         try add(generated: values, of: 0)
-        for group in endInput() {
+        for group in try endInput() {
             try step()
             try emit(group)
         }

@@ -7,7 +7,7 @@ internal import ApusPrimitives
 struct Pipeline {
     let evaluation: Evaluation
     let plan: Plan
-    private let isStopped: () -> Bool
+    let isStopped: () -> Bool
     var readers: [RecordReader]
     /// At the indexes of the sources that are subqueries.
     var subqueryReaders: [SubqueryReader?]
@@ -18,6 +18,8 @@ struct Pipeline {
     /// It numbers the rows of functions, as offsets number records.
     var generatedCount: Int64 = 0
     var groups: Groups?
+    var groupingSets: GroupingSets?
+    var windowRows: WindowRows?
     private var decoded = Row()
     var schemas: (any SQLSchemas)?
     var results: ResultRows
@@ -36,6 +38,7 @@ struct Pipeline {
             try Groups(grouping, evaluation)
         }
         results = ResultRows(evaluation)
+        try beginHeldRows()
     }
 
     /// Call it for each record or row. Throws if the query is stopped. It asks each time, because one row can be costly.
@@ -145,6 +148,7 @@ struct Pipeline {
 
     /// The row satisfies the filter.
     mutating func accept(from origin: RecordOrigin) throws {
+        if try holdBack(from: origin) { return }
         if groups == nil { return plan.explosions.isEmpty ? try results.add(row) : try explode() }
         try groups?.add(row, from: origin)
         guard plan.follows else { return }
@@ -172,13 +176,15 @@ struct Pipeline {
     // MARK: The end
 
     /// Call it after the last record. Returns the groups to `emit`.
-    func endInput() -> Range<Int> {
+    mutating func endInput() throws -> Range<Int> {
         evaluation.current = nil
+        if let held = try endHeldRows() { return held }
         return 0..<(plan.follows ? 0 : groups?.count ?? 0)
     }
 
-    mutating func emit(_ group: Int) throws(SQLError) {
+    mutating func emit(_ group: Int) throws {
         plan.resultWork.beginRow()
+        if try emitHeldRow(group) { return }
         if let row = try groups?.row(of: group) { try results.add(row) }
     }
 

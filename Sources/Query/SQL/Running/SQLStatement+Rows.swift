@@ -45,7 +45,7 @@ extension SQLStatement {
                     try pipeline.add(unmatched: row, of: join)
                 }
             }
-            for group in pipeline.endInput() { try pipeline.emit(group) }
+            for group in try pipeline.endInput() { try pipeline.emit(group) }
             try pipeline.results.finish()
             _ = pipeline.takeWarnings(isAtEnd: true)
             return try pipeline.results.takeReady()

@@ -19,20 +19,20 @@ extension Parser {
     mutating func clauses() throws(SQLError) -> Select {
         var select = Select(place: advance().place)
         select.isDistinct = take("DISTINCT")
-        if select.isDistinct, next.keyword == "ON", peek(1).keyword == "(" {
-            throw .unsupported("DISTINCT ON", at: next.place, "use GROUP BY with LATEST_BY_OFFSET")
-        }
+        try distinctKeys(of: &select)
         select.items = try list { parser throws(SQLError) in try parser.item() }
         if take("FROM") { try sources(of: &select) }
-        if next.keyword == "WINDOW" { select.window = try window() }
+        if next.keyword == "WINDOW", !isAtNamedWindow { select.window = try window() }
         if take("WHERE") { select.filter = try expression() }
         if take("GROUP") {
             try expect("BY")
-            select.groups = try terms()
+            if try !takeGroupingSets(of: &select) { select.groups = try terms() }
         }
         if take("PARTITION", "BY") { select.partitioning = try terms() }
         if take("HAVING") { select.having = try expression() }
+        var windows = try namedWindows()
         try ending(of: &select)
+        try windows.resolve(in: &select)
         try select.moveRowFunctionsToSource()
         return select
     }
@@ -41,7 +41,7 @@ extension Parser {
     mutating func ending(of select: inout Select) throws(SQLError) {
         if take("ORDER") {
             try expect("BY")
-            select.orderings = try list { parser throws(SQLError) in try parser.ordering() }
+            select.orderings = try orderings(before: select.orderings)
         }
         if next.keyword == "EMIT" {
             select.emitPlace = advance().place

@@ -96,10 +96,15 @@ extension Parser {
 }
 
 extension Select {
-    fileprivate var hasEnding: Bool { !orderings.isEmpty || limit != nil || offset > 0 }
+    fileprivate var hasEnding: Bool {
+        orderings.contains { !$0.isDistinctKey } || limit != nil || offset > 0
+    }
 
     fileprivate mutating func swapEnding(with other: inout Select) {
-        swap(&orderings, &other.orderings)
+        // The keys of DISTINCT ON stay with their query.
+        let own = orderings.filter { !$0.isDistinctKey }
+        orderings = other.orderings.filter { !$0.isDistinctKey } + orderings.filter(\.isDistinctKey)
+        other.orderings = own + other.orderings.filter(\.isDistinctKey)
         swap(&limit, &other.limit)
         swap(&offset, &other.offset)
     }

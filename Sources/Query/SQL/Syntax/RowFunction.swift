@@ -110,6 +110,12 @@ extension Select {
         }
         guard let first = allExpressions.lazy.compactMap({ $0.first { rowCall($0) != nil } }).first
         else { return }
+        // PostgreSQL computes windows before these rows, and a source would come before the windows.
+        if allExpressions.contains(where: \.hasWindowCall) {
+            throw .unsupported(
+                "in SELECT, a function of rows beside OVER", at: first.place,
+                "put one of them in a subquery")
+        }
         var hidden = Source(topic: Name("the rows of SELECT", isQuoted: true), place: first.place)
         hidden.function = RowFunction(calls: [], columns: [], isHidden: true)
         var moved: [(call: Expression, column: Name)] = []

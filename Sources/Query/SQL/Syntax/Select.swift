@@ -79,6 +79,8 @@ struct Select: Sendable {
         var expression: Expression
         let isDescending: Bool
         let putsNullsFirst: Bool
+        /// Whether it is a key of DISTINCT ON. Those come after the terms of ORDER BY.
+        var isDistinctKey = false
     }
 
     let place: TextPlace
@@ -89,6 +91,8 @@ struct Select: Sendable {
     var window: Window?
     var filter: Expression?
     var groups: [Expression] = []
+    /// Each has indexes into `groups`. It is nil for a plain GROUP BY.
+    var groupingSets: [[Int]]?
     var partitioning: [Expression] = []
     var having: Expression?
     var orderings: [Ordering] = []

@@ -101,6 +101,7 @@ extension Select {
                 "use JOIN or LEFT JOIN with ON")
         }
         if offset > 0 { throw refusal("OFFSET", at: place) }
+        try refuseAnalyticForms()
         for expression in allExpressions {
             guard let node = expression.first(where: { $0.statistic != nil }),
                 let statistic = node.statistic
