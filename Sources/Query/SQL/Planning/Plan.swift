@@ -24,6 +24,9 @@ struct Plan {
         var scan: SQLScan
         /// nil for a topic without a declaration.
         var coder: SourceCoder?
+        var arguments: [Clause] = []
+        /// It gives the rows of a lateral subquery.
+        var result: SubqueryResult?
     }
 
     /// The source at the same index plus one is held in memory by its keys.
@@ -32,6 +35,11 @@ struct Plan {
         /// Of the sources before it, and of its own.
         let probes: [Clause], keys: [Clause]
         let conditions: [Clause]
+        var isRight = false
+        /// Whether its source is not held, because its rows depend on the sources before it.
+        var isLateral = false
+        /// The rows of its source must have nothing in these slots.
+        var presumed: [(name: Name, slot: Int)] = []
     }
 
     /// Turns rows into rows of the keys, the window's start and end, and the results of the calls.
@@ -72,12 +80,17 @@ struct Plan {
     /// Each slot gets the elements of its array in turn.
     var explosions: [(slot: Int, array: Clause)] = []
     var grouping: Grouping?
+    /// It takes the place of `grouping`. A set has indexes into the keys, and a group's row has its set's number after them.
+    var groupingSets: (grouping: Grouping, sets: [Set<Int>])?
+    var windows = WindowPlan()
     var outputs: [Output] = []
     /// For each output of declared sources: whether it is null for a record without a value.
     var needsValue: [Bool] = []
     var aliases: [String] = []
     var isDistinct = false
     var orderings: [(written: Select.Ordering, key: Clause)] = []
+    /// How many of the first orderings are the keys of DISTINCT ON.
+    var distinctKeyCount = 0
     var limit = Int.max
     /// How many rows are skipped before the limit counts.
     var offset = 0

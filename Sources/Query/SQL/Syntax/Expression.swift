@@ -1,5 +1,5 @@
 /// An expression as it was written. Each node keeps its children in `operands`.
-struct Expression {
+struct Expression: Sendable {
     enum Kind: Hashable {
         case literal(SQLValue)
         /// The qualifier names a source, or else a column of which `name` is a member.
@@ -30,6 +30,7 @@ struct Expression {
         /// One operand for each name.
         case structure([Name])
         case statistic(Statistic)
+        indirect case over(WindowCall)
         /// For IN, its operand is the value that is looked for.
         case subquery(Subquery, Subquery.Use)
 
