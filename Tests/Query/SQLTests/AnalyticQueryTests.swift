@@ -127,6 +127,18 @@ import Testing
         ])
     }
 
+    @Test("they work in a branch of UNION, and again for each row around a subquery")
+    func withinOtherQueries() async {
+        await expect([
+            "SELECT DISTINCT ON (g) id FROM $s UNION ALL SELECT DISTINCT ON (n) id FROM $s ORDER BY 1":
+                "1|1|2|2|4|5|5",
+            "SELECT (SELECT COUNT(*) OVER () FROM $s i WHERE i.id <= o.id LIMIT 1) FROM $s o":
+                "1|2|3|4|5",
+            "SELECT (SELECT COUNT(*) FROM $s i WHERE i.id <= o.id GROUP BY ROLLUP (i.g) ORDER BY 1 DESC LIMIT 1) FROM $s o":
+                "1|2|3|4|5",
+        ])
+    }
+
     @Test("mistakes and streaming queries are refused by name")
     func refusals() async {
         let cases: KeyValuePairs = [

@@ -395,7 +395,7 @@ final class Planner {
                 plan.outputs.append(expressions.removeFirst())
                 continue
             }
-            let sources = columns.names.indices.filter {
+            let sources = columns.shownSources.filter {
                 name == nil || name?.index(in: columns.names) == $0
             }
             guard !sources.isEmpty else {
@@ -404,7 +404,7 @@ final class Planner {
                     at: place)
             }
             for source in sources {
-                let prefix = columns.names.count > 1 ? columns.names[source] + "_" : ""
+                let prefix = columns.shownSources.count > 1 ? columns.names[source] + "_" : ""
                 plan.outputs.append(
                     .all(slot: try columns.slot(of: .all, in: source, at: place), prefix: prefix))
             }
