@@ -147,6 +147,7 @@ import Testing
             "SELECT LAG(RANK() OVER ()) OVER () FROM $s": "OVER is allowed only",
             "SELECT RANK() OVER () AS r FROM $s GROUP BY g HAVING r = 1": "OVER is allowed only",
             "SELECT RANK() FROM $s": "without OVER", "SELECT ABS(n) OVER () FROM $s": "must follow",
+            "SELECT UNNEST(ARRAY[1, 2]), COUNT(*) OVER () FROM $s": "beside OVER",
             "SELECT RANK() OVER w FROM $s": "no window w",
             "SELECT NTILE(0) OVER () FROM $s": "above 0",
             "SELECT SUM(n) OVER (ROWS id PRECEDING) FROM $s": "must be a constant",

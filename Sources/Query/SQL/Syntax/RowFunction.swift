@@ -99,6 +99,12 @@ extension Select {
         }
         guard let first = allExpressions.lazy.compactMap({ $0.first { rowCall($0) != nil } }).first
         else { return }
+        // PostgreSQL computes windows before these rows are made, unless the rows are grouped.
+        if groups.isEmpty, allExpressions.contains(where: \.hasWindowCall) {
+            throw .unsupported(
+                "in SELECT, \(rowCall(first)?.name ?? "") beside OVER", at: first.place,
+                "put it in FROM")
+        }
         var hidden = Source(topic: Name("the rows of SELECT", isQuoted: true), place: first.place)
         hidden.function = RowFunction(calls: [], columns: [], isHidden: true)
         var moved: [(call: Expression, column: Name)] = []
