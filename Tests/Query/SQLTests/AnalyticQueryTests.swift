@@ -127,6 +127,18 @@ import Testing
         ])
     }
 
+    @Test("they work in a branch of UNION, and again for each row around a subquery")
+    func withinOtherQueries() async {
+        await expect([
+            "SELECT DISTINCT ON (g) id FROM $s UNION ALL SELECT DISTINCT ON (n) id FROM $s ORDER BY 1":
+                "1|1|2|2|4|5|5",
+            "SELECT (SELECT COUNT(*) OVER () FROM $s i WHERE i.id <= o.id LIMIT 1) FROM $s o":
+                "1|2|3|4|5",
+            "SELECT (SELECT COUNT(*) FROM $s i WHERE i.id <= o.id GROUP BY ROLLUP (i.g) ORDER BY 1 DESC LIMIT 1) FROM $s o":
+                "1|2|3|4|5",
+        ])
+    }
+
     @Test("mistakes and streaming queries are refused by name")
     func refusals() async {
         let cases: KeyValuePairs = [
@@ -135,6 +147,7 @@ import Testing
             "SELECT LAG(RANK() OVER ()) OVER () FROM $s": "OVER is allowed only",
             "SELECT RANK() OVER () AS r FROM $s GROUP BY g HAVING r = 1": "OVER is allowed only",
             "SELECT RANK() FROM $s": "without OVER", "SELECT ABS(n) OVER () FROM $s": "must follow",
+            "SELECT UNNEST(ARRAY[1, 2]), COUNT(*) OVER () FROM $s": "beside OVER",
             "SELECT RANK() OVER w FROM $s": "no window w",
             "SELECT NTILE(0) OVER () FROM $s": "above 0",
             "SELECT SUM(n) OVER (ROWS id PRECEDING) FROM $s": "must be a constant",
