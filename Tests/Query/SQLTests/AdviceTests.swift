@@ -23,7 +23,6 @@ import Testing
             "SELECT COUNT(*) FROM e ORDER BY count": "AS count",
             "SELECT a->>b": "single quotes",
             "SELECT id, FROM j": "remove the comma",
-            "SELECT NOW() AT TIME ZONE 'UTC'": "FORMAT_TIMESTAMP",
             "SELECT g, SKEWNESS(n) FROM j GROUP BY g": "there is no function SKEWNESS",
             "SELECT g, MEDAIN(n) FROM o GROUP BY g": "did you mean MEDIAN?",
             "SELECT DISTINCT ON (a) a": "DISTINCT ON is not",

@@ -34,7 +34,7 @@ import Testing
     @Test(":: rounds, and takes PostgreSQL's names of types")
     func coercions() async throws {
         try await expectValues([
-            "2.5::int, -2.5::integer, 2.5e0::int8, price::smallint, TRUE::int, 'no'::bool":
+            "2.5::int, -2.5::integer, 2.5e0::int8, price::float8::smallint, TRUE::int, 'no'::bool":
                 "3,-3,2,10,1,false",
             "price::text, 1e1::text, who::varchar(2), CAST(id AS TEXT), ' 7'::float8 / 2":
                 "10.5,10,An,1,3.5",

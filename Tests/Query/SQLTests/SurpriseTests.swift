@@ -60,7 +60,7 @@ import Testing
             "id FROM $v WHERE NOT (who = 'Ann') OR who IS NULL",
             "id FROM $v WHERE NOT (who = 'Ann' AND id = 1)",
             "(who = 'Ann') IS TRUE, COALESCE(who = 'Ann', FALSE), who NOT LIKE 'A%' FROM $v",
-            "CAST(TRUNC(price) AS INT), price::int, seen::timestamptz, CONCAT(who, '!') FROM $v",
+            "CAST(TRUNC(price) AS INT), price::float8::int, seen::timestamptz, CONCAT(who, '!') FROM $v",
             "COALESCE(SUM(id), 0) FROM $v WHERE id > 9",
         ]
         for text in texts {

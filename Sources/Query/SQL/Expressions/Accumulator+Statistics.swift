@@ -8,7 +8,9 @@ struct StatisticCall {
 
     private var measure: Statistic.Measure { statistic.measure }
     /// Whether each value comes in an array, together with its separator and its keys.
-    fileprivate var isPacked: Bool { measure == .array || measure == .string }
+    fileprivate var isPacked: Bool {
+        measure == .array || measure.argumentCount == 2 && !measure.isPercentile
+    }
 
     init(_ statistic: Statistic, _ node: Expression) throws(SQLError) {
         self.statistic = statistic
@@ -36,6 +38,9 @@ struct StatisticCall {
         case .sampleDeviation, .deviation, .sampleVariance, .variance: type.isNumber ? .double : nil
         case .array: .array(type)
         case .string: .string
+        case .object: .map(type)
+        case .correlation, .covariance, .sampleCovariance, .slope, .intercept:
+            type.isNumber ? .double : nil
         case .every, .some: type == .boolean ? type : nil
         case .sum: type.typeOfSum
         }
@@ -63,7 +68,10 @@ extension Accumulator {
     mutating func add(_ new: SQLValue, to call: StatisticCall) throws(Failure) -> Int {
         let item = call.isPacked ? try new.elements()[0] : new
         if item.isNull, call.statistic.measure == .string { return 0 }
-        if call.statistic.isDistinct, entries?.counts[item] != nil { return 0 }
+        if item.isNull, call.statistic.measure == .object { throw .expected("a key", item) }
+        if call.statistic.measure.isOfTwoNumbers, try new.elements().contains(.null) { return 0 }
+        let identity = call.statistic.measure.isOfTwoNumbers ? new : item
+        if call.statistic.isDistinct, entries?.counts[identity] != nil { return 0 }
         var growth = entries == nil ? 200 : 0
         let state = entries ?? Entries()
         switch call.statistic.measure {
@@ -77,15 +85,17 @@ extension Accumulator {
             let distance = number - state.mean
             state.mean += distance / Double(count + 1)
             state.squares += distance * (number - state.mean)
-        case .median, .continuousPercentile, .discretePercentile, .mode, .array, .string:
+        case .correlation, .covariance, .sampleCovariance, .slope, .intercept:
+            try state.moments.add(y: item.number(), x: new.elements()[1].number())
+        case .median, .continuousPercentile, .discretePercentile, .mode, .array, .string, .object:
             try Self.requireLike(state.values.first, new, call)
             state.values.append(new)
             // An array is partly empty, and is copied to be sorted.
             growth += new.weight + 2 * MemoryLayout<SQLValue>.stride
         }
         if call.statistic.isDistinct {
-            state.counts[item] = 1
-            growth += item.weight + 96
+            state.counts[identity] = 1
+            growth += identity.weight + 96
         }
         entries = state
         count += 1
@@ -115,6 +125,9 @@ extension Accumulator {
         case .sampleDeviation:
             return count < 2 ? .null : .double((entries.squares / Double(count - 1)).squareRoot())
         case .array: return .array(call.sorted(packed: entries.values).map { $0[0] })
+        case .object: return SQLValue(objectOfPairs: call.sorted(packed: entries.values))
+        case .correlation, .covariance, .sampleCovariance, .slope, .intercept:
+            return entries.moments.result(of: call.statistic.measure)
         case .string:
             var text = ""
             for (index, parts) in call.sorted(packed: entries.values).enumerated() {

@@ -23,6 +23,7 @@ struct Accumulator {
         /// For a variance: the mean, and the sum of the squared distances from it.
         var mean = 0.0
         var squares = 0.0
+        var moments = PairedMoments()
 
         /// Call it before a value is added.
         func makeRoom(for new: SQLValue, replacing old: SQLValue? = nil, _ call: AggregateCall)
@@ -57,6 +58,7 @@ struct Accumulator {
             count &+= 1
         case .minimum, .maximum:
             let beats: Expression.Comparison = aggregate == .minimum ? .less : .greater
+            if let note = call.noteTextOrder, Surprise.areOutOfTimeOrder(value, new) { note(new) }
             if try beats.holds(new, value) || value.isNull { return keep(new, place) }
         case .latest where !call.hasCount, .earliest where !call.hasCount:
             let wins = aggregate == .latest ? place.isAfter(origin) : !place.isAfter(origin)

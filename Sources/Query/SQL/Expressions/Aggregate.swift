@@ -50,6 +50,8 @@ struct AggregateCall {
     private(set) var statistic: StatisticCall?
     /// Whether the sum of no values is null, so that whoever reads it can warn before making it 0.
     var showsEmptySum = false
+    /// Is told when MIN or MAX compares two times as text, and they compare otherwise as times.
+    var noteTextOrder: ((SQLValue) -> Void)?
 
     var collects: Bool {
         hasCount || [.list, .set, .histogram, .countDistinct].contains(aggregate)

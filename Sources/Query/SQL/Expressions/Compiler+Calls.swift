@@ -17,6 +17,7 @@ extension Compiler {
         var body: Function.Body
         var surroundings = surroundings
         surroundings.work = work
+        if case .typedCall = expression.kind { surroundings.isTyped = true }
         do throws(Failure) {
             body = try function.prepare(expression.operands.map(\.literal), surroundings)
         } catch {
@@ -25,7 +26,7 @@ extension Compiler {
         if case .typedCall(_, let type) = expression.kind, let variant = function.variant {
             body = variant(type, body)
         }
-        if name == "ROUND" { body = watching(rounding: body, expression) }
+        body = watching(body, ofCall: name, expression)
         if Function.searching.contains(name) {
             body = { [body, work] values throws(Failure) in
                 try work.search(values[0], for: values[1])
@@ -78,10 +79,10 @@ extension Compiler {
             .filter { !$0.contains(" ") }
         let hint =
             [
-                "TO_CHAR": "; use FORMAT_TIMESTAMP", "STRFTIME": "; use FORMAT_TIMESTAMP",
-                "TO_DATE": "; use PARSE_DATE", "UNNEST": "; use EXPLODE",
-                "ANY": "; use ARRAY_CONTAINS",
-                "AGE": "; subtract the times", "DATE_DIFF": "; subtract the times",
+                "STRFTIME": "; use FORMAT_TIMESTAMP",
+                "UNNEST": "; use EXPLODE",
+                "ANY": "; write it after a comparison",
+                "DATE_DIFF": "; subtract the times",
                 "REGEXP_MATCHES": "; use REGEXP_MATCH, or ~",
                 "REGEXP_EXTRACT": "; use REGEXP_SUBSTR",
             ][name] ?? name.hint(among: names)

@@ -6,27 +6,26 @@ struct SurpriseWatch {
     let isMember: (Expression) -> Bool
     /// Whether the expression lies within one that rounds it.
     var isRounded = false
+    /// Where the divisions are that ROUND or the like covers from outside an aggregate.
+    var roundedPlaces: Set<TextPlace> = []
+    /// Whether an expression is a column that is declared as BIGINT.
+    var isBigint: (Expression) -> Bool = { _ in false }
 }
 
 /// Puts the checks for surprises around the closures of calls, casts and divisions.
 extension Compiler {
     /// The index of the argument that each function takes for an instant.
-    private static let timeArguments: KeyValuePairs = [
+    private static let timeArguments: KeyValuePairs<String, Int> = [
         "FROM_UNIXTIME": 0, "FORMAT_TIMESTAMP": 0, "TIMESTAMPTOSTRING": 0, "FORMAT_DATE": 0,
-        "DATE": 0, "DATE_TRUNC": 1, "DATE_PART": 1, "DATE_BIN": 1, "EXTRACT": 1,
+        "DATE_TRUNC in a zone": 1, Expression.atTimeZone: 0, "AGE": 0, "DATE_TRUNC": 1,
+        "DATE_PART": 1, "DATE_BIN": 1, "EXTRACT": 1,
         "EXTRACT of seconds": 1,
     ]
 
     /// The compiler for the operands of this node.
     func forOperands(of node: Expression) -> Compiler {
         var inner = self
-        switch node.kind {
-        case .call("ROUND"), .call("FLOOR"), .call("CEIL"), .call("CEILING"), .call("TRUNC"),
-            .cast(.decimal), .cast(.int), .cast(.bigint), .coercion(.type(.decimal)),
-            .coercion(.type(.int)), .coercion(.type(.bigint)):
-            inner.watch?.isRounded = true
-        default: break
-        }
+        if node.rounds { inner.watch?.isRounded = true }
         return inner
     }
 
@@ -35,7 +34,8 @@ extension Compiler {
         guard let note = watch?.note else { return operands }
         var watched = operands
         for (index, written) in node.operands.enumerated() {
-            guard let check = Self.check(ofOperand: index, of: node), written.readsColumn,
+            guard let check = self.check(ofOperand: index, of: node),
+                written.readsColumn || written.isArrayOrJSON && node.kind == .concatenate,
                 !isRecordTime(written)
             else { continue }
             watched[index] = Self.observing(operands[index]) { [place = node.place] value in
@@ -55,14 +55,24 @@ extension Compiler {
         }
     }
 
-    private static func check(ofOperand index: Int, of node: Expression) -> (
+    private func check(ofOperand index: Int, of node: Expression) -> (
         (SQLValue) -> Surprise?
     )? {
         if node.kind == .concatenate || node.wasOperator { return Surprise.inJoining }
         switch node.kind {
         case .cast(.int), .cast(.bigint), .convert(_, .int), .convert(_, .bigint):
             return Surprise.inCastingToInteger
-        case .cast(let type) where type.isTemporal: return Surprise.inReadingTime
+        case .coercion(.type(.int)), .coercion(.type(.bigint)), .coercion(.smallInteger):
+            guard let watch, node.first(where: watch.isMember) != nil,
+                node.operands[0].kind != .coercion(.type(.double))
+            else { return nil }
+            return Surprise.inRoundingToEven
+        case .cast(let type) where type.isTemporal: return Surprise.inReadingLocalTime
+        // A conversion that typing has added has the place of its operand.
+        case .convert(.string, let type)
+        where type.isTemporal && node.place != node.operands[0].place:
+            return Surprise.inReadingLocalTime
+        case .call("DATE"): return Surprise.inReadingLocalTime
         case .coercion(.instant): return Surprise.inReadingTime
         case .coercion(.type(let type)) where type.isTemporal: return Surprise.inReadingLocalTime
         case .arithmetic(.add), .arithmetic(.subtract):
@@ -71,27 +81,33 @@ extension Compiler {
         case .call("TO_TIMESTAMP"): return Surprise.inReadingSeconds
         case .call(let name) where Name(name).mayMeanPresent: return Surprise.inReadingPresent
         case .call(let name), .typedCall(let name, _):
-            guard timeArguments.contains(where: { $0 == name && $1 == index }) else { return nil }
+            guard Self.timeArguments.contains(where: { $0 == name && $1 == index }) else {
+                return nil
+            }
             return Surprise.inReadingTime
         default: return nil
         }
     }
 
-    /// A division that reads a member; nil for another node. A cast of the dividend to an integer says what is meant.
+    /// A division that reads a column; nil for another node. A cast of the dividend to an integer says what is meant.
     func watchedDivision(_ node: Expression, _ operands: [Evaluate]) -> Evaluate? {
         let integers: [Expression.Kind] = [
             .cast(.int), .cast(.bigint), .coercion(.type(.int)), .coercion(.type(.bigint)),
         ]
-        guard let watch, node.kind == .arithmetic(.divide),
-            node.first(where: watch.isMember) != nil,
-            !integers.contains(node.operands[0].kind)
-        else { return nil }
+        guard let watch, node.kind == .arithmetic(.divide), node.readsColumn else { return nil }
+        let watchesQuotient =
+            node.first(where: watch.isMember) != nil && !integers.contains(node.operands[0].kind)
+            || node.operands.contains { $0.isFractionalInPostgres(watch) }
+        let isRounded = watch.isRounded || watch.roundedPlaces.contains(node.place)
         let (dividend, divisor) = (operands[0], operands[1])
         return { [place = node.place] row throws(Failure) in
             let (left, right) = try (dividend(row), divisor(row))
             let result = try Expression.Arithmetic.divide.apply(left, right)
-            if let surprise = Surprise.inDividing(left, by: right, gives: result),
-                surprise != .roundedQuotient || !watch.isRounded
+            if case .double = result, right.double == 0 {
+                watch.note(.infiniteQuotient, left, place)
+            }
+            if watchesQuotient, let surprise = Surprise.inDividing(left, by: right, gives: result),
+                surprise != .roundedQuotient || !isRounded
             {
                 watch.note(surprise, left, place)
             }
@@ -99,10 +115,14 @@ extension Compiler {
         }
     }
 
-    func watching(rounding body: @escaping Function.Body, _ node: Expression) -> Function.Body {
-        guard let watch, node.readsColumn else { return body }
+    func watching(_ body: @escaping Function.Body, ofCall name: String, _ node: Expression)
+        -> Function.Body
+    {
+        guard let watch, let check = Surprise.check(ofCall: name, node), node.readsColumn else {
+            return body
+        }
         return { [place = node.place] values throws(Failure) in
-            if let surprise = Surprise.inRounding(values, by: body) {
+            if let surprise = check(values, body) {
                 watch.note(surprise, values[0], place)
             }
             return try body(values)
@@ -121,7 +141,45 @@ extension Compiler {
     }
 }
 
+extension Select {
+    /// The places of the divisions that lie within something that rounds.
+    var roundedDivisions: Set<TextPlace> {
+        var places: Set<TextPlace> = []
+        func visit(_ node: Expression, isRounded: Bool) {
+            if isRounded, node.kind == .arithmetic(.divide) { places.insert(node.place) }
+            for operand in node.operands { visit(operand, isRounded: isRounded || node.rounds) }
+        }
+        for expression in allExpressions { visit(expression, isRounded: false) }
+        return places
+    }
+}
+
 extension Expression {
+    fileprivate var rounds: Bool {
+        switch kind {
+        case .call("ROUND"), .call("FLOOR"), .call("CEIL"), .call("CEILING"), .call("TRUNC"),
+            .call("TO_CHAR"), .cast(.decimal), .cast(.int), .cast(.bigint),
+            .coercion(.type(.decimal)),
+            .coercion(.type(.int)), .coercion(.type(.bigint)):
+            true
+        default: false
+        }
+    }
+
+    fileprivate var isArrayOrJSON: Bool { kind == .array || kind == .call(Self.jsonLiteral) }
+
+    /// Whether typing has made an integer of what is a NUMERIC in PostgreSQL: ROUND, or the SUM of a BIGINT.
+    fileprivate func isFractionalInPostgres(_ watch: SurpriseWatch) -> Bool {
+        switch kind {
+        case .typedCall("ROUND", .bigint): true
+        case .cast(.bigint):
+            operands[0].kind == .call("SUM") && operands[0].first(where: watch.isBigint) != nil
+        case .arithmetic, .negate, .orNull, .call("COALESCE"), .call("NULLIF"):
+            operands.contains { $0.isFractionalInPostgres(watch) }
+        default: false
+        }
+    }
+
     var readsColumn: Bool {
         let column = first {
             switch $0.kind {

@@ -12,10 +12,24 @@ extension Function {
             .boolean(try values[0].text().utf8.starts(with: values[1].text().utf8))
         },
         "SPLIT_PART": Function(3...3, .of(.string, .string, .bigint, gives: .string), splitPart),
-        "STRING_TO_ARRAY": Function(2...2, .of(.string, gives: .array(.string))) {
+        "STRING_TO_ARRAY": Function(2...2, .of(.string, gives: .array(.string)), takesNulls: true) {
             values throws(Failure) in
-            values[0] == "" ? .array([]) : values[1] == "" ? .array([values[0]]) : try split(values)
+            if values[0].isNull { return .null }
+            if values[1].isNull { return try split([values[0], ""]) }
+            return values[0] == ""
+                ? .array([]) : values[1] == "" ? .array([values[0]]) : try split(values)
         },
+        "REPEAT": Function(2...2, .of(.string, .bigint, gives: .string)) { values throws(Failure) in
+            let text = try values[0].text()
+            let count = min(max(try values[1].whole(), 0), SQLValue.longestText + 1)
+            try SQLValue.requireRoom(forText: text.utf8.count * count)
+            return .string(repeated(text, count))
+        },
+        "TRANSLATE": Function(3...3, .of(.string, gives: .string), translate),
+        "OCTET_LENGTH": Function(1...1, .of(.string, gives: .int)) { values throws(Failure) in
+            .integer(Int64(try values[0].text().utf8.count))
+        },
+        "WIDTH_BUCKET": Function(4...4, .of(.double, gives: .int), bucket),
         "ARRAY_TO_STRING": Function(2...2, .ofArray { ([.array($0), .string], .string) }) {
             values throws(Failure) in
             let texts = try values[0].mapParts(Coercion.type(.string).apply).elements()
@@ -37,13 +51,13 @@ extension Function {
                 Expression.Arithmetic.divide.apply(multiple, values[1]).nearestWhole)
         },
         "TRUNC": Function(1...2, .ofNumber { type, _ in type }, truncate).fitted,
-        "->": Function(2...2, ofJSON) { values throws(Failure) in try part(values) }.whenTyped {
+        "->": Function(2...3, ofJSON) { values throws(Failure) in try part(values) }.whenTyped {
             values, _, usual throws(Failure) in
             // The part of a declared string is JSON text again.
             let part = try usual(values)
             return part.isNull ? .null : try .text(part.json)
         },
-        "->>": Function(2...2, ofJSON) { values throws(Failure) in
+        "->>": Function(2...3, ofJSON) { values throws(Failure) in
             try Coercion.type(.string).apply(part(values))
         },
     ]
@@ -51,7 +65,7 @@ extension Function {
     // MARK: Text
 
     /// Positions before the first count towards the length.
-    private static func substr(_ values: [SQLValue]) throws(Failure) -> SQLValue {
+    static func substr(_ values: [SQLValue]) throws(Failure) -> SQLValue {
         let start = Int128(try values[1].whole())
         let rest = try values[0].text().unicodeScalars.dropFirst(Int(max(start - 1, 0)))
         guard values.count == 3 else { return string(rest) }
@@ -86,7 +100,36 @@ extension Function {
         }
     }
 
+    /// A character without a counterpart is dropped.
+    private static func translate(_ values: [SQLValue]) throws(Failure) -> SQLValue {
+        let places = Dictionary(zip(try values[1].text().unicodeScalars, 0...)) { first, _ in first
+        }
+        let counterparts = Array(try values[2].text().unicodeScalars)
+        let scalars = try values[0].text().unicodeScalars.compactMap { scalar -> Unicode.Scalar? in
+            guard let place = places[scalar] else { return scalar }
+            return place < counterparts.count ? counterparts[place] : nil
+        }
+        return try .text(String(String.UnicodeScalarView(scalars)))
+    }
+
     // MARK: Numbers
+
+    /// The arguments are a number, two bounds, and how many buckets lie between those.
+    private static func bucket(_ values: [SQLValue]) throws(Failure) -> SQLValue {
+        let count = try values[3].whole()
+        guard count > 0, count < Int32.max, values[1] != values[2] else {
+            throw Failure("WIDTH_BUCKET takes two different bounds and a positive count")
+        }
+        // Decimals put a number that is written on a boundary into the upper bucket.
+        let exact = try values.map(Coercion.numeric.apply)
+        let distance = try Expression.Arithmetic.subtract.apply(exact[0], exact[1])
+        let width = try Expression.Arithmetic.subtract.apply(exact[2], exact[1])
+        let scaled = try Expression.Arithmetic.multiply.apply(distance, exact[3])
+        let rest = try Expression.Arithmetic.remainder.apply(scaled, width)
+        let share = try scaled.number() / width.number()
+        let index = rest == 0 ? share.rounded() : share.rounded(.down)
+        return .integer(Int64(min(max(index + 1, 0), Double(count + 1))))
+    }
 
     private static let power = Function(2...2, .of(.double, gives: .double)) {
         values throws(Failure) in
@@ -139,9 +182,12 @@ extension Function {
     // MARK: JSON
 
     /// Declared structs, maps and arrays do not come here, because `Typer` finds their parts.
-    private static let ofJSON = Signature { types in ([.string, types[1] ?? .string], .string) }
+    private static let ofJSON = Signature { types in
+        ([.string, types[1] ?? .string, .string], .string)
+    }
 
     /// Names match exactly, and arrays count from 0. A string is read as JSON. What is not there is null.
+    /// A step of a path can have both an index and a name.
     private static func part(_ values: [SQLValue]) throws(Failure) -> SQLValue {
         var whole = values[0]
         if let text = whole.string {
@@ -150,6 +196,7 @@ extension Function {
         }
         switch (whole, values[1]) {
         case (.object, .string): return try whole.element(values[1])
+        case (.object, _) where values.count == 3: return try whole.element(values[2])
         case (.array, .integer(let index)):
             return try whole.element(.integer(index < 0 ? index : index &+ 1))
         default: return .null

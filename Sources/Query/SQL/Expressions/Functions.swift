@@ -10,6 +10,8 @@ struct Surroundings {
     /// For a function that finds out only while it runs how much work it does.
     var work = WorkBudget()
     var subqueries: [Subquery: SubqueryResult] = [:]
+    /// Whether the call is that of a function's variant for declared columns.
+    var isTyped = false
 }
 
 /// A function of single values. The files beside this one have those of numbers, text and time.
@@ -53,7 +55,9 @@ struct Function: Sendable {
     }
 
     /// By their names.
-    static let all = [numeric, text, time, calendar, everyday, regular].reduce(general) {
+    static let all = [
+        numeric, text, time, calendar, everyday, regular, json, arrays, zoned, templates,
+    ].reduce(general) {
         $0.merging($1) { first, _ in first }
     }
 
@@ -64,7 +68,7 @@ struct Function: Sendable {
             try Expression.Comparison.equal.holds(values[0], values[1]) ? .null : values[0]
         },
         "GREATEST": extreme(.greater), "LEAST": extreme(.less),
-        "ARRAY_LENGTH": arrayLength, "CARDINALITY": arrayLength,
+        "CARDINALITY": arrayLength,
         "ARRAY_CONTAINS": Function(2...2, search, takesNulls: true) { values throws(Failure) in
             .boolean(
                 values[0].isNull

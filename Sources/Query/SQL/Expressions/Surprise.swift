@@ -7,7 +7,8 @@ internal import ApusPrimitives
 enum Surprise: Hashable {
     case timeAsText, nullMadeTrue, nullMadeFalse, truncatedQuotient, roundedQuotient, truncatedCast
     case farTime, earlyTime, offsetApplied, negativeHalf, nullJoined, emptySum, backslash
-    case memberForPresent
+    case memberForPresent, timeSortedAsText, nullsLast, infiniteQuotient, timeBesideDate, evenHalf
+    case nearHalf, positionBeforeStart, wordStart, dayOfYear, nestedJoined, testAsAlias
 
     private static let startOfYear10000: Int64 = 253_402_300_800_000
     /// As seconds, these are the years 2001 to 2096. As milliseconds, they are the first weeks of 1970.
@@ -31,10 +32,31 @@ enum Surprise: Hashable {
             else { return nil }
             return (try? comparison.holds(.integer(one), .integer(other))) == holds
                 ? nil : .timeAsText
+        case (.date, .string(let text)), (.string(let text), .date):
+            guard text.utf8.count > 10,
+                let day = try? SQLType.date.cast(.string(String(text.prefix(10))))
+            else { return nil }
+            let asDates = try? comparison.holds(
+                left.string == nil ? left : day, right.string == nil ? right : day)
+            return asDates == holds ? nil : .timeBesideDate
         case (.integer, .timestamp): return inReadingTime(left)
         case (.timestamp, .integer): return inReadingTime(right)
         default: return nil
         }
+    }
+
+    /// Whether both are times as text, and the one that sorts first is the later time.
+    static func areOutOfTimeOrder(_ left: SQLValue, _ right: SQLValue) -> Bool {
+        guard case .string(let first) = left, case .string(let second) = right,
+            CivilTime.beginsWithDate(first), CivilTime.beginsWithDate(second)
+        else { return false }
+        let isAlike =
+            first.utf8.count == second.utf8.count && first.utf8.last == 0x5a
+            && second.utf8.last == 0x5a
+            && first.utf8.dropFirst(10).first == second.utf8.dropFirst(10).first
+        if isAlike { return false }
+        return inComparing(left, left.order(right) < 0 ? .atMost : .atLeast, right, holds: true)
+            != nil
     }
 
     private static func hasOffset(_ time: String) -> Bool {
@@ -78,7 +100,20 @@ enum Surprise: Hashable {
     }
 
     /// For an operand of `||`.
-    static func inJoining(_ value: SQLValue) -> Surprise? { value.isNull ? .nullJoined : nil }
+    static func inJoining(_ value: SQLValue) -> Surprise? {
+        switch value {
+        case .null: .nullJoined
+        case .array: .nestedJoined
+        case .object: Interval(value) == nil ? .nestedJoined : nil
+        default: nil
+        }
+    }
+
+    /// For `::int`. A JSON number is a double here, and would be a NUMERIC in PostgreSQL.
+    static func inRoundingToEven(_ value: SQLValue) -> Surprise? {
+        guard case .double(let number) = value, number.isFinite else { return nil }
+        return number.rounded(.toNearestOrEven) == number.rounded() ? nil : .evenHalf
+    }
 
     /// For a member with a name such as `current_date`.
     static func inReadingPresent(_ value: SQLValue) -> Surprise? {
@@ -100,7 +135,7 @@ enum Surprise: Hashable {
         return switch self {
         case .timeAsText:
             "times were compared as text, which gave another answer \(times), first for \(example); "
-                + "write TIMESTAMP '…', or cast one side to TIMESTAMP"
+                + "write TIMESTAMP '…', or ::timestamptz after one side"
         case .nullMadeTrue:
             "NOT of a comparison with a null or a missing member was true \(times); "
                 + "add AND … IS NOT NULL to leave those out, or OR … IS NULL to keep them"
@@ -134,6 +169,36 @@ enum Surprise: Hashable {
             "SUM of no values gave 0 \(times), and not null; write COALESCE(SUM(…), 0) if that is meant"
         case .backslash:
             "LIKE took a backslash for itself, which gave another answer \(times); add ESCAPE '\\'"
+        case .timeSortedAsText:
+            "times were ordered as text, which gave another order \(times), first for \(example); "
+                + "write ::timestamptz after them"
+        case .nullsLast:
+            "DESC put a null last \(times), and not first; write NULLS LAST or NULLS FIRST"
+        case .infiniteQuotient:
+            "a division by zero gave Infinity or NaN \(times); divide by NULLIF(…, 0) to get null"
+        case .timeBesideDate:
+            "a date was compared as its midnight with text that has a time, which gave another answer "
+                + "\(times); leave the time out, or write TIMESTAMP '…'"
+        case .evenHalf:
+            "a cast took the half of a DOUBLE to the even number \(times), first for \(example); "
+                + "::numeric::int takes it away from zero, and ::float8::int says that this is meant"
+        case .nearHalf:
+            "ROUND had a DOUBLE that just missed a half \(times), first \(example); "
+                + "write ::numeric after the numbers that it is computed from"
+        case .positionBeforeStart:
+            "SUBSTRING had a position below 1, which gave another text \(times); "
+                + "positions count from 1, and RIGHT takes the end"
+        case .wordStart:
+            "INITCAP began words only after spaces, or dropped leading ones, \(times), first for \(example)"
+        case .dayOfYear:
+            "a pattern took D for the day of the year \(times); write dd for the day of the month and "
+                + "EEE for the weekday, or use TO_CHAR and TO_DATE, which take PostgreSQL's patterns"
+        case .nestedJoined:
+            "|| joined an array or a struct as text \(times); use ARRAY_CAT or ARRAY_APPEND, "
+                + "or write CONCAT if text is meant"
+        case .testAsAlias:
+            "ISNULL or NOTNULL was taken for the name of a column; write IS NULL or IS NOT NULL, "
+                + "or choose another name"
         case .memberForPresent:
             "a member of this name was read \(times), and the present stands in where it is null; "
                 + "write the member in backticks, or NOW() for the present"

@@ -101,7 +101,7 @@ extension Function {
     }
 
     /// By doubling, because `String(repeating:count:)` appends each copy by itself.
-    private static func repeated(_ text: String, _ count: Int) -> String {
+    static func repeated(_ text: String, _ count: Int) -> String {
         if count < 16 { return String(repeating: text, count: count) }
         let half = repeated(text, count / 2)
         return half + half + (count.isMultiple(of: 2) ? "" : text)

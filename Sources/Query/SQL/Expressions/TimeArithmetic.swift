@@ -43,6 +43,10 @@ extension Expression.Arithmetic {
                 let last = try? left.instant(), let first = try? right.instant()
             else { return nil }
             let (days, rest) = (last - first).quotientAndRemainder(dividingBy: millisecondsInDay)
+            func isDate(_ value: SQLValue) -> Bool {
+                if case .date = value { true } else { value.string?.utf8.count == 10 }
+            }
+            if isDate(left), isDate(right) { return .integer(days) }
             return try Interval(days: days, milliseconds: rest).value
         }
     }

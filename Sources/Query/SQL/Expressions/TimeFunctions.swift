@@ -80,7 +80,7 @@ extension Function {
         }
     }
 
-    private static func zone(_ name: String, _ files: any FileSystem) throws(Failure)
+    static func zone(_ name: String, _ files: any FileSystem) throws(Failure)
         -> TimeZoneRules
     {
         if let fixed = TimeZoneRules(fixed: name) { return fixed }

@@ -96,8 +96,11 @@ extension Function {
     fileprivate static func stepsPerByte(of name: String) -> Int? {
         switch name {
         case "ARRAY_LENGTH", "CARDINALITY", "AS_VALUE", "COALESCE", "IFNULL": nil
-        case "INITCAP", "MASK", "REPLACE", "SPLIT", "SPLIT_PART", "STRING_TO_ARRAY", "->", "->>": 32
-        default: time[name] == nil ? 8 : 64
+        case "INITCAP", "MASK", "REPLACE", "SPLIT", "SPLIT_PART", "STRING_TO_ARRAY", "->", "->>",
+            "TRANSLATE":
+            32
+        case _ where json[name] != nil: 32
+        default: time[name] ?? templates[name] == nil ? 8 : 64
         }
     }
 }

@@ -187,7 +187,9 @@ final class Binder {
     {
         let argument = try check(
             node.operands.first ?? Expression(literal: true, at: node.place), in: .rows)
-        guard let type = try AggregateCall(aggregate, node).resultType(for: argument.type) else {
+        let kept =
+            node.statistic?.measure == .object ? try check(node.operands[1], in: .rows) : argument
+        guard let type = try AggregateCall(aggregate, node).resultType(for: kept.type) else {
             throw SQLError(
                 "\(node.statistic?.title ?? aggregate.rawValue) does not take the type \(argument.type?.description ?? "NULL"); use CAST",
                 at: node.place)

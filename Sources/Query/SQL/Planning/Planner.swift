@@ -17,6 +17,7 @@ final class Planner {
     private var groups: [Expression] = []
     private var calls: [Plan.Grouping.Call] = []
     private var isStreaming = false
+    private lazy var roundedDivisions = select.roundedDivisions
     /// For the expressions of rows; nil while each needs its own.
     private var rowWork: WorkBudget?
 
@@ -87,6 +88,11 @@ final class Planner {
             isMember: { [self] node in
                 guard case .member? = columns.target(of: node)?.kind else { return false }
                 return declared.isEmpty && windowBound(node) == nil && !isTimeOfSubquery(node)
+            }, roundedPlaces: roundedDivisions,
+            isBigint: { [declared] node in
+                guard case .declared(let source, let index, _) = node.kind, source < declared.count
+                else { return false }
+                return declared[source].rowFields.dropFirst(index).first?.type == .bigint
             })
     }
 
@@ -108,7 +114,9 @@ final class Planner {
     }
 
     private func ofRows(_ expression: Expression, asCondition: Bool) throws(SQLError) -> Clause {
-        var compiled = try clause(expression, work: rowWork ?? WorkBudget(), asCondition: asCondition) {
+        var compiled = try clause(
+            expression, work: rowWork ?? WorkBudget(), asCondition: asCondition
+        ) {
             [self] node throws(SQLError) in
             guard windowBound(node) == nil else {
                 throw SQLError(
@@ -311,6 +319,8 @@ final class Planner {
     {
         var call = try AggregateCall(aggregate, node)
         call.showsEmptySum = watchesSurprises
+        call.noteTextOrder = watch.map { watch in { watch.note(.timeSortedAsText, $0, node.place) }
+        }
         guard calls.count < 1000 else {
             throw SQLError("a query may have at most 1000 aggregates", at: node.place)
         }

@@ -14,6 +14,7 @@ struct ResultRows {
     /// How many more rows the limit allows, with those that are still to be skipped.
     private var room: Int
     private var rowsToSkip: Int
+    private var surprises: SortSurprises
     private var ready: [SQLRow] = []
     private(set) var readyWeight = 0
     /// False while the row is that of a declared record without a value.
@@ -22,6 +23,7 @@ struct ResultRows {
     init(_ evaluation: Evaluation) {
         self.evaluation = evaluation
         firstKeys = evaluation.plan.orderings.map { _ in nil }
+        surprises = SortSurprises(evaluation.plan)
         outputs = evaluation.plan.outputs
         names = evaluation.plan.columnNames
         rowsToSkip = evaluation.plan.limit == 0 ? 0 : evaluation.plan.offset
@@ -38,7 +40,10 @@ struct ResultRows {
             try evaluation.value(ordering.key, source)
         }
         noteMixedTypes(in: keys)
-        if let cutoff, !Self.precedes(keys, cutoff, evaluation.plan) { return }
+        surprises.count(keys)
+        if let cutoff, !Self.precedes(keys, cutoff, evaluation.plan) {
+            return surprises.check(cutoff, before: keys)
+        }
         var row = try project(source)
         if evaluation.plan.isDistinct {
             let whole: SQLValue =
@@ -120,6 +125,7 @@ struct ResultRows {
         unsorted.sort { Self.precedes($0.keys, $1.keys, plan) }
         guard unsorted.count > room else { return }
         for (keys, row) in unsorted[room...] {
+            if room > 0 { surprises.check(unsorted[room - 1].keys, before: keys) }
             try evaluation.hold(
                 -row.weight(sharingNames: names.count == outputs.count) - keys.weight, for: "")
         }
@@ -130,6 +136,10 @@ struct ResultRows {
     /// Call it once, after the last row.
     mutating func finish() throws(SQLError) {
         try sortAndCut()
+        surprises.finish(unsorted.lazy.map(\.keys))
+        if names.contains(where: { Name($0).index(in: ["ISNULL", "NOTNULL"]) != nil }) {
+            evaluation.plan.partFailures.noteSurprise(.testAsAlias, .null, evaluation.plan.place)
+        }
         ready += unsorted.dropFirst(rowsToSkip).map(\.row)
         unsorted = []
     }

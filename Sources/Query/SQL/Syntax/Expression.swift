@@ -61,6 +61,14 @@ struct Expression {
         case atLeast = ">="
     }
 
+    /// How a node was written, where its kind does not say so.
+    enum Form {
+        /// `(a, b)`.
+        case row
+        /// `TIMESTAMPTZ '…'`.
+        case instant
+    }
+
     /// Walking, compiling and evaluating an expression all recurse.
     static let mostLevels = 100
 
@@ -73,6 +81,8 @@ struct Expression {
     private(set) var isParameter = false
     /// Whether it is a call of CONCAT that typing has made of `||`.
     var wasOperator = false
+    /// Only the parser reads it.
+    var form: Form?
 
     init(literal: SQLValue, at place: TextPlace, isParameter: Bool = false) {
         self.isParameter = isParameter

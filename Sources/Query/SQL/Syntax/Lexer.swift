@@ -32,7 +32,8 @@ struct Token {
 struct Lexer {
     static let mostBytes = 1 << 20
     private static let pairs: Set = [
-        "->", "<>", "!=", "<=", ">=", "||", ":=", "=>", "==", "::", "~*", "!~",
+        "->", "<>", "!=", "<=", ">=", "||", ":=", "=>", "==", "::", "~*", "!~", "&&", "#>", "?|",
+        "?&",
     ]
 
     private var rest: ArraySlice<Unicode.Scalar>
@@ -122,6 +123,7 @@ struct Lexer {
     private mutating func content() throws(SQLError) -> (Token.Kind, String) {
         guard let first = peek() else { return (.end, "") }
         if Self.isDigit(first) || first == "." && Self.isDigit(peek(1)) { return number() }
+        if first == "E" || first == "e", peek(1) == "'" { return (.string, try escaped()) }
         if Self.isInWord(first) { return (.word, take(while: Self.isInWord)) }
         if first == "'" { return (.string, try quoted()) }
         if first == "`" || first == "\"" { return (.quotedName, try quoted()) }
@@ -132,12 +134,14 @@ struct Lexer {
             throw SQLError(
                 #"\ is not expected here; for \dt and \d, use SHOW TOPICS and DESCRIBE"#, at: place)
         }
-        guard "+-*/%=<>(),;.[]?:~".unicodeScalars.contains(first) || Self.pairs.contains(pair)
+        guard "+-*/%=<>(),;.[]?:~^&|#".unicodeScalars.contains(first) || Self.pairs.contains(pair)
         else {
             throw SQLError("\(String(first).printable) is not expected here", at: place)
         }
         var text = Self.pairs.contains(pair) ? pair : String(first)
-        if text == "!~" && peek(2) == "*" || text == "->" && peek(2) == ">" {
+        // In `?||`, the question mark is a parameter.
+        if text == "?|", peek(2) == "|" { text = "?" }
+        if text == "!~" && peek(2) == "*" || ["->", "#>"].contains(text) && peek(2) == ">" {
             text.unicodeScalars.append(peek(2) ?? " ")
         }
         for _ in text.unicodeScalars { advance() }
@@ -160,6 +164,36 @@ struct Lexer {
         }
         let letters = take(while: Self.isInWord)
         return (letters.isEmpty ? .number : .word, text + letters)
+    }
+
+    /// `E'…'`, in which a backslash begins an escape.
+    private mutating func escaped() throws(SQLError) -> String {
+        let start = place
+        let controls: [Unicode.Scalar: Unicode.Scalar] = [
+            "n": "\n", "t": "\t", "r": "\r", "b": "\u{8}", "f": "\u{c}",
+        ]
+        advance()
+        advance()
+        var text = String.UnicodeScalarView()
+        while let scalar = advance() {
+            if scalar == "'", peek() != "'" { return String(text) }
+            guard scalar == "'" || scalar == "\\", let follower = advance() else {
+                text.append(scalar)
+                continue
+            }
+            guard "01234567xuU".unicodeScalars.contains(follower) else {
+                text.append(controls[follower] ?? follower)
+                continue
+            }
+            let count = follower == "U" ? 8 : follower == "u" ? 4 : 0
+            let digits = String(String.UnicodeScalarView(rest.prefix(count)))
+            guard let named = UInt32(digits, radix: 16).flatMap(Unicode.Scalar.init) else {
+                throw .unsupported("this escape", at: place, #"write \u and four digits"#)
+            }
+            for _ in 0..<count { advance() }
+            text.append(named)
+        }
+        throw SQLError("this ' is not closed; end the text with another", at: start)
     }
 
     /// A doubled quote stands for itself.

@@ -111,7 +111,7 @@ extension Parser {
                 "\(call.name) takes \(wanted), and has \(call.arguments.count)", at: call.place)
         }
         // The order changes no other result.
-        let keys = measure == .array || measure == .string ? call.orderings : []
+        let keys = [.array, .string, .object].contains(measure) ? call.orderings : []
         let statistic = Statistic(
             measure: measure, isDistinct: call.isDistinct,
             directions: (sorted + keys).map {
@@ -155,7 +155,7 @@ extension Parser {
         try expect("AS")
         let target = try coercion()
         try expect(")")
-        guard let target else { return value }
+        guard let target else { return try value.asJSON() }
         if case .type(let type) = target { return try Expression(.cast(type), [value], at: place) }
         return try Expression(.coercion(target), [value], at: place)
     }

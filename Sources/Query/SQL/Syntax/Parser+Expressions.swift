@@ -3,7 +3,9 @@ internal import ApusPrimitives
 /// The functions are small, because each level of an expression keeps several of them on the stack.
 extension Parser {
     /// How tightly an operator binds.
-    enum Strength: Comparable { case or, and, not, comparison, concatenation, sum, product, sign }
+    enum Strength: Comparable {
+        case or, and, not, comparison, concatenation, sum, product, power, zone, sign
+    }
 
     /// Unoptimised, each level takes 12 KiB of stack, and a Mac's tasks have 512 KiB.
     private static let mostNesting = 32
@@ -22,10 +24,21 @@ extension Parser {
         depth += 1
         defer { depth -= 1 }
         var left = try operand()
-        while let strength = Self.strengths[next.keyword], floor.map({ strength > $0 }) ?? true {
-            left = strength == .comparison ? try predicate(left) : try operation(left, strength)
+        while let strength = nextStrength, floor.map({ strength > $0 }) ?? true {
+            left = try continuation(of: left, strength)
         }
         return left
+    }
+
+    private var nextStrength: Strength? {
+        furtherOperator?.strength ?? Self.strengths[next.keyword]
+    }
+
+    private mutating func continuation(of left: Expression, _ strength: Strength) throws(SQLError)
+        -> Expression
+    {
+        if furtherOperator != nil { return try furtherOperation(left) }
+        return strength == .comparison ? try predicate(left) : try operation(left, strength)
     }
 
     func requireRoomToNest() throws(SQLError) {
@@ -61,7 +74,7 @@ extension Parser {
     private mutating func test(_ left: Expression, at place: TextPlace) throws(SQLError)
         -> Expression
     {
-        if take("NULL") { return try Expression(.isNull, [left], at: place) }
+        if take("NULL") { return try Self.comparing(.isNull, [left], at: place) }
         if take("DISTINCT", "FROM") {
             return try Expression(.isDistinct, [left, expression(above: .comparison)], at: place)
         }
@@ -76,10 +89,13 @@ extension Parser {
     private mutating func relation(_ left: Expression, isNegated: Bool, at place: TextPlace)
         throws(SQLError) -> Expression
     {
-        if take("ILIKE") { return try likeInAnyCase(left, at: place) }
+        if next.keyword == "SIMILAR" { return try similarity(left) }
+        if take("ILIKE") {
+            if isAtQuantifier { return try quantified(left, "ILIKE", isNegated: isNegated) }
+            return try likeInAnyCase(left, at: place)
+        }
         if !isNegated, next.keyword.contains("~") { return try match(left) }
-        let (kind, others) = try comparison(isNegated: isNegated)
-        return try Expression(kind, [left] + others, at: place)
+        return try comparison(left, isNegated: isNegated, at: place)
     }
 
     /// Unlike LIKE, it has a backslash as its escape character by default.
@@ -106,13 +122,14 @@ extension Parser {
         return sign.keyword.hasPrefix("!") ? try Expression(.not, [call], at: sign.place) : call
     }
 
-    private mutating func comparison(isNegated: Bool) throws(SQLError) -> (
-        Expression.Kind, [Expression]
-    ) {
+    private mutating func comparison(_ left: Expression, isNegated: Bool, at place: TextPlace)
+        throws(SQLError) -> Expression
+    {
         if take("IN") {
-            if isAtSubquery { return (.subquery(try subquery(), .membership), []) }
+            if isAtSubquery { return try membership(left, isNegated: isNegated, at: place) }
             try expect("(")
-            return (.isIn, try operands(until: ")", mayBeEmpty: false))
+            return try Self.comparing(
+                .isIn, [left] + operands(until: ")", mayBeEmpty: false), at: place)
         }
         let symbol = ["!=": "<>", "==": "="][next.keyword] ?? next.keyword
         let comparison = isNegated ? nil : Expression.Comparison(rawValue: symbol)
@@ -120,13 +137,26 @@ extension Parser {
             throw expected("IN, BETWEEN, LIKE or ILIKE")
         }
         advance()
-        var operands = [try expression(above: .comparison)]
-        if let comparison { return (.comparison(comparison), operands) }
+        if symbol != "BETWEEN", isAtQuantifier {
+            return try quantified(left, symbol, isNegated: isNegated)
+        }
+        let isSymmetric = symbol == "BETWEEN" && isAtSymmetric && take("SYMMETRIC")
+        var operands = [left, try expression(above: .comparison)]
+        if let comparison {
+            return try Self.comparing(.comparison(comparison), operands, at: place)
+        }
         if symbol == "BETWEEN" { try expect("AND") }
         if symbol == "BETWEEN" || take("ESCAPE") {
             operands.append(try expression(above: .comparison))
         }
-        return (symbol == "LIKE" ? .like : .between, operands)
+        let result = try Self.comparing(symbol == "LIKE" ? .like : .between, operands, at: place)
+        return isSymmetric ? try Self.inEitherOrder(result) : result
+    }
+
+    private static func inEitherOrder(_ between: Expression) throws(SQLError) -> Expression {
+        let mirrored = try Expression(
+            .between, [0, 2, 1].map { between.operands[$0] }, at: between.place)
+        return try Expression(.or, [between, mirrored], at: between.place).requiringModestSize()
     }
 
     private mutating func operands(until end: String, mayBeEmpty: Bool = true) throws(SQLError)
@@ -153,20 +183,18 @@ extension Parser {
         }
         var value = try primary()
         while ["->", "->>", ".", "[", "::"].contains(next.keyword) { value = try part(of: value) }
-        if next.keyword == "AT", peek(1).keyword == "TIME", peek(2).keyword == "ZONE" {
-            throw .unsupported("AT TIME ZONE", at: next.place, "FORMAT_TIMESTAMP takes a zone")
-        }
         return value
     }
 
     private mutating func part(of whole: Expression) throws(SQLError) -> Expression {
         let sign = advance()
         if sign.keyword == "::" {
-            guard let target = try coercion() else { return whole }
-            return try Expression(.coercion(target), [whole], at: sign.place)
+            guard let target = try coercion() else { return try whole.asJSON() }
+            return try Expression(.coercion(target), [whole.asOperand(of: target)], at: sign.place)
         }
         if sign.keyword == "[" {
             let index = try expression()
+            if next.keyword == ":" { throw .unsupported("[from:to]", at: next.place, "use SLICE") }
             try expect("]")
             return try Expression(.element, [whole, index], at: sign.place)
         }
@@ -198,9 +226,9 @@ extension Parser {
         try refuseLambda()
         if isAtSubquery { return try subquery(as: .value) }
         if take("(") {
-            let inner = try expression()
-            try expect(")")
-            return inner
+            let place = next.place
+            let parts = try operands(until: ")", mayBeEmpty: false)
+            return parts.count == 1 ? parts[0] : try Expression(row: parts, at: place)
         }
         if next.keyword == "CASE" { return try choice() }
         if next.keyword == "ARRAY", peek(1).keyword == "[" {
@@ -212,9 +240,8 @@ extension Parser {
         guard next.kind == .word, isFunction, peek(1).keyword == "(" else { return try atom() }
         let function = advance()
         if function.keyword == "EXISTS" { return try subquery(as: .existence) }
-        if isAtSubquery, function.keyword == "ANY" || function.keyword == "ARRAY" {
-            throw .unsupported(
-                "\(function.keyword) of a subquery", at: function.place, "use IN or ARRAY_AGG")
+        if isAtSubquery, function.keyword == "ARRAY" {
+            throw .unsupported("ARRAY of a subquery", at: function.place, "use IN or ARRAY_AGG")
         }
         advance()
         switch function.keyword {
@@ -222,8 +249,27 @@ extension Parser {
         case "EXTRACT": return try extraction(at: function.place)
         case "POSITION": return try position(at: function.place)
         case "STRUCT", "MAP": return try entries(of: function)
-        default: return try call(function)
+        case "MAKE_INTERVAL": return try intervalOfParts(at: function.place)
+        case "OVERLAY": throw .unsupported("OVERLAY", at: function.place, "use LEFT and SUBSTR")
+        default:
+            if function.keyword == "TRIM", let call = try trimming(at: function.place) {
+                return call
+            }
+            return try Self.resolved(call(function))
         }
+    }
+
+    /// Some names stand for another function if they have more arguments.
+    private static func resolved(_ call: Expression) throws(SQLError) -> Expression {
+        let name: String
+        switch (call.kind, call.operands.count) {
+        case (.call("DATE_TRUNC"), 3): name = "DATE_TRUNC in a zone"
+        case (.call("TO_TIMESTAMP"), 2): name = "TO_TIMESTAMP with a pattern"
+        case (.call("TRIM"), 2): name = "BTRIM"
+        case (.call("ROW"), 1...): return try Expression(row: call.operands, at: call.place)
+        default: return try call.resolvingJSONCall()
+        }
+        return try Expression(.call(name), call.operands, at: call.place)
     }
 
     private mutating func subquery(as use: Subquery.Use) throws(SQLError) -> Expression {
@@ -252,9 +298,14 @@ extension Parser {
         if token.keyword == "INTERVAL", [.string, .number].contains(peek(1).kind) {
             return try interval()
         }
-        if peek(1).kind == .string, take("TIMESTAMPTZ") {
-            return try Expression(.cast(.timestamp), [try atom()], at: token.place)
+        if peek(1).kind == .string && take("TIMESTAMPTZ")
+            || take("TIMESTAMP", "WITH", "TIME", "ZONE")
+        {
+            var instant = try Expression(.cast(.timestamp), [try atom()], at: token.place)
+            instant.form = .instant
+            return instant
         }
+        if peek(1).kind == .string, take("JSONB") || take("JSON") { return try atom().asJSON() }
         if isAtName {
             return try Expression(.column(qualifier: nil, name: name()), at: token.place)
         }

@@ -197,9 +197,11 @@ extension Parser {
     mutating func ordering(nullsAreLargest: Bool = false) throws(SQLError) -> Select.Ordering {
         let expression = try expression()
         let isDescending = !take("ASC") && take("DESC")
+        let movesNulls = isDescending && !nullsAreLargest && next.keyword != "NULLS"
         let putsNullsFirst =
             !take("NULLS", "LAST") && (take("NULLS", "FIRST") || nullsAreLargest && isDescending)
         return Select.Ordering(
-            expression: expression, isDescending: isDescending, putsNullsFirst: putsNullsFirst)
+            expression: expression, isDescending: isDescending, putsNullsFirst: putsNullsFirst,
+            movesNulls: movesNulls)
     }
 }

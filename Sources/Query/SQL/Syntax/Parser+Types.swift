@@ -7,7 +7,7 @@ extension Parser {
         "TIMESTAMP": .timestamp, "BYTES": .bytes,
     ]
 
-    /// PostgreSQL's names, which only casts take. Each comes before those that it begins with.
+    /// PostgreSQL's names, which declarations take too. Each comes before those that it begins with.
     private static let coercions: KeyValuePairs<[String], Coercion> = [
         ["TEXT"]: .type(.string), ["CHARACTER", "VARYING"]: .type(.string),
         ["UUID"]: .type(.string), ["BOOL"]: .type(.boolean), ["INT4"]: .type(.int),
@@ -25,21 +25,39 @@ extension Parser {
             let place = advance().place
             return take("(") ? .type(try decimal(needsScale: false, at: place)) : .numeric
         }
-        let named = Self.coercions.first { words, _ in
-            words.indices.allSatisfy { peek($0).keyword == words[$0] }
-        }
-        for _ in named?.key ?? [] { advance() }
-        let target = if let named { named.value } else { Coercion.type(try type()) }
+        let target =
+            if let named = namedCoercion() { named } else {
+                Coercion.type(try elementType(level: depth))
+            }
+        if case .type(let element) = target, take("[", "]") { return .type(.array(element)) }
         guard target == .type(.string), take("(") else { return target }
         let length = try wholeNumber("a length")
         try expect(")")
         return .text(length: Int(length))
     }
 
+    private mutating func namedCoercion() -> Coercion? {
+        let named = Self.coercions.first { words, _ in
+            words.indices.allSatisfy { peek($0).keyword == words[$0] }
+        }
+        for _ in named?.key ?? [] { advance() }
+        return named?.value
+    }
+
     /// The expressions around a type count as levels, because they share the stack.
     mutating func type() throws(SQLError) -> SQLType { try type(level: depth) }
 
     private mutating func type(level: Int) throws(SQLError) -> SQLType {
+        let type = try elementType(level: level)
+        // A declaration does not limit the length of a string.
+        if type == .string, peek(1).kind == .number, take("(") {
+            _ = try wholeNumber("a length")
+            try expect(")")
+        }
+        return !type.isNested && level < SQLType.mostLevels && take("[", "]") ? .array(type) : type
+    }
+
+    private mutating func elementType(level: Int) throws(SQLError) -> SQLType {
         guard ["ARRAY", "MAP", "STRUCT"].contains(next.keyword) else { return try simpleType() }
         guard level < SQLType.mostLevels else {
             throw SQLError("a type may have at most \(SQLType.mostLevels) levels", at: next.place)
@@ -73,7 +91,15 @@ extension Parser {
     private mutating func simpleType() throws(SQLError) -> SQLType {
         let name = next
         if take("VARCHAR", "(", "STRING", ")") { return .string }
-        guard take("DECIMAL") else {
+        if take("JSON") || take("JSONB") { return .string }
+        switch namedCoercion() {
+        case .type(let type): return type
+        case .instant: return .timestamp
+        case .smallInteger: return .int
+        case nil: break
+        default: throw .unsupported("a column of type \(name.keyword)", at: name.place)
+        }
+        guard take("DECIMAL") || take("NUMERIC") else {
             guard let type = Self.types[name.keyword] else {
                 throw expected(
                     "BOOLEAN, INT, BIGINT, DOUBLE, DECIMAL(p, s), STRING, BYTES, DATE, TIME, "
@@ -84,7 +110,7 @@ extension Parser {
             return type
         }
         guard take("(") else { throw expected("a precision and a scale, as in DECIMAL(10, 2),") }
-        return try decimal(needsScale: true, at: name.place)
+        return try decimal(needsScale: name.keyword == "DECIMAL", at: name.place)
     }
 
     /// After the opening parenthesis.

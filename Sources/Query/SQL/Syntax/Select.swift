@@ -41,6 +41,8 @@ struct Select {
         var expression: Expression
         let isDescending: Bool
         let putsNullsFirst: Bool
+        /// Whether it puts nulls last without saying so, where PostgreSQL puts them first.
+        var movesNulls = false
     }
 
     let place: TextPlace

@@ -16,16 +16,28 @@ struct Statistic: Hashable {
         case string = "STRING_AGG"
         case every = "BOOL_AND"
         case some = "BOOL_OR"
+        case object = "JSONB_OBJECT_AGG"
+        case correlation = "CORR"
+        case covariance = "COVAR_POP"
+        case sampleCovariance = "COVAR_SAMP"
+        case slope = "REGR_SLOPE"
+        case intercept = "REGR_INTERCEPT"
         /// These two stand for a call with DISTINCT.
         case sum = "SUM"
         case average = "AVG"
 
         static let synonyms: KeyValuePairs<String, Measure> = [
             "STDDEV": .sampleDeviation, "VARIANCE": .sampleVariance, "EVERY": .every,
+            "JSON_AGG": .array, "JSONB_AGG": .array, "JSON_OBJECT_AGG": .object,
         ]
 
         var isPercentile: Bool { self == .continuousPercentile || self == .discretePercentile }
-        var argumentCount: Int { isPercentile || self == .string ? 2 : 1 }
+        var isOfTwoNumbers: Bool {
+            [.correlation, .covariance, .sampleCovariance, .slope, .intercept].contains(self)
+        }
+        var argumentCount: Int {
+            isPercentile || isOfTwoNumbers || self == .string || self == .object ? 2 : 1
+        }
     }
 
     struct Direction: Hashable {

@@ -19,6 +19,14 @@ extension Typer {
         _ sign: Expression.Arithmetic, _ left: TypedExpression, _ right: TypedExpression,
         at place: TextPlace
     ) throws(SQLError) -> TypedExpression {
+        if sign == .subtract, Set([left.type, right.type]) == [.date, .string] {
+            // Text in quotes is a date here. That of a column may have a time.
+            let isQuoted = (left.type == .string ? left : right).expression.literal != nil
+            let type: SQLType = isQuoted ? .date : .timestamp
+            return try TypedExpression(
+                .arithmetic(sign), [left.converted(to: type), right.converted(to: type)],
+                isQuoted ? .bigint : .interval, at: place)
+        }
         if let first = left.type, let second = right.type,
             let type = sign.typeForTimes(first, second)
         {

@@ -24,7 +24,8 @@ extension Typer {
         guard name == "->" || name == "->>", let type = operands[0].type, type.isNested else {
             return nil
         }
-        var key = operands[1]
+        var key = operands[operands.count - 1]
+        if case .array = type { key = operands[1] }
         let part: TypedExpression
         if case .structure = type, let text = key.expression.literal?.string {
             part = try member(Name(text), of: operands[0], at: place)
@@ -35,6 +36,17 @@ extension Typer {
             part = try element(key, of: operands[0], at: place)
         }
         return name == "->" ? part : try coercion(.type(.string), of: part, at: place)
+    }
+
+    /// Beside a string, `||` takes the text of a number, a boolean or a time.
+    static func joinable(_ operands: [TypedExpression]) throws(SQLError) -> [TypedExpression] {
+        guard operands.contains(where: { $0.type == .string }) else { return operands }
+        return try operands.map { operand throws(SQLError) in
+            guard let type = operand.type, type != .string,
+                type.hasPlainText || type.isTemporal || type == .interval
+            else { return operand }
+            return try coercion(.type(.string), of: operand, at: operand.place)
+        }
     }
 
     func subquery(

@@ -72,7 +72,7 @@ struct Typer {
         case .subquery(let query, let use): return try subquery(node, query, use, operands)
         case .member(let name): return try Self.member(name, of: operands[0], at: place)
         case .element: return try Self.element(operands[1], of: operands[0], at: place)
-        case .concatenate: return try Self.call("CONCAT", node, operands)
+        case .concatenate: return try Self.call("CONCAT", node, Self.joinable(operands))
         case .call(let name), .typedCall(let name, _): return try Self.call(name, node, operands)
         case .array, .map, .structure: return try Self.constructor(node, operands)
         case .orNull: return try operands[0].orNull()
