@@ -64,7 +64,7 @@ struct PostgresExpressionTests {
                 "1,2,null,4,0,4",
             #"trim(BOTH 'x' FROM 'xax'), trim(LEADING FROM ' a'), trim(TRAILING '0' FROM '100'), repeat('ab', 2), translate('abc', 'ab', 'x'), length(E'a\n\'\u00e9'), cardinality(string_to_array('abc', NULL))"#:
                 "a,a,1,abab,xc,4,3",
-            #"2 BETWEEN SYMMETRIC 3 AND 1, 'abc' SIMILAR TO '(a|x)_%', 'a.c' NOT SIMILAR TO 'a.', (1, 2) < (1, 3), (1, 'a') IN ((2, 'a'), (1, 'a')), (1 ISNULL), 1 || 'x'"#:
+            #"2 BETWEEN SYMMETRIC 3 AND 1, 'abc' SIMILAR TO '(a|x)_%', 'a.c' NOT SIMILAR TO 'a.', (1, 2) < (1, 3), (1, 'a') IN ((2, 'a'), (1, 'a')), (id ISNULL), 1 || 'x'"#:
                 "true,true,true,true,true,false,1x",
         ]
         for (text, expected) in cases {
@@ -94,6 +94,7 @@ struct PostgresExpressionTests {
             "JSONB_AGG(JSONB_BUILD_OBJECT('id', id) ORDER BY id DESC) FROM $v WHERE id < 3":
                 #"[{"id":2},{"id":1}]"#,
             "id FROM $v WHERE who ISNULL": "4",
+            "TO_CHAR(seen::timestamptz, 'DDMMYYYY') FROM $v WHERE id = 1": "31012024",
             "ROUND(AVG(id / 3.0), 1) > 0 FROM $v": "true",
             "id FROM $v ORDER BY who DESC NULLS LAST LIMIT 1": "2",
         ]
@@ -110,6 +111,7 @@ struct PostgresExpressionTests {
         let names = "SELECT 1 AS symmetric, ' a ' AS both, 2 AS any"
         let uses = "SELECT 1 BETWEEN symmetric AND any, TRIM(both) similar FROM (\(names))"
         #expect(try await shop.ask(uses) == ["true,a"])
+        #expect(try await shop.ask("SELECT 1 isnull").first == "1")
     }
 
     @Test("a declaration takes PostgreSQL's names of types")
@@ -131,6 +133,7 @@ struct PostgresExpressionTests {
             "SUM(us) / 7000 FROM $v": "dropped its remainder",
             "id FROM $v ORDER BY who DESC LIMIT 1": "DESC put a null last once",
             "id FROM $v ORDER BY seen": "ordered as text", "MAX(seen) FROM $v": "ordered as text",
+            "id FROM $v WHERE id IN (2, 3) ORDER BY seen LIMIT 1": "ordered as text",
             "SUBSTRING(who, 0, 3) FROM $v": "position below 1",
             "INITCAP(CONCAT('o''', who)) FROM $v": "INITCAP began words",
             "who ISNULL FROM $v": "write IS NULL",

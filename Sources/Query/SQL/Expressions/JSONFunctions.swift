@@ -32,7 +32,8 @@ extension Function {
             guard comparison == .equal || comparison == .unequal else {
                 return .boolean(try comparison.holds(document.value, other.value))
             }
-            var isEqual = document.value == other.value
+            // A declared string can be JSON text, or a string that only looks like it.
+            var isEqual = document.value == other.value || values[0] == other.value
             // A declared struct has other names, and nulls for what is missing.
             if case .object = document.value, document.isDeclared,
                 document.value.partCount == other.value.partCount

@@ -39,11 +39,10 @@ struct ResultRows {
         let keys = try evaluation.plan.orderings.map { ordering throws(SQLError) in
             try evaluation.value(ordering.key, source)
         }
-        noteMixedTypes(in: keys)
         surprises.count(keys)
-        if let cutoff, !Self.precedes(keys, cutoff, evaluation.plan) {
-            return surprises.check(cutoff, before: keys)
-        }
+        if let cutoff { surprises.check(cutoff, against: keys) }
+        noteMixedTypes(in: keys)
+        if let cutoff, !Self.precedes(keys, cutoff, evaluation.plan) { return }
         var row = try project(source)
         if evaluation.plan.isDistinct {
             let whole: SQLValue =
@@ -123,9 +122,9 @@ struct ResultRows {
     private mutating func sortAndCut() throws(SQLError) {
         let plan = evaluation.plan
         unsorted.sort { Self.precedes($0.keys, $1.keys, plan) }
+        surprises.checkCut(unsorted.lazy.map(\.keys), keeping: room)
         guard unsorted.count > room else { return }
         for (keys, row) in unsorted[room...] {
-            if room > 0 { surprises.check(unsorted[room - 1].keys, before: keys) }
             try evaluation.hold(
                 -row.weight(sharingNames: names.count == outputs.count) - keys.weight, for: "")
         }

@@ -22,18 +22,25 @@ struct SortSurprises {
         }
     }
 
-    /// Call it with the keys of a row that is kept, and those of the next row or of one that LIMIT cuts.
-    func check(_ earlier: [SQLValue], before later: [SQLValue]) {
-        guard let index = earlier.indices.first(where: { earlier[$0] != later[$0] }),
+    /// Call it with the keys of a row that is kept, and those of a row that competes for its place.
+    func check(_ earlier: [SQLValue], against later: [SQLValue]) {
+        guard later.contains(where: { $0.string != nil }),
+            let index = earlier.indices.first(where: { earlier[$0] != later[$0] }),
             Surprise.areOutOfTimeOrder(earlier[index], later[index])
         else { return }
         plan.partFailures.noteSurprise(
             .timeSortedAsText, later[index], plan.orderings[index].key.place)
     }
 
+    /// Checks the rows that LIMIT cuts against the last one that it keeps.
+    func checkCut(_ sorted: some Collection<[SQLValue]>, keeping count: Int) {
+        guard count > 0, let last = sorted.dropFirst(count - 1).first else { return }
+        for keys in sorted.dropFirst(count) { check(last, against: keys) }
+    }
+
     /// Call it once, with the keys of the rows that are kept.
     func finish(_ sorted: some Collection<[SQLValue]>) {
-        for (earlier, later) in zip(sorted, sorted.dropFirst()) { check(earlier, before: later) }
+        for (earlier, later) in zip(sorted, sorted.dropFirst()) { check(earlier, against: later) }
         for (index, count, hasOthers) in nulls where hasOthers {
             // A later key moves its nulls only among rows that the keys before it leave equal.
             let isTied = zip(sorted, sorted.dropFirst()).contains {

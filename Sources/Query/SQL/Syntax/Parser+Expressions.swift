@@ -24,14 +24,16 @@ extension Parser {
         depth += 1
         defer { depth -= 1 }
         var left = try operand()
-        while let strength = nextStrength, floor.map({ strength > $0 }) ?? true {
+        while let strength = self.strength(after: left), floor.map({ strength > $0 }) ?? true {
             left = try continuation(of: left, strength)
         }
         return left
     }
 
-    private var nextStrength: Strength? {
-        furtherOperator?.strength ?? Self.strengths[next.keyword]
+    private func strength(after left: Expression) -> Strength? {
+        // A query without FROM can end with one of these words as an alias.
+        if next.keyword == "ISNULL" || next.keyword == "NOTNULL", !left.readsColumn { return nil }
+        return furtherOperator?.strength ?? Self.strengths[next.keyword]
     }
 
     private mutating func continuation(of left: Expression, _ strength: Strength) throws(SQLError)

@@ -201,7 +201,7 @@ extension Parser {
         let putsNullsFirst =
             !take("NULLS", "LAST") && (take("NULLS", "FIRST") || nullsAreLargest && isDescending)
         return Select.Ordering(
-            expression: expression, isDescending: isDescending, putsNullsFirst: putsNullsFirst,
-            movesNulls: movesNulls)
+            expression: expression, movesNulls: movesNulls, isDescending: isDescending,
+            putsNullsFirst: putsNullsFirst)
     }
 }

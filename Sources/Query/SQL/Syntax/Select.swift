@@ -39,10 +39,10 @@ struct Select {
 
     struct Ordering {
         var expression: Expression
-        let isDescending: Bool
-        let putsNullsFirst: Bool
         /// Whether it puts nulls last without saying so, where PostgreSQL puts them first.
         var movesNulls = false
+        let isDescending: Bool
+        let putsNullsFirst: Bool
     }
 
     let place: TextPlace

@@ -35,8 +35,7 @@ struct TimeTemplate {
             }
             let isPadded = rest.takeName(among: ["FM"]) == nil
             let start = rest
-            guard let index = rest.takeName(among: Self.fields), rest.first != UInt8(ascii: "Y")
-            else {
+            guard let index = rest.takeName(among: Self.fields) else {
                 let shown = SQLValue.string(String(decoding: start, as: UTF8.self)).shortened
                 throw Failure(
                     "the pattern is not supported from '\(shown)' on; put text in double quotes, "
