@@ -18,6 +18,7 @@ final class Planner {
     private var sets: [Set<Int>]?
     private var calls: [Plan.Grouping.Call] = []
     private var isStreaming = false
+    private lazy var roundedDivisions = select.roundedDivisions
     /// For the expressions of rows; nil while each needs its own.
     private var rowWork: WorkBudget?
 
@@ -93,6 +94,11 @@ final class Planner {
             isMember: { [self] node in
                 guard case .member? = columns.target(of: node)?.kind else { return false }
                 return declared.isEmpty && windowBound(node) == nil && !isTimeOfSubquery(node)
+            }, roundedPlaces: roundedDivisions,
+            isBigint: { [declared] node in
+                guard case .declared(let source, let index, _) = node.kind, source < declared.count
+                else { return false }
+                return declared[source].rowFields.dropFirst(index).first?.type == .bigint
             })
     }
 
@@ -373,6 +379,8 @@ final class Planner {
     {
         var call = try AggregateCall(aggregate, node)
         call.showsEmptySum = watchesSurprises
+        call.noteTextOrder = watch.map { watch in { watch.note(.timeSortedAsText, $0, node.place) }
+        }
         guard calls.count < 1000 else {
             throw SQLError("a query may have at most 1000 aggregates", at: node.place)
         }

@@ -16,6 +16,7 @@ struct ResultRows {
     /// How many more rows the limit allows, with those that are still to be skipped.
     private var room: Int
     private var rowsToSkip: Int
+    private var surprises: SortSurprises
     private var ready: [SQLRow] = []
     private(set) var readyWeight = 0
     /// False while the row is that of a declared record without a value.
@@ -24,6 +25,7 @@ struct ResultRows {
     init(_ evaluation: Evaluation) {
         self.evaluation = evaluation
         firstKeys = evaluation.plan.orderings.map { _ in nil }
+        surprises = SortSurprises(evaluation.plan)
         outputs = evaluation.plan.outputs
         names = evaluation.plan.columnNames
         rowsToSkip = evaluation.plan.limit == 0 ? 0 : evaluation.plan.offset
@@ -39,6 +41,8 @@ struct ResultRows {
         let keys = try evaluation.plan.orderings.map { ordering throws(SQLError) in
             try evaluation.value(ordering.key, source)
         }
+        surprises.count(keys)
+        if let cutoff { surprises.check(cutoff, against: keys) }
         noteMixedTypes(in: keys)
         if let cutoff, !Self.precedes(keys, cutoff, evaluation.plan) { return }
         let rival = firstRows.isEmpty ? nil : firstRows[distinctKey(in: keys)]
@@ -148,6 +152,7 @@ struct ResultRows {
     private mutating func sortAndCut() throws(SQLError) {
         let plan = evaluation.plan
         unsorted.sort { Self.precedes($0.keys, $1.keys, plan) }
+        surprises.checkCut(unsorted.lazy.map(\.keys), keeping: room)
         guard unsorted.count > room else { return }
         for entry in unsorted[room...] { try evaluation.hold(-weight(of: entry), for: "") }
         unsorted.removeLast(unsorted.count - room)
@@ -157,6 +162,10 @@ struct ResultRows {
     /// Call it once, after the last row.
     mutating func finish() throws(SQLError) {
         try sortAndCut()
+        surprises.finish(unsorted.lazy.map(\.keys))
+        if names.contains(where: { Name($0).index(in: ["ISNULL", "NOTNULL"]) != nil }) {
+            evaluation.plan.partFailures.noteSurprise(.testAsAlias, .null, evaluation.plan.place)
+        }
         ready += unsorted.dropFirst(rowsToSkip).map(\.row)
         unsorted = []
     }

@@ -62,6 +62,14 @@ struct Expression: Sendable {
         case atLeast = ">="
     }
 
+    /// How a node was written, where its kind does not say so.
+    enum Form {
+        /// `(a, b)`.
+        case row
+        /// `TIMESTAMPTZ '…'`.
+        case instant
+    }
+
     /// Walking, compiling and evaluating an expression all recurse.
     static let mostLevels = 100
 
@@ -74,6 +82,8 @@ struct Expression: Sendable {
     private(set) var isParameter = false
     /// Whether it is a call of CONCAT that typing has made of `||`.
     var wasOperator = false
+    /// Only the parser reads it.
+    var form: Form?
 
     init(literal: SQLValue, at place: TextPlace, isParameter: Bool = false) {
         self.isParameter = isParameter

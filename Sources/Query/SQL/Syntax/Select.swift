@@ -77,6 +77,8 @@ struct Select: Sendable {
 
     struct Ordering: Sendable {
         var expression: Expression
+        /// Whether it puts nulls last without saying so, where PostgreSQL puts them first.
+        var movesNulls = false
         let isDescending: Bool
         let putsNullsFirst: Bool
         /// Whether it is a key of DISTINCT ON. Those come after the terms of ORDER BY.
