@@ -66,6 +66,9 @@ struct PostgresExpressionTests {
                 "a,a,1,abab,xc,4,3",
             #"2 BETWEEN SYMMETRIC 3 AND 1, 'abc' SIMILAR TO '(a|x)_%', 'a.c' NOT SIMILAR TO 'a.', (1, 2) < (1, 3), (1, 'a') IN ((2, 'a'), (1, 'a')), (id ISNULL), 1 || 'x'"#:
                 "true,true,true,true,true,false,1x",
+            #"'a_' SIMILAR TO '[[:alpha:]_]+', 'a.' SIMILAR TO '[[:alpha:]_]+', '_x' SIMILAR TO '[]_]_', 'a]' SIMILAR TO '[^]%]]'"#:
+                "true,false,true,true",
+            #"to_char(date '2024-03-05', 'YYYYMM01')"#: "20240301",
         ]
         for (text, expected) in cases {
             for outcome in await outcomes("SELECT \(text) FROM $v WHERE id = 1") {
@@ -112,6 +115,24 @@ struct PostgresExpressionTests {
         let uses = "SELECT 1 BETWEEN symmetric AND any, TRIM(both) similar FROM (\(names))"
         #expect(try await shop.ask(uses) == ["true,a"])
         #expect(try await shop.ask("SELECT 1 isnull").first == "1")
+    }
+
+    @Test("a short statement cannot make a huge tree")
+    func repetition() async {
+        func list(_ item: String, _ count: Int) -> String {
+            Array(repeating: item, count: count).joined(separator: ",")
+        }
+        let rows = "(ARRAY[\(list("1", 300))], 1) IN (\(list("(NULL, 1)", 300)))"
+        let cases: KeyValuePairs = [
+            "'[\(list("1", 5000))]'::jsonb IN (\(list("1", 2000)))": "too large",
+            list(rows, 5): "too large",
+            "NOW()" + String(repeating: " AT TIME ZONE 'UTC'", count: 11): "at most 10 zones",
+        ]
+        for (text, words) in cases {
+            for outcome in await outcomes("SELECT \(text) FROM $v") {
+                #expect(outcome.contains(words))
+            }
+        }
     }
 
     @Test("a declaration takes PostgreSQL's names of types")

@@ -41,7 +41,7 @@ extension Function {
         let numbers = LastResult(NumberTemplate.init)
         if let pattern = literals[1], let text = pattern.string {
             let hasDigits =
-                text.contains(where: "09".contains) && !text.contains(where: ":-".contains)
+                text.contains(where: "09".contains) && !text.contains(where: ":-YyHh".contains)
             if hasDigits || literals[0]?.double != nil {
                 _ = try numbers.value(for: pattern)
             } else {

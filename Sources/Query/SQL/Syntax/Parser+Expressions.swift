@@ -97,7 +97,9 @@ extension Parser {
             return try likeInAnyCase(left, at: place)
         }
         if !isNegated, next.keyword.contains("~") { return try match(left) }
-        return try comparison(left, isNegated: isNegated, at: place)
+        let result = try comparison(left, isNegated: isNegated, at: place)
+        if left.form == .row || result.kind == .or { try countRepetition(result) }
+        return result
     }
 
     /// Unlike LIKE, it has a backslash as its escape character by default.
@@ -158,7 +160,7 @@ extension Parser {
     private static func inEitherOrder(_ between: Expression) throws(SQLError) -> Expression {
         let mirrored = try Expression(
             .between, [0, 2, 1].map { between.operands[$0] }, at: between.place)
-        return try Expression(.or, [between, mirrored], at: between.place).requiringModestSize()
+        return try Expression(.or, [between, mirrored], at: between.place)
     }
 
     private mutating func operands(until end: String, mayBeEmpty: Bool = true) throws(SQLError)

@@ -65,6 +65,9 @@ extension Parser {
             return try Expression(.call("@>"), sides, at: place)
         case Expression.atTimeZone:
             if left.kind == .call(name) {
+                guard left.operands.count < 12 else {
+                    throw SQLError("a time may pass through at most 10 zones", at: place)
+                }
                 return try Expression(left.kind, left.operands + [right], at: place)
             }
             let isLocal = Expression(literal: .boolean(left.isLocalTime), at: place)
@@ -84,12 +87,18 @@ extension Parser {
         }
         var translated = ""
         var isEscaped = false
-        var isInClass = false
+        // What has been read of a class. A bracket that is its first member, or ends a name, does not close it.
+        var members: [Unicode.Scalar]?
+        var isInName = false
         for scalar in pattern.unicodeScalars {
             switch scalar {
+            case "]" where !isEscaped && !isInName && members != [] && members != ["^"]:
+                members = nil
+            case _ where members != nil:
+                isInName = isInName ? scalar != "]" : scalar == ":" && members?.last == "["
+                members?.append(scalar)
             case _ where isEscaped: break
-            case "[", "]": isInClass = scalar == "["
-            case _ where isInClass: break
+            case "[": members = []
             case "%", "_":
                 translated += scalar == "%" ? ".*" : "."
                 continue

@@ -90,6 +90,13 @@ extension Parser {
             || ["(", "?"].contains(follower.keyword)
     }
 
+    /// Call it for a form that repeats its operands, with which a short statement could make a huge tree.
+    mutating func countRepetition(_ comparison: Expression) throws(SQLError) {
+        repeatedBulk += comparison.bulk
+        guard repeatedBulk > 300_000 else { return }
+        throw SQLError("the statement's comparisons are too large", at: comparison.place)
+    }
+
     /// A comparison, IN with a list, or IS DISTINCT FROM. Rows are compared part by part, and JSON as JSON.
     static func comparing(_ kind: Expression.Kind, _ operands: [Expression], at place: TextPlace)
         throws(SQLError) -> Expression
@@ -100,7 +107,7 @@ extension Parser {
             || operands.contains { $0.kind == .call("->") }
                 && operands.contains(where: \.isJSONText)
         guard hasRow || hasJSON else { return try Expression(kind, operands, at: place) }
-        guard operands.count * operands[0].size <= 100_000 else {
+        guard operands.count * operands[0].bulk <= 100_000 else {
             throw SQLError("this comparison is too large", at: place)
         }
         if kind == .isIn {
@@ -146,7 +153,7 @@ extension Parser {
             let tie = try Expression(.and, [part(index, .equal), result], at: place)
             result = try Expression(.or, [part(index, strict), tie], at: place)
         }
-        return try result.requiringModestSize()
+        return result
     }
 }
 
@@ -158,9 +165,8 @@ extension Expression {
         form = .row
     }
 
-    /// For a form that repeats its operands, which would otherwise double the tree at each level.
-    func requiringModestSize() throws(SQLError) -> Expression {
-        guard size <= 100_000 else { throw SQLError("this comparison is too large", at: place) }
-        return self
+    /// Its nodes, with long text as several, because each copy of a pattern or of JSON is parsed by itself.
+    fileprivate var bulk: Int {
+        operands.reduce(1 + (literal?.string?.utf8.count ?? 0) / 8) { $0 + $1.bulk }
     }
 }

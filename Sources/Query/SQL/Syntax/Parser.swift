@@ -30,6 +30,8 @@ struct Parser {
     var namedQueries: [(name: Name, query: Subquery)] = []
     /// Of the statement that is being read.
     var subqueryCount = 0
+    /// The bulk of the statement's comparisons that repeat an operand.
+    var repeatedBulk = 0
 
     /// - Parameter tokens: the last one is the end.
     init(_ tokens: [Token], parameters: [SQLValue]) {
@@ -121,7 +123,7 @@ struct Parser {
         var statements: [SQLStatement] = []
         while next.kind != .end {
             if take(";") { continue }
-            subqueryCount = 0
+            (subqueryCount, repeatedBulk) = (0, 0)
             let (first, kind) = (next, try statement())
             let written = text[first.range.lowerBound..<peek(-1).range.upperBound]
             statements.append(
