@@ -117,6 +117,13 @@ struct PostgresExpressionTests {
         #expect(try await shop.ask("SELECT 1 isnull").first == "1")
     }
 
+    @Test("a part that is declared as a string is not compared as a number")
+    func declaredParts() async throws {
+        let part = "STRUCT(s := '1.10')->'s'"
+        let query = "SELECT \(part) = '1.1', \(part) IN ('1.10', '2') FROM v WHERE id = 1"
+        #expect(try await shop.ask(query) == ["false,true"])
+    }
+
     @Test("a short statement cannot make a huge tree")
     func repetition() async {
         func list(_ item: String, _ count: Int) -> String {

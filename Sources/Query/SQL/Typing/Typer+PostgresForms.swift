@@ -38,6 +38,25 @@ extension Typer {
         return name == "->" ? part : try coercion(.type(.string), of: part, at: place)
     }
 
+    /// A part that is declared as a string is compared with digits in quotes as text; nil for another call.
+    static func textComparison(_ name: String, _ operands: [TypedExpression], at place: TextPlace)
+        throws(SQLError) -> TypedExpression?
+    {
+        guard name == "a comparison of JSON", operands.allSatisfy({ $0.type == .string }),
+            let sign = operands[2].expression.literal?.string.flatMap(Expression.Comparison.init)
+        else { return nil }
+        let sides = operands.prefix(2).map(\.expression)
+        let hasPart = sides.contains {
+            if case .member = $0.kind { true } else { $0.kind == .element }
+        }
+        let hasNumber = sides.contains {
+            $0.kind == .typedCall(Expression.jsonLiteral, .string)
+                && $0.operands[0].literal?.string.flatMap(Double.init) != nil
+        }
+        guard hasPart, hasNumber else { return nil }
+        return try TypedExpression(.comparison(sign), sides, .boolean, at: place)
+    }
+
     /// Beside a string, `||` takes the text of a number, a boolean or a time.
     static func joinable(_ operands: [TypedExpression]) throws(SQLError) -> [TypedExpression] {
         guard operands.contains(where: { $0.type == .string }) else { return operands }

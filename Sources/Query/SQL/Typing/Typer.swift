@@ -158,6 +158,7 @@ struct Typer {
         throws(SQLError) -> TypedExpression
     {
         if let part = try part(name, operands, at: node.place) { return part }
+        if let test = try textComparison(name, operands, at: node.place) { return test }
         let function = try Compiler.function(name, node)
         let shown = node.kind == .concatenate ? "||" : name
         let types: Signature.Types
