@@ -82,6 +82,8 @@ import Testing
                 "2|4|2|1|3",
             "SUM(id) OVER (ORDER BY day::date RANGE INTERVAL '2 days' PRECEDING)": "1|3|5|7|5",
             "SUM(id) OVER (ORDER BY day RANGE '1 day' PRECEDING)": "1|3|3|7|5",
+            "COUNT(*) OVER (ORDER BY (id - 2.5) * 'Infinity'::double RANGE 'Infinity'::double PRECEDING)":
+                "2|2|5|5|5",
             "SUM(id) OVER (ORDER BY n GROUPS 1 PRECEDING)": "9|2|9|8|7",
             "STRING_AGG(g, '') OVER (ORDER BY id ROWS 1 PRECEDING)": "x|xy|yx|xx|x",
         ])
@@ -149,6 +151,8 @@ import Testing
             "SELECT RANK() FROM $s": "without OVER", "SELECT ABS(n) OVER () FROM $s": "must follow",
             "SELECT UNNEST(ARRAY[1, 2]), COUNT(*) OVER () FROM $s": "beside OVER",
             "SELECT RANK() OVER w FROM $s": "no window w",
+            "SELECT RANK() OVER w, COUNT(*) OVER w FROM $s WINDOW w AS (ORDER BY (SELECT 1))":
+                "a second use",
             "SELECT NTILE(0) OVER () FROM $s": "above 0",
             "SELECT SUM(n) OVER (ROWS id PRECEDING) FROM $s": "must be a constant",
             "SELECT SUM(n) OVER (ROWS -1 PRECEDING) FROM $s": "not negative",

@@ -26,6 +26,14 @@ import Testing
         }
         try await connection.run(SQLStatement.parse("SELECT MASK(g) FROM o")[0]) { _ in }
         #expect(questions >= 100)
+        var counts: [Int] = []
+        for call in ["COUNT", "ARRAY_AGG"] {
+            questions = 0
+            let text = "SELECT \(call)(g) OVER (ROWS UNBOUNDED PRECEDING) FROM o"
+            try await connection.run(SQLStatement.parse(text)[0]) { _ in }
+            counts.append(questions)
+        }
+        #expect(counts[1] >= counts[0] + 80, "a result that reads its whole frame asks too")
     }
 
     @Test(

@@ -46,6 +46,8 @@ struct MovingAggregate {
                 whole = try extended(to: frame.upperBound, call)
             }
         }
+        // A result such as a median sorts the whole frame.
+        try partition.all.step(isCostly: whole.entries?.values.isEmpty == false)
         let result = whole.result(of: call)
         last = (frame, result)
         return result

@@ -46,7 +46,11 @@ struct MovingFrame {
         if own.isNull { return nil }
         let sign: Expression.Arithmetic =
             (edge == .following) == direction.isDescending ? .subtract : .add
-        let bound = try? sign.apply(own, offset)
+        var bound = try? sign.apply(own, offset)
+        // An infinite offset reaches all numbers, also from the opposite infinity.
+        if offset.double == .infinity, own.double?.isInfinite == true {
+            bound = .double(sign == .add ? .infinity : -.infinity)
+        }
         var found = isEnd ? end : start
         while found < partition.count {
             let key = partition.input(order.keys[0], at: found)

@@ -34,9 +34,11 @@ final class WindowRows {
     func hold(_ bytes: Int) throws(SQLError) { try evaluation.hold(bytes, for: "the rows of OVER") }
 
     /// Call it for each small piece of work. Throws if the query is stopped.
-    func step() throws {
+    ///
+    /// - Parameter isCostly: whether to ask now, and not only now and then.
+    func step(isCostly: Bool = false) throws {
         steps &+= 1
-        if steps.isMultiple(of: 64), isStopped() { throw CancellationError() }
+        if isCostly || steps.isMultiple(of: 64), isStopped() { throw CancellationError() }
     }
 
     func add(_ row: Row, from origin: RecordOrigin) throws(SQLError) {

@@ -6,6 +6,8 @@ struct NamedWindows {
     private var windows: [WrittenWindow] = []
     /// A short name can stand for large expressions, so all mentions together are bounded.
     private var partsLeft = 100_000
+    /// Each mention would copy a subquery, and the copies of nested ones multiply.
+    private var usedWithSubquery: Set<Int> = []
 
     mutating func add(_ window: WrittenWindow, as name: Name) throws(SQLError) {
         guard !names.contains(exactly: name.declared) else {
@@ -63,6 +65,13 @@ struct NamedWindows {
         guard partsLeft >= 0 else {
             throw SQLError(
                 "the mentions of named windows may have at most 100000 parts", at: window.place)
+        }
+        if (whole.keys + whole.offsets).contains(where: { $0.first(where: \.isSubquery) != nil }),
+            !usedWithSubquery.insert(index).inserted
+        {
+            throw .unsupported(
+                "a second use of a named window that has a subquery", at: window.place,
+                "make the subquery a column of a query in FROM")
         }
         if window.shape.isOnlyName { return whole }
         guard window.shape.partitionCount == 0, whole.shape.frame == nil,
