@@ -22,6 +22,10 @@ import Testing
                 "SUM(price / 4) FROM 'visits' WHERE id < 3", "4.625",
                 "remainder once, first for the BIGINT 10"
             ),
+            (
+                "EXTRACT(EPOCH FROM LEFT(seen, 10) - '2024-01-01') > 0 FROM 'visits' WHERE id = 1",
+                "true", "two dates give days"
+            ),
             ("id / 3.0 FROM 'visits' WHERE id = 1", "0.333333", "was rounded once"),
             ("id FROM $v WHERE who NOT IN ('Ann')", "2|4", "was true once"),
             ("id FROM $v WHERE us NOT BETWEEN 0 AND 2e9", "1|2|4", "was true 2 times"),

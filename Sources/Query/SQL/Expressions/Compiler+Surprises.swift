@@ -84,7 +84,9 @@ extension Compiler {
             guard Self.timeArguments.contains(where: { $0 == name && $1 == index }) else {
                 return nil
             }
-            return Surprise.inReadingTime
+            let isOfSpan = name.hasPrefix("EXTRACT") || name == "DATE_PART"
+            return isOfSpan && node.operands[index].kind == .arithmetic(.subtract)
+                ? Surprise.inReadingSpan : Surprise.inReadingTime
         default: return nil
         }
     }

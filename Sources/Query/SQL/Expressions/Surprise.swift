@@ -7,7 +7,8 @@ internal import ApusPrimitives
 enum Surprise: Hashable {
     case timeAsText, nullMadeTrue, nullMadeFalse, truncatedQuotient, roundedQuotient, truncatedCast
     case farTime, earlyTime, offsetApplied, negativeHalf, nullJoined, emptySum, backslash
-    case memberForPresent, timeSortedAsText, nullsLast, infiniteQuotient, timeBesideDate, evenHalf
+    case numberAsSpan, memberForPresent, timeSortedAsText, nullsLast, infiniteQuotient,
+        timeBesideDate, evenHalf
     case nearHalf, positionBeforeStart, wordStart, dayOfYear, nestedJoined, testAsAlias
 
     private static let startOfYear10000: Int64 = 253_402_300_800_000
@@ -81,6 +82,11 @@ enum Surprise: Hashable {
         guard case .integer(let number) = value else { return nil }
         return number >= startOfYear10000
             ? .farTime : likelySeconds.contains(number) ? .earlyTime : nil
+    }
+
+    /// For a difference of which a field is taken.
+    static func inReadingSpan(_ value: SQLValue) -> Surprise? {
+        value.double == nil ? nil : .numberAsSpan
     }
 
     /// For the argument of TO_TIMESTAMP.
@@ -157,6 +163,9 @@ enum Surprise: Hashable {
         case .earlyTime:
             "a number gave a time in early 1970 \(times), first \(example); "
                 + "it is read as milliseconds, so use TO_TIMESTAMP for seconds"
+        case .numberAsSpan:
+            "a difference was a number and not an interval \(times), first \(example), and was read as milliseconds; "
+                + "two dates give days, so cast both sides to TIMESTAMP"
         case .offsetApplied:
             "a time with an offset was converted to UTC \(times), first \(example); "
                 + "write ::timestamptz if that is meant, or cut the offset off with LEFT"

@@ -46,6 +46,15 @@ extension Expression {
         return try Expression(.array, values.map { Expression(literal: $0, at: place) }, at: place)
     }
 
+    /// As `asArray`, for an operator that takes a wrong type for a mismatch. So digits must say what they are.
+    func asArrayOfText() throws(SQLError) -> Expression {
+        let array = try asArray()
+        guard literal?.string != nil, array.operands.contains(where: { $0.literal?.double != nil })
+        else { return array }
+        throw SQLError(
+            "these may be numbers or strings; write ARRAY[1, 2] or ARRAY['1', '2']", at: place)
+    }
+
     /// Text in quotes is an array's literal if it is cast to an array.
     func asOperand(of target: Coercion) throws(SQLError) -> Expression {
         guard case .type(.array) = target else { return self }

@@ -55,12 +55,12 @@ extension Parser {
             }
             return try left.part(at: path.operands, asText: name == "#>>")
         case "?|", "?&", "&&":
-            let list = try right.asArray(readsNumbers: name == "&&")
+            let list = try name == "&&" ? right.asArrayOfText() : right.asArray(readsNumbers: false)
             return try Expression(.call(name), [left, list], at: place)
         case "@>", "<@":
             let sides = try (name == "@>" ? [left, right] : [right, left]).map {
                 side throws(SQLError) in
-                side.isJSONText ? try side.asJSON() : try side.asArray()
+                side.isJSONText ? try side.asJSON() : try side.asArrayOfText()
             }
             return try Expression(.call("@>"), sides, at: place)
         case Expression.atTimeZone:
