@@ -63,6 +63,9 @@ struct SourceFormsTests {
             "SELECT * FROM GENERATE_SERIES(1, 9223372036854775807) LIMIT 2": "1|2",
             "SELECT UNNEST(tags), GENERATE_SERIES(1, id) FROM $p WHERE id < 3":
                 "x,1|y,null|null,1|null,2",
+            "SELECT GENERATE_SERIES(1, 3, id - 1) FROM $p WHERE id > 1": "1|2|3|1|3",
+            "SELECT g FROM $p LEFT JOIN GENERATE_SERIES(1, 3, id - 1) g ON TRUE WHERE id > 1 AND g > 1":
+                "2|3|3",
             "SELECT UNNEST(tags) AS t, COUNT(*) FROM $p GROUP BY 1 ORDER BY t": "x,1|y,2",
         ])
     }

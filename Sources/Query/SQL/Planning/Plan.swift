@@ -38,6 +38,8 @@ struct Plan {
         var isRight = false
         /// Whether its source is not held, because its rows depend on the sources before it.
         var isLateral = false
+        /// These parts of WHERE read only earlier sources. A row that fails one starts no series.
+        var guards: [Clause] = []
         /// The rows of its source must have nothing in these slots.
         var presumed: [(name: Name, slot: Int)] = []
     }

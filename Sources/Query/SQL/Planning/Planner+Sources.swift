@@ -86,7 +86,26 @@ extension Planner {
         }
         return Plan.Join(
             isLeft: join.isLeft, probes: probes, keys: keys, conditions: conditions,
-            isRight: join.isRight, isLateral: isLateral)
+            isRight: join.isRight, isLateral: isLateral,
+            guards: isLateral ? try guards(of: join.source, at: own) : [])
+    }
+
+    /// WHERE may be what keeps a series from being endless, or its step from being zero.
+    private func guards(of source: Select.Source, at own: Int) throws(SQLError) -> [Clause] {
+        guard !keepsRightRows,
+            source.function?.calls.contains(where: { $0.kind == .series }) == true
+        else { return [] }
+        columns.visibleCount = columns.names.count
+        func mustWait(_ node: Expression) -> Bool {
+            switch node.kind {
+            case .subquery: true
+            // WHERE runs again afterwards, and must give the same answer.
+            case .call, .typedCall: node.operands.isEmpty
+            default: columns.target(of: node).map { $0.source ?? .max >= own } ?? false
+            }
+        }
+        return try (select.filter?.conjuncts ?? []).filter { $0.first(where: mustWait) == nil }
+            .map(ofRows(condition:))
     }
 
     /// nil unless it is an equality of which one side reads only this source, and the other only earlier ones.

@@ -84,6 +84,9 @@ extension Pipeline {
 
     mutating func join(_ index: Int, from origin: RecordOrigin) throws {
         guard index < plan.joins.count else { return try filter(from: origin) }
+        for condition in plan.joins[index].guards {
+            guard try evaluation.holds(condition, row) else { return }
+        }
         let hasMatch =
             plan.joins[index].isLateral
             ? try joinLateral(index, from: origin) : try joinHeld(index, from: origin)
