@@ -152,6 +152,7 @@ struct SourceFormsTests {
             "SELECT (SELECT n FROM sales s WHERE s.id = p.id) FROM people p": "several rows",
             "SELECT (SELECT MAX(n) FROM sales) FROM GENERATE_SERIES(1, 2) n": "qualify it",
             "SELECT (SELECT MAX(n) FROM ds) FROM GENERATE_SERIES(1, 2) n": "qualify it",
+            "SELECT (SELECT SUM(p.id) FROM sales) FROM people p": "only the query around it",
             "SELECT x FROM GENERATE_SERIES(1, 2) g": "there is no column x",
             "SELECT 1 FROM UNNEST(p.tags), people p": "add FROM",
             "SELECT GENERATE_SERIES(1, 2, 0)": "must not be zero",

@@ -136,6 +136,16 @@ struct Correlation {
         var columns: [Expression] = []
         try select.changeExpressions { expression, visible, knowsAliases throws(SQLError) in
             try expression.replacing { node throws(SQLError) in
+                if Aggregate(of: node) != nil,
+                    node.first(where: { isOuter($0, visible, false) }) != nil,
+                    node.first(where: { $0.columnName != nil && !isOuter($0, visible, false) })
+                        == nil
+                {
+                    // In PostgreSQL it would be an aggregate of the outer query.
+                    throw .unsupported(
+                        "an aggregate that reads only the query around it", at: node.place,
+                        "compute it there, or if the column is the subquery's own, qualify it")
+                }
                 guard isOuter(node, visible, knowsAliases) else { return nil }
                 if !columns.contains(where: { $0.kind == node.kind }) { columns.append(node) }
                 guard columns.count <= 100 else {
