@@ -52,13 +52,17 @@ enum SQLTargets {
         })
 
     private static let scanner = FuzzTarget(
-        name: "sql/scanner", about: "find a record's members with vector instructions, without them, and in Swift",
+        name: "sql/scanner",
+        about: "find a record's members with vector instructions, without them, and in Swift",
         examples: {
-            let long = #"{"long":"\#(String(repeating: "é\\\" x", count: 30))","n":[{"a":[]},-0.5],"r":0.12345678901234567}"#
+            let text = String(repeating: "é\\\" x", count: 30)
+            let long = #"{"long":"\#(text)","n":[{"a":[]},-0.5],"r":0.12345678901234567}"#
             return (values + [long, #" { "a" : 1 , "b" : { } } "#]).map { Bytes($0) }
         },
         run: { bytes throws(FuzzTarget.Broken) in
-            if case .wrong(let reason) = ScannerCheck.run(on: bytes, after: Bytes(values[0])) { throw FuzzTarget.Broken(description: reason) }
+            if case .wrong(let reason) = ScannerCheck.run(on: bytes, after: Bytes(values[0])) {
+                throw FuzzTarget.Broken(description: reason)
+            }
         })
 
     private static let records = FuzzTarget(

@@ -36,13 +36,17 @@ extension ColumnCell {
     }
 
     /// Whether `Surprise.inComparing` has to look at two texts: they may be times of one day, or have an offset.
-    @inline(__always) private static func mayDifferAsTimes(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Bool {
+    @inline(__always) private static func mayDifferAsTimes(
+        _ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer
+    ) -> Bool {
         // Each read is within the lengths that are checked first.
-        guard left.count >= 10, right.count >= 10, unsafe left[4] == 0x2d, unsafe right[4] == 0x2d else { return false }
+        guard left.count >= 10, right.count >= 10, unsafe left[4] == 0x2d, unsafe right[4] == 0x2d
+        else { return false }
         func hasSign(_ time: UnsafeRawBufferPointer) -> Bool {
             (10..<time.count).contains { unsafe time[$0] == 0x2b || time[$0] == 0x2d }
         }
-        return unsafe (0..<10).allSatisfy { unsafe left[$0] == right[$0] } || hasSign(left) || hasSign(right)
+        return unsafe (0..<10).allSatisfy { unsafe left[$0] == right[$0] } || hasSign(left)
+            || hasSign(right)
     }
 
     @inline(__always) func compared(_ comparison: Expression.Comparison, with other: ColumnCell)

@@ -51,7 +51,9 @@ indirect enum ColumnExpression: Sendable {
         let hasTime = compares && node.operands.contains { columns.target(of: $0)?.kind == .time }
         return node.operands.enumerated().map { index, operand in
             guard hasTime, let time = try? Compiler.milliseconds(in: operand) else {
-                return Self(operand, columns, asCondition: node.kind == .not || node.hasCondition(at: index))
+                return Self(
+                    operand, columns, asCondition: node.kind == .not || node.hasCondition(at: index)
+                )
             }
             return .constant(.integer(time))
         }
@@ -83,7 +85,8 @@ indirect enum ColumnExpression: Sendable {
             let list = parts.dropFirst().compactMap(\.constant)
             return list.count == parts.count - 1 ? .isIn(parts[0], list) : nil
         case .like where parts.count == 2:
-            guard let text = parts[1].constant?.string, text.utf8.count <= 1000, !text.utf8.contains(0x5c),
+            guard let text = parts[1].constant?.string, text.utf8.count <= 1000,
+                !text.utf8.contains(0x5c),
                 let pattern = try? LikePattern(text, escape: nil)
             else { return nil }
             return .like(parts[0], pattern, length: text.utf8.count)
