@@ -135,6 +135,7 @@ let sources: [Target] = [
     module(
         "Cluster/Settings",
         ["HTTP", "Metadata", "Networking", "Primitives", "RecordFormat", "Security"]),
+    module("Cluster/Healing", ["Metadata", "Primitives"]),
     module("Cluster/Balancing", ["Primitives"]),
     module("Cluster/Health", ["Primitives", "WireProtocol"]),
 
@@ -147,17 +148,17 @@ let sources: [Target] = [
     module(
         "Replication",
         [
-            "Archive", "Connections", "LogEngine", "Metadata", "Networking", "ObjectStorage",
-            "Primitives", "RecordFormat", "Settings", "WireProtocol",
+            "Archive", "Connections", "Healing", "LogEngine", "Metadata", "Networking",
+            "ObjectStorage", "Primitives", "RecordFormat", "Settings", "WireProtocol",
         ]),
 
     module("Broker/GroupsAndTransactions", ["Metadata", "Patterns", "Primitives", "WireProtocol"]),
     module(
         "Broker/Requests",
         [
-            "Connections", "Coordination", "GroupsAndTransactions", "HTTP", "LogEngine", "Metadata",
-            "Networking", "Patterns", "Primitives", "RecordFormat", "Replication", "Security",
-            "Settings", "WireProtocol",
+            "Connections", "Coordination", "GroupsAndTransactions", "HTTP", "Healing", "LogEngine",
+            "Metadata", "Networking", "Patterns", "Primitives", "RecordFormat", "Replication",
+            "Security", "Settings", "WireProtocol",
         ]),
     module(
         "Broker/Metrics",
@@ -182,8 +183,8 @@ let sources: [Target] = [
     module(
         "Broker/Server",
         [
-            "ClusterArchive", "Connections", "Console", "Coordination",
-            "HTTP", "LogCore", "LogEngine", "Metadata", "Metrics", "Networking", "ObjectStorage",
+            "ClusterArchive", "Connections", "Console", "Coordination", "HTTP", "Healing",
+            "LogCore", "LogEngine", "Metadata", "Metrics", "Networking", "ObjectStorage",
             "Primitives", "RecordFormat", "Replication", "Requests", "S3", "Security", "Settings",
             "WireProtocol", "ZooKeeper",
         ]),
@@ -296,6 +297,7 @@ let testTargets: [Target] = [
     tests("Network/SecurityTests", ["Security"]),
     tests("Network/S3Tests", ["S3"]),
     tests("Network/ZooKeeperSimulationTests", ["Simulation"]),
+    tests("Cluster/HealingTests", ["Healing"], exclude: ["Scenarios"]),
     tests("Cluster/BalancingTests", ["Balancing"]),
     tests(
         "CoordinationTests", ["CAllocations", "Coordination", "GroupsAndTransactions"],

@@ -1,3 +1,4 @@
+internal import ApusHealing
 package import ApusMetadata
 package import ApusPrimitives
 package import ApusSettings
@@ -96,7 +97,7 @@ extension ClusterView {
         guard
             current.hasSuccessor(of: settings.nodeID) || partition.hasSuccessor(of: settings.nodeID)
         else { return false }
-        return !liveness.isOnlyStalled || !isNeeded(for: current, of: topic)
+        return !liveness.verdict.isOnlyStalled || !isNeeded(for: current, of: topic)
     }
 
     /// Whether a partition can do without this broker by an in-sync set that is newer than this view.

@@ -1,3 +1,4 @@
+package import ApusHealing
 internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusNetworking
@@ -7,13 +8,8 @@ internal import ApusWireProtocol
 
 /// Keeps replicas out of the in-sync sets while their log directory cannot be written or is slow, or their log is not whole.
 ///
-/// Input: the directories in trouble, the incomplete logs, and the newest metadata. Effects: fetching is paused, and the
-/// controller is asked to remove the replicas, which also moves their leadership. A replica that its
-/// partition needs (`MetadataImage.needs`) goes on as usual, and comes back if it had left. Once its directory is well,
-/// a replica fetches and rejoins like any follower.
-///
-/// A replica whose log is interrupted leaves even if it is needed, and does not stay eligible to lead, because it may have
-/// lost committed records.
+/// Input: the machine's `Withdrawal`, the incomplete logs, and the newest metadata. Effects: fetching is paused, and the
+/// controller is asked to remove the replicas. One whose log is interrupted does not stay eligible to lead either.
 ///
 /// A replica that the controller has not removed within a second fetches again, because acks=all waits
 /// for it. When all nodes share a slow disk, there may be no controller for as long as that lasts.
@@ -22,18 +18,6 @@ internal import ApusWireProtocol
 ///
 /// For the control loop only.
 package final class Withdrawals {
-    /// Directories are indexes into `Storage.directories`.
-    package struct Troubles: Equatable {
-        /// All their replicas leave.
-        package var unwritable: [Int] = []
-        /// Only the replicas of synced topics leave, because no other write waits for a sync.
-        package var slow: [Int] = []
-        /// Every replica leaves, and none comes back.
-        package var isStopping = false
-
-        package init() {}
-    }
-
     /// A request to leave one in-sync set.
     private struct Request: Hashable {
         let topic: TopicID
@@ -58,7 +42,7 @@ package final class Withdrawals {
     private let cluster: any ClusterControl
     private let partitions: PartitionSet
     private var requestsInFlight = 0
-    private var troubles = Troubles()
+    private var troubles = Withdrawal()
     private var paused: Set<TopicPartition> = []
     /// Requests that the controller has accepted. With a slow disk, the metadata shows that much later.
     private var accepted: Set<Request> = []
@@ -66,7 +50,8 @@ package final class Withdrawals {
     /// What the last requests were based on.
     private var last:
         (
-            offset: Offset, troubles: Troubles, incomplete: Set<TopicPartition>, acceptedCount: Int,
+            offset: Offset, troubles: Withdrawal, incomplete: Set<TopicPartition>,
+            acceptedCount: Int,
             time: MonotonicTime
         )?
     /// Other brokers can take the place of at least one replica in trouble.
@@ -89,11 +74,11 @@ package final class Withdrawals {
     }
 
     /// To be called whenever the metadata changes, and periodically.
-    package func reconcile(_ troubles: Troubles) {
+    package func reconcile(_ troubles: Withdrawal) {
         self.troubles = troubles
         let incomplete = storage.incompleteReplicas
         if !incomplete.isEmpty { partitions.context.fillGaps(of: incomplete) }
-        if troubles == Troubles(), incomplete.isEmpty {
+        if troubles == Withdrawal(), incomplete.isEmpty {
             (accepted, hasLeft, hasSuccessors) = ([], false, false)
             if last.take() != nil { pause([]) }
             return
@@ -146,25 +131,22 @@ package final class Withdrawals {
                 guard isTroubled || incomplete.contains(id) else { continue }
                 let request = Request(topic.id, partition)
                 if earlier.contains(request) { accepted.insert(request) }
-                if isInterrupted(id) {
-                    // An idle fetch session would still tell the leader of the log's old end.
-                    paused.insert(id)
-                    if !earlier.contains(request), image.mayDisqualify(node, from: partition) {
-                        leaving.append((topic.id, partition))
-                    }
-                    continue
-                }
-                let isOut = !partition.isr.contains(node) || earlier.contains(request)
+                let hasLostEnd = isInterrupted(id)
+                let isMember = partition.isr.contains(node) && !earlier.contains(request)
                 let isNeeded = image.needs(
                     node, for: partition, of: topic.id, brokerMinimum: minimum)
-                if !isOut, !isNeeded {
-                    leaving.append((topic.id, partition))
-                    // This also takes an idle replica with a gap out of its fetch session.
-                    paused.insert(id)
-                }
-                guard isTroubled, !isNeeded || isOut && troubles.isStopping else { continue }
+                let action = troubles.action(for: (isTroubled, hasLostEnd, isMember, isNeeded))
+                if action == .stay { continue }
+                // Even an idle fetch session would keep the replica in sync, or tell the leader of the log's old end.
                 paused.insert(id)
-                (hasLeft, hasSuccessors) = (hasLeft || isOut, true)
+                let mayLeave = !hasLostEnd || image.mayDisqualify(node, from: partition)
+                if action == .leave, mayLeave, !earlier.contains(request) {
+                    leaving.append((topic.id, partition))
+                }
+                if isTroubled, !hasLostEnd {
+                    hasSuccessors = true
+                    hasLeft = hasLeft || !isMember
+                }
             }
         }
         return (paused, leaving)

@@ -1,25 +1,18 @@
 internal import ApusConnections
+internal import ApusHealing
 internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
-/// Finds out whether this broker can reach another one that it follows, or followed last.
-///
-/// States: *reached*; *doubted*, once fetches have had no response for two ticks; *unreachable*, after two more. In the
-/// last two it probes the broker over a connection of its own, also when that no longer leads anything. A response, or
-/// the broker's fencing, leads back to *reached*.
-///
-/// While a broker is unreachable, it joins no in-sync set here that can do without it. So no election gives it a
-/// partition that its followers could not fetch.
+/// Reports to the `HealingMachine` whether a broker responds that this one follows, or followed last. While the machine
+/// doubts that broker, it is probed over a connection of its own.
 ///
 /// While the fetcher has nothing to ask for, as on a full or slow disk, the probe is an empty Fetch at each tick. Otherwise the
 /// leader would take this broker for one that cannot reach it (`Handovers`).
 ///
 /// For its fetcher's loop only.
 final class LeaderReach {
-    private static let tickMilliseconds: Int64 = 1000
-    private static let (doubtTicks, unreachableTicks) = (2, 4)
     private static let probeMilliseconds: Int64 = 2000
 
     private let leader: BrokerID
@@ -27,10 +20,9 @@ final class LeaderReach {
     private let probes: PeerDirectory
     private let log: any LogSink
     private let timer: Alarm
-    private var silentTicks = 0
+    private var hasResponded = true
+    private var isDoubted = false
     private var isProbing = false
-
-    private var isUnreachable: Bool { silentTicks >= Self.unreachableTicks }
 
     init(
         of leader: BrokerID, view: CurrentView, probes: PeerDirectory, in scope: Scope,
@@ -50,30 +42,31 @@ final class LeaderReach {
         recovered: @escaping () -> Void
     ) {
         if timer.isSet { return }
-        timer.set(after: Self.tickMilliseconds) { [self] in
-            guard isFollowed() || silentTicks >= Self.doubtTicks else { return noteResponse() }
+        timer.set(after: HealingLimits.tickMilliseconds) { [self] in
+            guard isFollowed() || isDoubted else { return noteResponse() }
             tick(idleFetch, recovered)
             watch(while: isFollowed, idleFetch: idleFetch, recovered: recovered)
         }
     }
 
     @inline(__always) func noteResponse() {
-        if isUnreachable { view.liveness.note(leader, isReached: true) }
-        silentTicks = 0
+        hasResponded = true
+        if exchange(&isDoubted, with: false) { view.liveness.observe(.leaderFound(leader)) }
     }
 
     func stop() { probes.close() }
 
     private func tick(_ idleFetch: () -> FetchRequest?, _ recovered: @escaping () -> Void) {
         guard view.now.image.broker(leader)?.isFenced == false else { return noteResponse() }
-        silentTicks += 1
-        if silentTicks == Self.unreachableTicks {
-            view.liveness.note(leader, isReached: false)
+        let (old, new) = view.liveness.observe(
+            .leaderTick(leader, hasResponded: exchange(&hasResponded, with: false)))
+        isDoubted = new.doubts(leader)
+        if new.isUnreachable(leader), !old.isUnreachable(leader) {
             log(.warn, "cannot reach broker \(leader), although it is not fenced")
         }
         if let request = idleFetch() {
             probe(with: request, recovered)
-        } else if silentTicks >= Self.doubtTicks {
+        } else if isDoubted {
             probe(with: ApiVersionsRequest.ofThisNode, recovered)
         }
     }
@@ -84,7 +77,7 @@ final class LeaderReach {
         link.call(request, within: Self.probeMilliseconds) { [self] result in
             isProbing = false
             guard case .success = result, timer.isSet else { return }
-            let wasUnreachable = isUnreachable
+            let wasUnreachable = view.liveness.verdict.isUnreachable(leader)
             noteResponse()
             if wasUnreachable { recovered() }
         }

@@ -1,4 +1,5 @@
 internal import ApusConnections
+internal import ApusHealing
 internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusNetworking
@@ -240,7 +241,7 @@ final class ReplicaFetcher {
     /// for a slow disk is not silence, because the broker judges that itself, beside its peers.
     private func idleFetch() -> FetchRequest? {
         guard requestsInFlight == 0, !session.isStreaming, !followed.isEmpty else { return nil }
-        let (image, isSlow) = (view.now.image, view.liveness.hasWaitedLately)
+        let (image, isSlow) = (view.now.image, view.liveness.verdict.work.hasWaitedLately)
         let isExcused = followed.keys.allSatisfy {
             isSlow && followed[$0]?.phase == .busy
                 || image.partition($0)?.isr.contains(own.id) != true

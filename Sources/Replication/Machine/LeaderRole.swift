@@ -1,3 +1,5 @@
+package import ApusHealing
+internal import ApusMetadata
 package import ApusPrimitives
 
 /// What the leader of a partition knows of its replicas, and what follows from it: the high watermark,
@@ -72,16 +74,6 @@ package struct LeaderRole: Sendable {
         package let partitionEpoch: PartitionEpoch
         /// Where the gap ends that this leader has left.
         package var gapEnd: Offset?
-    }
-
-    /// How commits stand, for the decision on a handover.
-    package struct Commits: Sendable {
-        /// As many replicas must be in sync for acks=all.
-        package var minimum: Int
-        /// Records wait for a follower, or acks=all is refused.
-        package var areHeldUp: Bool
-        /// This broker has taken records while too few replicas were in sync, or may have before it was elected.
-        package var hasGrownBelowMinimum: Bool
     }
 
     private static let never = MonotonicTime(nanoseconds: .min)
@@ -168,10 +160,13 @@ package struct LeaderRole: Sendable {
         followers[replica].map { $0.progress.logEnd >= end } ?? false
     }
 
-    package var commits: Commits {
-        Commits(
-            minimum: minimum, areHeldUp: hasUncommitted || !hasMinimum,
-            hasGrownBelowMinimum: !hasMinimum && logEnd > endAtMinimum)
+    /// How commits stand, for the decision on a handover. The caller adds the replicas.
+    package var commits: LedPartitionFacts {
+        var facts = LedPartitionFacts()
+        facts.minimum = minimum
+        facts.areCommitsHeldUp = hasUncommitted || !hasMinimum
+        facts.hasGrownBelowMinimum = !hasMinimum && logEnd > endAtMinimum
+        return facts
     }
 
     /// Whether the logs of all replicas that live begin at the offset or after it.
@@ -344,21 +339,21 @@ package struct LeaderRole: Sendable {
     /// Silent followers leave if records wait for them, and if acks=all can do without them. nil otherwise, and while
     /// another proposal is under way.
     package mutating func proposeLeaving(silent: Set<BrokerID>) -> Proposal? {
-        let staying = assignment.inSync.filter {
-            $0 == leader || !silent.contains($0) || followers[$0]?.progress.logEnd == logEnd
+        let leaving = assignment.inSync.filter {
+            $0 != leader && silent.contains($0) && followers[$0]?.progress.logEnd != logEnd
         }
-        guard pending == nil, hasUncommitted,
-            (minimum..<max(assignment.inSync.count, minimum)).contains(staying.count)
+        guard pending == nil, hasUncommitted, !leaving.isEmpty,
+            !assignment.inSync.acksAllNeeds(minimum: minimum, leaving.contains)
         else { return nil }
-        return propose(staying)
+        return propose(assignment.inSync.filter { !leaving.contains($0) })
     }
 
     /// Whether too few members keep up for acks=all.
     private func needsAnyReplica(at now: MonotonicTime) -> Bool {
-        let reliable = assignment.inSync.count {
-            $0 == leader || isCaughtUp($0, at: now, within: Self.doubtMilliseconds)
-        }
-        return reliable < minimum && now >= started.adding(milliseconds: Self.headStartMilliseconds)
+        now >= started.adding(milliseconds: Self.headStartMilliseconds)
+            && assignment.inSync.acksAllNeeds(minimum: minimum) {
+                $0 != leader && !isCaughtUp($0, at: now, within: Self.doubtMilliseconds)
+            }
     }
 
     private mutating func propose(_ inSync: [BrokerID]) -> Proposal {

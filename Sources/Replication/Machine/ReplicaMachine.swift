@@ -122,7 +122,7 @@ package struct ReplicaMachine: Sendable {
 
     /// A follower has fetched, and its log matches the leader's up to its end.
     ///
-    /// - Parameter isWelcome: as `Liveness.welcomes`.
+    /// - Parameter isWelcome: as `HealingVerdict.welcomes`.
     package mutating func fetched(
         by follower: BrokerID, _ progress: LeaderRole.Progress, at now: MonotonicTime,
         mayJoin: LeaderRole.MayJoin, isWelcome: @autoclosure () -> Bool = true

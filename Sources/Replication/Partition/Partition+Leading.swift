@@ -1,3 +1,4 @@
+internal import ApusHealing
 package import ApusLogEngine
 package import ApusPrimitives
 internal import ApusRecordFormat
@@ -305,7 +306,7 @@ extension Partition {
     }
 
     /// nil unless this broker leads, and has started its epoch.
-    var commits: LeaderRole.Commits? { withState { $0.machine.role?.commits } }
+    var commits: LedPartitionFacts? { withState { $0.machine.role?.commits } }
 
     /// Proposes to remove those of these followers for which a commit waits. Returns whether there is a new proposal.
     func remove(_ silent: Set<BrokerID>) -> Bool {

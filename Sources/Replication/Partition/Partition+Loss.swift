@@ -1,4 +1,5 @@
 internal import ApusLogEngine
+internal import ApusMetadata
 package import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
@@ -51,8 +52,9 @@ extension Partition {
     func isDispensable(_ state: inout State) -> Bool {
         let leadership = state.machine.leadership
         return leadership.leader != .none && leadership.leader != context.node
-            && leadership.assignment.inSync.count { $0 != context.node }
-                >= state.machine.requiredInSync
+            && !leadership.assignment.inSync.acksAllNeeds(minimum: state.machine.requiredInSync) {
+                $0 == context.node
+            }
     }
 
     func role(of broker: BrokerID) -> RefillPlan.Peer.Role {

@@ -1,8 +1,8 @@
+internal import ApusHealing
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
-internal import Synchronization
 
 /// ApiVersions, versions 0 to 4 (KIP-35, KIP-511, KIP-584).
 ///
@@ -34,10 +34,10 @@ struct ApiVersionsHandler: RequestHandler {
         if request.includeWallClock, let broker {
             response.wallClockMs = broker.clock.wall().rawValue
         }
-        if request.includeDiskWait, let liveness = broker?.liveness {
-            response.diskWaitSeconds = liveness.waitSeconds.load(ordering: .relaxed)
-            response.meanWaitMilliseconds = liveness.meanWaitMilliseconds.load(ordering: .relaxed)
-            response.hasController = liveness.hasController.load(ordering: .relaxed)
+        if request.includeDiskWait, let verdict = broker?.liveness.verdict {
+            response.diskWaitSeconds = Int32(clamping: verdict.work.waitSeconds)
+            response.meanWaitMilliseconds = verdict.work.meanWaitMilliseconds
+            response.hasController = verdict.contact.hasController
         }
         let image = image()
         response.finalizedFeaturesEpoch = image.provenance.offset.rawValue

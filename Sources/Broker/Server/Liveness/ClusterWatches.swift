@@ -1,3 +1,4 @@
+internal import ApusHealing
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusReplication
@@ -5,7 +6,7 @@ internal import ApusSettings
 
 /// What a broker that can have peers watches: its own work, its link to the cluster, and its followers.
 struct ClusterWatches: Sendable {
-    private let fencing: SelfFencing
+    private let links: LinkWatch
     private let work: WorkWatch
     private let lag: LagCheck
 
@@ -15,18 +16,21 @@ struct ClusterWatches: Sendable {
         _ partitions: PartitionSet,
         _ network: any Network, epoch: BrokerEpoch
     ) {
-        let configuration = partitions.view.now.settings
-        fencing = SelfFencing(member, heartbeats, partitions.view, network, log: storage.world.log)
-        work = WorkWatch(
-            storage, member, heartbeats, fencing, partitions, loops: network.loops, epoch: epoch)
+        let settings = partitions.view.now.settings
+        let machine = HealingMachine(
+            silenceTicks: settings.followerSilenceSeconds, cutOffTicks: settings.cutOffSeconds,
+            mayFenceItself: settings.layers.values.bool("broker.self.fencing.enable"))
+        partitions.view.liveness.machine.withLock { $0 = machine }
+        let healer = Healer(view: partitions.view, network: network, log: storage.world.log)
+        work = WorkWatch(storage, member, heartbeats, healer, partitions, epoch: epoch)
         lag = LagCheck(
-            partitions, silenceSeconds: configuration.followerSilenceSeconds, loop: network.loops[0]
-        )
-        if configuration.layers.values.bool("internal.self.healing.enable") {
-            fencing.start()
+            partitions, silenceSeconds: settings.followerSilenceSeconds, loop: network.loops[0])
+        links = LinkWatch(member, heartbeats, healer, lag)
+        if settings.layers.values.bool("internal.self.healing.enable") {
+            links.start()
             work.start()
         }
-        lag.start(every: configuration.replicaLagMilliseconds / 2)
+        lag.start()
     }
 
     /// Has the broker leave the in-sync sets that can do without it, for good.
@@ -35,8 +39,11 @@ struct ClusterWatches: Sendable {
     /// Before the broker asks to shut down.
     func stopWatchingItself() {
         work.stop()
-        fencing.stop()
+        links.stopWatchingContact()
     }
 
-    func stopWatchingFollowers() { lag.stop() }
+    func stopWatchingFollowers() {
+        links.stop()
+        lag.stop()
+    }
 }

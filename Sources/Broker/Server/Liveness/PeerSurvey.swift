@@ -1,4 +1,5 @@
 internal import ApusConnections
+internal import ApusHealing
 internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
@@ -11,14 +12,6 @@ internal import ApusWireProtocol
 ///
 /// Kafka's brokers respond, and report neither a wait nor a controller. For the network's first loop only.
 final class PeerSurvey {
-    struct Outcome {
-        /// Those that responded in time.
-        var peers: [Fitness.Peer] = []
-        var silent: [BrokerID] = []
-        /// Every other broker refused the connection.
-        var allRefused = true
-    }
-
     /// How many other brokers are asked.
     private static let peerLimit = 32
     private static let timeoutMilliseconds: Int64 = 2000
@@ -38,7 +31,7 @@ final class PeerSurvey {
     }
 
     /// Does nothing while an earlier survey runs.
-    func run(_ done: @escaping (Outcome) -> Void) {
+    func run(_ done: @escaping (PeerReports) -> Void) {
         if isRunning { return }
         // Fenced brokers too: the metadata may stand still for as long as the trouble lasts.
         let others = view.now.image.brokers.values.filter { $0.id != node }
@@ -46,16 +39,20 @@ final class PeerSurvey {
         let links = others.prefix(Self.peerLimit).compactMap { broker in
             peers.link(to: broker.id).map { (broker.id, $0) }
         }
-        if links.isEmpty { return done(Outcome()) }
+        if links.isEmpty { return done(PeerReports()) }
         isRunning = true
         var request = ApiVersionsRequest.ofThisNode
         request.includeDiskWait = true
-        var outcome = Outcome()
+        var outcome = PeerReports()
         for (id, link) in links {
             link.call(request, within: Self.timeoutMilliseconds) { [self] result in
                 switch result {
                 case .success(let response):
-                    outcome.peers.append(Fitness.Peer(id, response))
+                    outcome.peers.append(
+                        (
+                            id, Int(response.diskWaitSeconds), response.meanWaitMilliseconds,
+                            response.hasController
+                        ))
                     outcome.allRefused = false
                 case .failure(.refused): outcome.silent.append(id)
                 case .failure:
@@ -71,13 +68,4 @@ final class PeerSurvey {
 
     /// Closes the connections. A survey that runs ends with the responses that it has.
     func close() { peers.close() }
-}
-
-extension Fitness.Peer {
-    fileprivate init(_ id: BrokerID, _ response: ApiVersionsResponse) {
-        self.init(
-            id: id, waitSeconds: Int(response.diskWaitSeconds),
-            meanWaitMilliseconds: response.meanWaitMilliseconds,
-            hasController: response.hasController)
-    }
 }

@@ -1,3 +1,4 @@
+internal import ApusHealing
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusWireProtocol
@@ -16,7 +17,7 @@ final class ThreadProbes {
         let graceTicks: Int
         /// Returns false if the job is refused.
         let submit: (@escaping @Sendable () -> Void) -> Bool
-        var wait = Wait()
+        var wait = ProbeWait()
         /// The lane's `progress` at the last tick.
         var progress = 0
 
@@ -34,7 +35,7 @@ final class ThreadProbes {
     /// for it.
     private static let lanes: [(lane: BackgroundLane, graceTicks: Int)] = [
         (.quorum, 0), (.publication, 0), (.durability, 0), (.producing, 0),
-        (.maintenance, 30 - Fitness.fenceTicks),
+        (.maintenance, HealingLimits.housekeepingTicks - HealingLimits.fenceTicks),
     ]
 
     private let scope: Scope
@@ -64,18 +65,20 @@ final class ThreadProbes {
             }
     }
 
-    var slowestLoop: Wait {
+    var slowestLoop: ProbeWait {
         probes.filter { $0.lane == nil }.map(\.wait)
-            .max { ($0.milliseconds, $0.ticks) < ($1.milliseconds, $1.ticks) } ?? Wait()
+            .max { ($0.milliseconds, $0.ticks) < ($1.milliseconds, $1.ticks) } ?? ProbeWait()
     }
 
-    func wait(for lane: BackgroundLane) -> Wait { probes.first { $0.lane == lane }?.wait ?? Wait() }
+    func wait(for lane: BackgroundLane) -> ProbeWait {
+        probes.first { $0.lane == lane }?.wait ?? ProbeWait()
+    }
 
     /// The longest current wait for a lane.
     var laneTicks: Int { probes.filter { $0.lane != nil }.map(\.overdueTicks).max() ?? 0 }
 
     var stalls: [BrokerTrouble] {
-        probes.filter { $0.overdueTicks >= Fitness.hangTicks }.map {
+        probes.filter { $0.overdueTicks >= HealingLimits.hangTicks }.map {
             BrokerTrouble(.stalled, $0.name, Int64($0.wait.ticks))
         }
     }

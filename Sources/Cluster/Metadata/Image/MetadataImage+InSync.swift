@@ -1,6 +1,13 @@
 package import ApusPrimitives
 package import ApusWireProtocol
 
+extension [BrokerID] {
+    /// Whether acks=all needs some members of this in-sync set: without them, fewer than `minimum` remain.
+    package func acksAllNeeds(minimum: Int, _ isInQuestion: (BrokerID) -> Bool) -> Bool {
+        count { !isInQuestion($0) } < minimum
+    }
+}
+
 extension MetadataImage {
     /// Whether a member may leave the in-sync set: enough others remain to lead and to satisfy acks=all.
     /// Otherwise its leaving would not help producers, and could hurt consumers.
@@ -24,12 +31,12 @@ extension MetadataImage {
         _ broker: BrokerID, for partition: PartitionImage, of topic: TopicID,
         brokerMinimum: Int = 1, doubtful: Set<BrokerID> = []
     ) -> Bool {
-        let others = partition.isr.count {
-            $0 != broker && !doubtful.contains($0) && isAble($0, for: partition)
-        }
         let minimum =
             minimumInSync(of: topic) ?? configuredMinimumInSync(of: topic, or: brokerMinimum)
-        return partition.replicas.contains(broker) && others < max(minimum, 1)
+        return partition.replicas.contains(broker)
+            && partition.isr.acksAllNeeds(minimum: max(minimum, 1)) {
+                $0 == broker || doubtful.contains($0) || !isAble($0, for: partition)
+            }
     }
 }
 

@@ -1,0 +1,44 @@
+/// The thresholds of self-healing. A tick is a second, and counting ticks keeps a paused process from blaming others.
+package enum HealingLimits {
+    package static let tickMilliseconds: Int64 = 1000
+
+    // MARK: This broker
+
+    /// A wait of so many ticks is a hang.
+    package static let hangTicks = 4
+    /// After so many, the broker asks to be fenced. Housekeeping gets longer, because no write waits for it.
+    package static let (fenceTicks, housekeepingTicks) = (9, 30)
+    /// A second with a shorter wait is not slow.
+    static let slowMilliseconds: Int64 = 500
+    /// A slow second adds the first number of points. A part is suspect at the second, and never has more than the third.
+    static let (slowPoints, suspectPoints, mostPoints) = (4, 36, 48)
+    /// A mean wait mostly depends on so many seconds.
+    static let meanSeconds = 16.0
+    /// With such a mean wait, the broker's own waits can explain a late Fetch.
+    static let noticeableMilliseconds: Int64 = 100
+    /// A longer pause of the process counts as one of so many seconds.
+    static let longestPause: Int64 = 60
+    /// After so many surveys without a quorum, the broker takes its work back. An election takes fewer.
+    static let surveysWithoutQuorum = 5
+    /// While a wait of 2 s or more has lasted for these ticks, it may yet turn out to be a stall.
+    static let (undecidedSeconds, undecidedTicks) = (2, 1...4)
+
+    // MARK: Other brokers
+
+    /// A follower pauses if it has not fetched for so many ticks. Each costs as much as four steady ticks make up for.
+    static let (pauseTicks, pauseCost) = (2, 4)
+    /// Unsteady links are reported for so much longer, because after a handover the successor has yet to notice them.
+    static let reportTicks = 10
+    /// A leader that has not responded for the first number of ticks is probed. After the second it is unreachable.
+    static let (doubtTicks, unreachableTicks) = (2, 4)
+    /// The controller has so many ticks to take up an offer before silent followers are evicted.
+    static let offerTicks = 3
+
+    // MARK: Back-offs
+
+    static let slowPart = Suspicion(backOff: 20...640, memory: 640)
+    static let probation = Suspicion(backOff: 5...40, memory: 300)
+    /// A full directory is checked for room after this. A quota can fail writes while the disk reports free space.
+    static let fullDirectory = Suspicion(backOff: 1...32, memory: 32)
+    static let offer = Suspicion(backOff: 1...32, memory: 120)
+}

@@ -1,0 +1,72 @@
+package import ApusPrimitives
+
+/// What a probe has seen. Probes judge nothing.
+package enum HealingObservation: Sendable {
+    // The quorum's loop reports these, so they go on while a client loop hangs.
+    /// The log directories, in order, whenever one may have changed.
+    case directories([DirectoryFacts])
+    /// Once a second, in a cluster of several brokers.
+    case workTick(WorkWaits)
+    /// The response to `Fitness.needsSurvey`.
+    case workSurvey(PeerReports, QuorumFacts, askedAtTicks: Int)
+    /// What the controller has done with this broker's work, and whether others could take any of it.
+    case standing(isFenced: Bool, hasLeft: Bool, isReplaceable: Bool)
+    /// The cluster has no other broker, so nobody can take this one's place.
+    case onlyBroker
+    /// Whether the quorum has a leader, and whether the controller responds to heartbeats.
+    case controller(isKnown: Bool, isAcknowledged: Bool)
+
+    // Client loops report these, so they go on while the quorum's loop hangs.
+    /// Once a second.
+    case contactTick(hasPeers: Bool)
+    /// The response to `HealingVerdict.needsContactSurvey`.
+    case contactSurvey(PeerReports)
+    /// Once a second: the followers that should fetch, and the brokers in this leader's in-sync sets.
+    case followerTick(expected: Set<BrokerID>, inSync: Set<BrokerID>)
+    case fetch(by: BrokerID)
+    /// Once a second for each leader that is followed or doubted: whether it has responded since.
+    case leaderTick(BrokerID, hasResponded: Bool)
+    /// A doubted leader has responded, or was fenced.
+    case leaderFound(BrokerID)
+}
+
+package struct DirectoryFacts: Sendable {
+    package var isOnline = true
+    package var holdsMetadataLog = false
+    package var isFull = false
+    package var lacksDescriptors = false
+
+    package init() {}
+}
+
+package struct WorkWaits: Sendable {
+    /// The probe of each log directory.
+    package var disks: [ProbeWait] = []
+    /// The probe of the slowest client loop.
+    package var loop = ProbeWait()
+    /// The probe of the lane in which flushes run. It delays what a slow disk delays, so it counts for each disk.
+    package var flushLane = ProbeWait()
+    /// Ticks for which a lane has finished no job, or the metadata log has had no room.
+    package var stalledTicks = 0
+    /// The metadata log waits for its lane, or for room.
+    package var isMetadataLogHeldUp = false
+    /// By how much the tick itself is late. That is how a process sees its own pauses.
+    package var lateMilliseconds: Int64 = 0
+
+    package init() {}
+}
+
+/// What the other brokers say about themselves.
+package struct PeerReports: Sendable {
+    /// The mean wait is nil for brokers of Kafka and of earlier releases.
+    package var peers: [(id: BrokerID, waitSeconds: Int, meanWait: Int64?, hasController: Bool)] =
+        []
+    /// These were asked and have not responded.
+    package var silent: [BrokerID] = []
+    /// Every other broker refused the connection.
+    package var allRefused = true
+
+    package init() {}
+}
+
+package typealias QuorumFacts = (otherVoters: [BrokerID], majority: Int, isVoter: Bool)
