@@ -81,6 +81,14 @@ int apus_accept(int listener, struct apus_address *peer) {
 
 void apus_cork(int socket, _Bool is_on) { setsockopt(socket, IPPROTO_TCP, TCP_CORK, &(int){is_on}, sizeof(int)); }
 
+// A peer that is alive and does not read answers each probe of its window, so at most one is ever open.
+long apus_unacknowledged_milliseconds(int socket) {
+    struct tcp_info info = {0};
+    if (getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info}) != 0) return -1;
+    if (info.tcpi_retransmits > 0 || info.tcpi_probes > 1) return info.tcpi_last_ack_recv;
+    return info.tcpi_unacked > 0 || info.tcpi_backoff > 0 ? 0 : -1;
+}
+
 long apus_send(int socket, const struct apus_vector *vectors, int count, _Bool more) {
     struct msghdr message = {.msg_iov = (struct iovec *)vectors, .msg_iovlen = (size_t)count};
     return RETRIED(sendmsg(socket, &message, MSG_NOSIGNAL | (more ? MSG_MORE : 0)));

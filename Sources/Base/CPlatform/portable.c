@@ -82,6 +82,8 @@ int apus_accept(int listener, struct apus_address *peer) {
 
 void apus_cork(int socket, _Bool is_on) { (void)socket, (void)is_on; }
 
+long apus_unacknowledged_milliseconds(int socket) { return (void)socket, -1; }
+
 long apus_send(int socket, const struct apus_vector *vectors, int count, _Bool more) {
     (void)more;
     int taken = fitting(vectors, count);

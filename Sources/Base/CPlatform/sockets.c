@@ -8,6 +8,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+// macOS has another name for it.
+#ifndef TCP_KEEPIDLE
+#define TCP_KEEPIDLE TCP_KEEPALIVE
+#endif
+
 // MARK: Addresses
 
 static const struct sockaddr *raw(const struct apus_address *address) { return (const void *)address->storage; }
@@ -102,6 +107,9 @@ void apus_set_option(int socket, int option, int value) {
         [APUS_OPTION_RECEIVE_BUFFER] = {SOL_SOCKET, SO_RCVBUF},
         [APUS_OPTION_REUSE_ADDRESS] = {SOL_SOCKET, SO_REUSEADDR},
         [APUS_OPTION_IPV6_ONLY] = {IPPROTO_IPV6, IPV6_V6ONLY},
+        [APUS_OPTION_KEEP_ALIVE_DELAY] = {IPPROTO_TCP, TCP_KEEPIDLE},
+        [APUS_OPTION_KEEP_ALIVE_INTERVAL] = {IPPROTO_TCP, TCP_KEEPINTVL},
+        [APUS_OPTION_KEEP_ALIVE_COUNT] = {IPPROTO_TCP, TCP_KEEPCNT},
     };
     setsockopt(socket, options[option].level, options[option].name, &value, sizeof value);
 }

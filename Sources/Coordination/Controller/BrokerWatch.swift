@@ -88,8 +88,10 @@ final class BrokerWatch {
             $0.close("broker \(one.id) is not watched any more")
         }
         let closed = one.scope.signal { [weak self] in self?.lost(one) }
+        var options = ConnectionOptions()
+        options.unacknowledgedSeconds = ConnectionOptions.nodeSilenceSeconds
         network.connect(
-            to: one.endpoint, on: loop, options: ConnectionOptions(),
+            to: one.endpoint, on: loop, options: options,
             timeoutMilliseconds: Self.longDelay,
             makeHandler: { connection in
                 opened(connection)

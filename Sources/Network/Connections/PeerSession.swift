@@ -153,6 +153,7 @@ final class PeerSession: ConnectionHandler {
         var options = ConnectionOptions()
         // That bounds what a server owes; what this node wants to say has a bound of its own.
         options.unsentBytes = .max
+        options.unacknowledgedSeconds = ConnectionOptions.nodeSilenceSeconds
         options.tls = network.tls
         options.resetsAtClose = resetsAtClose
         let session = LoopBound(self, alreadyOn: loop)

@@ -65,6 +65,7 @@ final class ZooKeeperLink {
         turn = (turn + 1) % servers.count
         var options = ConnectionOptions()
         options.maximumFrameBytes = Self.frameLimit
+        options.unacknowledgedSeconds = ConnectionOptions.remoteSilenceSeconds
         let bound = LoopBound(self, alreadyOn: scope.loop)
         network.connect(
             to: servers[turn], on: scope.loop, options: options,

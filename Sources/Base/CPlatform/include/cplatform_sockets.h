@@ -38,6 +38,10 @@ _Bool apus_format_ip(const uint8_t *bytes, size_t count, char *text, size_t size
 #define APUS_OPTION_RECEIVE_BUFFER 3
 #define APUS_OPTION_REUSE_ADDRESS 4
 #define APUS_OPTION_IPV6_ONLY 5
+// Seconds before the first keep-alive, seconds between two, and how many may go unacknowledged.
+#define APUS_OPTION_KEEP_ALIVE_DELAY 6
+#define APUS_OPTION_KEEP_ALIVE_INTERVAL 7
+#define APUS_OPTION_KEEP_ALIVE_COUNT 8
 
 // Returns a socket for the family of `address`.
 int apus_open_socket(const struct apus_address *address);
@@ -51,6 +55,10 @@ int apus_connect(int socket, const struct apus_address *address);
 // The error number that the socket has met, which this clears; 0 for none.
 int apus_pending_error(int socket);
 struct apus_address apus_local_address(int socket);
+
+// Milliseconds since the peer's last acknowledgement, if sent bytes are being retransmitted; 0 if they are only on their way.
+// Returns -1 if nothing awaits an acknowledgement, or if the system does not tell.
+long apus_unacknowledged_milliseconds(int socket);
 
 // These set what a connection can do without, so they do not fail. `option` is one of APUS_OPTION_*.
 void apus_set_option(int socket, int option, int value);

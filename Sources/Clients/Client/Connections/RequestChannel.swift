@@ -114,6 +114,7 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         options.unsentBytes = .max
         // The socket's own limit would end a connection that waits for a long rebalance.
         options.idleMilliseconds = 0
+        options.unacknowledgedSeconds = ConnectionOptions.remoteSilenceSeconds
         options.tls = tls
         let opened = Promise<RequestChannel>()
         network.connect(

@@ -69,6 +69,7 @@ package final class SimulatedConnection: Connection, @unchecked Sendable {
         handler = makeHandler(self)
         if isClosed { return tellHandler("the link was gone at once") }
         watchIdleness()
+        watchAcknowledgements(missedSeconds: 0)
         if !unread.isEmpty { read() }
     }
 
@@ -158,6 +159,17 @@ package final class SimulatedConnection: Connection, @unchecked Sendable {
         if options.idleMilliseconds <= 0 { return }
         let deadline = lastActivity.adding(milliseconds: options.idleMilliseconds)
         idleTimer = home.schedule(at: deadline) { [weak self] in self?.idleTimeout() }
+    }
+
+    private func watchAcknowledgements(missedSeconds: Int) {
+        if options.unacknowledgedSeconds <= 0 || isClosed { return }
+        if missedSeconds > options.unacknowledgedSeconds {
+            return close("the peer has acknowledged nothing")
+        }
+        _ = home.schedule(at: home.now.adding(milliseconds: 1000)) { [weak self] in
+            guard let self else { return }
+            watchAcknowledgements(missedSeconds: link?.isAcknowledged == true ? 0 : missedSeconds + 1)
+        }
     }
 
     private func idleTimeout() {

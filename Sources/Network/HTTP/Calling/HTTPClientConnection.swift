@@ -91,6 +91,7 @@ final class HTTPClientConnection: ConnectionHandler {
         settings.framing = .none
         settings.idleMilliseconds = 0
         settings.lingerMilliseconds = 0
+        settings.unacknowledgedSeconds = ConnectionOptions.remoteSilenceSeconds
         // A request that was given up must not go on arriving.
         settings.resetsAtClose = current?.call.asksBeforeBody == true
         settings.tls = server.isEncrypted && proxy == nil ? options.tls : nil

@@ -41,6 +41,7 @@ extension SocketConnection {
         home.requireCurrent()
         guard isOpen else { return }
         output.append(payloads)
+        awaitAcknowledgement()
         askForFlush()
     }
 

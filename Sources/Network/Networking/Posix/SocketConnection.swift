@@ -40,6 +40,8 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
     private var registration: UInt64 = 0
     private var idleTimer: TimerToken?
     private var lingerTimer: TimerToken?
+    /// It runs while sent bytes may await their acknowledgement.
+    var silenceTimer: TimerToken?
     /// Kept until the handler has heard of the end.
     private(set) var handler: (any ConnectionHandler)?
 
@@ -143,7 +145,7 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
     func start(_ makeHandler: HandlerFactory) {
         home.requireCurrent()
         System.set(.noDelay, of: descriptor, to: 1)
-        System.set(.keepAlive, of: descriptor, to: 1)
+        startKeepAlives()
         if options.resetsAtClose { System.resetAtClose(descriptor) }
         if options.sendBufferBytes > 0 {
             System.set(.sendBuffer, of: descriptor, to: options.sendBufferBytes)
@@ -262,7 +264,7 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
         replies.endings.forEach(home.execute)
         replies = ReplyQueue()
         noteMemory()
-        for timer in [idleTimer, lingerTimer, memoryTimer] {
+        for timer in [idleTimer, lingerTimer, memoryTimer, silenceTimer] {
             if let timer { home.cancel(timer) }
         }
         giveUpStanding()

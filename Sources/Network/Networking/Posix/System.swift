@@ -14,6 +14,7 @@ enum System {
     /// What a connection can do without, so that a refusal is no error.
     enum Option {
         case noDelay, keepAlive, sendBuffer, receiveBuffer, reuseAddress, onlyIPv6
+        case keepAliveDelay, keepAliveInterval, keepAliveCount
     }
 
     /// Whether `sendFile` works on this system.
@@ -84,12 +85,21 @@ enum System {
             switch option {
             case .noDelay: APUS_OPTION_NO_DELAY
             case .keepAlive: APUS_OPTION_KEEP_ALIVE
+            case .keepAliveDelay: APUS_OPTION_KEEP_ALIVE_DELAY
+            case .keepAliveInterval: APUS_OPTION_KEEP_ALIVE_INTERVAL
+            case .keepAliveCount: APUS_OPTION_KEEP_ALIVE_COUNT
             case .sendBuffer: APUS_OPTION_SEND_BUFFER
             case .receiveBuffer: APUS_OPTION_RECEIVE_BUFFER
             case .reuseAddress: APUS_OPTION_REUSE_ADDRESS
             case .onlyIPv6: APUS_OPTION_IPV6_ONLY
             }
         apus_set_option(socket, name, CInt(clamping: value))
+    }
+
+    /// How long the peer has acknowledged nothing, although it should; nil if nothing awaits an acknowledgement.
+    static func unacknowledgedMilliseconds(_ socket: CInt) -> Int64? {
+        let milliseconds = apus_unacknowledged_milliseconds(socket)
+        return milliseconds < 0 ? nil : Int64(milliseconds)
     }
 
     static func cork(_ socket: CInt, _ isOn: Bool) { apus_cork(socket, isOn) }

@@ -14,6 +14,9 @@ package struct ConnectionOptions: Sendable {
     /// Without a byte either way for so long, and no reply owed, the connection is closed
     /// (`connections.max.idle.ms`); 0 or less: never.
     package var idleMilliseconds: Int64 = 600_000
+    /// The connection ends if the peer's machine acknowledges nothing for so long, as when a firewall has forgotten it;
+    /// 0 leaves that to the system, which takes minutes. A peer that is busy, or does not read, still acknowledges.
+    package var unacknowledgedSeconds = 0
     /// Reading stops while so many replies are owed. Kafka carries out one request of a connection at a time.
     package var outstandingReplies = 128
     /// Reading stops while so many requests wait for something to happen, as long polls do: each of them costs
@@ -34,6 +37,9 @@ package struct ConnectionOptions: Sendable {
     package var receiveBufferBytes = -1
     /// nil: plain text.
     package var tls: TLSContext?
+
+    /// The `unacknowledgedSeconds` of connections between nodes, and of those that may cross worse networks.
+    package static let (nodeSilenceSeconds, remoteSilenceSeconds) = (5, 10)
 
     package init() {}
 }

@@ -1,0 +1,31 @@
+internal import ApusPrimitives
+
+/// Ends a connection after `ConnectionOptions.unacknowledgedSeconds`.
+///
+/// The system's keep-alives cover the time in which nothing is sent, and a timer covers bytes on their way.
+/// `TCP_USER_TIMEOUT` would not do for those, because it also ends a connection whose peer is only not reading.
+extension SocketConnection {
+    func startKeepAlives() {
+        System.set(.keepAlive, of: descriptor, to: 1)
+        let seconds = options.unacknowledgedSeconds
+        if seconds <= 0 { return }
+        let delay = max(seconds / 2, 1)
+        System.set(.keepAliveDelay, of: descriptor, to: delay)
+        System.set(.keepAliveInterval, of: descriptor, to: 1)
+        System.set(.keepAliveCount, of: descriptor, to: max(seconds - delay, 1))
+    }
+
+    /// Call it after a send.
+    func awaitAcknowledgement(waited milliseconds: Int64 = 0) {
+        let limit = 1000 * Int64(options.unacknowledgedSeconds)
+        guard limit > 0, silenceTimer == nil else { return }
+        if milliseconds >= limit { return end("the peer has acknowledged nothing for \(limit) ms") }
+        let deadline = home.now.adding(milliseconds: limit - milliseconds)
+        silenceTimer = home.schedule(at: deadline) { [weak self] in
+            guard let self, !isClosed else { return }
+            silenceTimer = nil
+            let waited = System.unacknowledgedMilliseconds(descriptor)
+            if waited != nil || !output.isEmpty { awaitAcknowledgement(waited: waited ?? 0) }
+        }
+    }
+}
