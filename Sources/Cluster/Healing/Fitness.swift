@@ -4,14 +4,14 @@ internal import ApusPrimitives
 ///
 /// A log directory, the client loops and the process as a whole can each be:
 /// - *hung*: one wait has lasted four seconds, and most peers wait less than half as long. That ends with the wait.
-/// - *slow*: waits keep coming (`WatchedPart`). That ends after a back-off.
+/// - *slow*: waits keep coming (`WatchedPart`). That ends after a back-off. The broker's link can be slow too (`LinkPace`).
 ///
 /// Invariant: no wait costs the broker anything until a survey shows a quorum that can commit. Its own vote counts only while
 /// its metadata log does not wait. If that quorum is lost before another broker has taken over, it takes everything back.
 package struct Fitness: Sendable {
     /// Why all replicas of a log directory leave the in-sync sets.
     package enum Trouble: Sendable {
-        case hangs, isFull, lacksDescriptors, isStalled, stutters
+        case hangs, isFull, lacksDescriptors, isStalled, stutters, hasNarrowLink
     }
 
     package struct Directory: Sendable {
@@ -20,6 +20,13 @@ package struct Fitness: Sendable {
         package fileprivate(set) var waits = WatchedPart()
         var wasFull = false
         var fullness = HealingLimits.fullDirectory
+        /// Ticks for which the oldest sync has lasted while probes were quick. A busy disk delays those too.
+        var syncTicks = 0
+
+        /// The seconds for which one sync has hung; nil if none has.
+        package var hungSyncSeconds: Int? {
+            syncTicks >= HealingLimits.fenceTicks ? syncTicks : nil
+        }
 
         /// The next probe is to find out whether it has room again.
         package var isDueForRoomCheck: Bool { wasFull && !fullness.isRaised }
@@ -31,12 +38,16 @@ package struct Fitness: Sendable {
             fullness.relax()
             if facts.isFull { fullness.prolong(by: 0) }
             wasFull = facts.isFull
+            if facts.oldestSync != nil, seen.milliseconds < HealingLimits.slowMilliseconds {
+                syncTicks += 1
+            }
         }
     }
 
     package private(set) var directories: [Directory] = []
     package private(set) var loops = WatchedPart()
     package private(set) var pauses = WatchedPart()
+    package internal(set) var link = LinkPace()
     private var waits = WorkWaits()
     /// Most peers were found working during the current wait.
     private var othersWork = false
@@ -50,7 +61,12 @@ package struct Fitness: Sendable {
 
     mutating func note(_ facts: [DirectoryFacts]) {
         directories += facts.dropFirst(directories.count).map { _ in Directory() }
-        for index in facts.indices { directories[index].facts = facts[index] }
+        for (index, new) in facts.enumerated() {
+            if new.oldestSync != directories[index].facts.oldestSync {
+                directories[index].syncTicks = 0
+            }
+            directories[index].facts = new
+        }
     }
 
     mutating func tick(_ seen: WorkWaits) {
@@ -68,6 +84,7 @@ package struct Fitness: Sendable {
             pauses.addSecond(
                 waiting: max(min(second * 1000, late), pauses.isSlow ? slowDiskWait : 0))
         }
+        link.tick(seen.echo, hasSlowFrames: seen.hasSlowFrames)
         if longestTicks < HealingLimits.hangTicks { othersWork = false }
         if !needsSurvey { doubtCount = nil }
     }
@@ -85,6 +102,7 @@ package struct Fitness: Sendable {
         for index in directories.indices { directories[index].waits.compare(with: means) }
         loops.compare(with: means)
         pauses.compare(with: means)
+        link.waits.compare(with: means)
         let unable =
             reports.silent + peers.filter { $0.waitSeconds >= HealingLimits.hangTicks }.map(\.id)
         // Only a peer's contact with a controller says anything about voters that are not brokers.
@@ -131,7 +149,7 @@ package struct Fitness: Sendable {
         if hangs(directory) { return .hangs }
         if directory.facts.isFull { return .isFull }
         if directory.facts.lacksDescriptors { return .lacksDescriptors }
-        return isStalled ? .isStalled : stutters ? .stutters : nil
+        return isStalled ? .isStalled : stutters ? .stutters : hasNarrowLink ? .hasNarrowLink : nil
     }
 
     /// The directories whose replicas leave the in-sync sets.
@@ -155,12 +173,17 @@ package struct Fitness: Sendable {
     /// The broker cannot follow the metadata, or cannot serve some of its clients.
     package var wantsFence: Bool { givesWay && stoppedTicks >= HealingLimits.fenceTicks }
 
+    /// Others have taken over from a broker with a narrow link. It disconnects its clients once, because their requests would
+    /// take long to arrive, only to be refused.
+    package var shedsClients: Bool { hasNarrowLink && standing.hasLeft }
+
     /// Why the node should not be the active controller; nil if it may.
     package var reasonToResign: String? {
         guard doubtCount == 0, isVoteSpare else { return nil }
         if hangs(home) { return "its disk does not respond" }
         if wantsFence { return "it is stalled" }
-        return limps(home) || stutters ? "it is much slower than the other nodes" : nil
+        return limps(home) || stutters || hasNarrowLink
+            ? "it is much slower than the other nodes" : nil
     }
 
     private func hangs(_ directory: Directory) -> Bool {
@@ -170,11 +193,12 @@ package struct Fitness: Sendable {
     private func limps(_ directory: Directory) -> Bool { hasSuccessor && directory.waits.isSlow }
 
     private var stutters: Bool { hasSuccessor && (pauses.isSlow || loops.isSlow) }
+    private var hasNarrowLink: Bool { hasSuccessor && link.waits.isSlow }
     private var hasSuccessor: Bool { doubtCount != nil }
     private var home: Directory {
         directories.first(where: \.facts.holdsMetadataLog) ?? Directory()
     }
-    private var parts: [WatchedPart] { directories.map(\.waits) + [loops, pauses] }
+    private var parts: [WatchedPart] { directories.map(\.waits) + [loops, pauses, link.waits] }
     private var canVote: Bool {
         home.probe.milliseconds < HealingLimits.slowMilliseconds && !waits.isMetadataLogHeldUp
             && !home.waits.needsComparison

@@ -4,6 +4,7 @@ package import ApusPrimitives
 ///
 /// States of a follower:
 /// - *heard*: it has fetched since the last tick.
+/// - *receiving*: it has only said that a large response is arriving. After `silenceTicks` of that it is *trailing*.
 /// - *silent*, until its next fetch: it has not fetched for `silenceTicks`, or its shorter pauses add up to 1.5 times that.
 /// - *on probation*, beside either: it went silent in an in-sync set for the second time, or by short pauses. It joins only
 ///   the in-sync sets that need it, and any pause makes it silent. That ends with its `Suspicion`.
@@ -19,7 +20,16 @@ package struct FollowerHistory: Sendable {
         var probation = HealingLimits.probation
     }
 
+    /// What has come from a follower that should fetch. One that has fetched since the last tick counts 1 at the next.
+    struct Signs {
+        var ticksSinceAny = 0
+        var ticksSinceFetch = 0
+    }
+
     let silenceTicks: Int
+    private(set) var trailing: Set<BrokerID> = []
+    /// For those that were receiving lately, the ticks until that is forgotten.
+    private(set) var receiving: [BrokerID: Int] = [:]
     private var records: [BrokerID: Record] = [:]
     /// These will be silent at the next tick, unless they fetch.
     private(set) var fading: Set<BrokerID> = []
@@ -29,16 +39,26 @@ package struct FollowerHistory: Sendable {
 
     init(silenceTicks: Int) { self.silenceTicks = silenceTicks }
 
+    /// Only partitions with one of these need an action.
+    package var overdue: Set<BrokerID> { silent.union(trailing) }
     package var silent: Set<BrokerID> { Set(records.filter(\.value.isSilent).keys) }
     package var onProbation: Set<BrokerID> { Set(records.keys.filter(isOnProbation)) }
 
     func isOnProbation(_ id: BrokerID) -> Bool { records[id]?.probation.isRaised == true }
 
-    /// - Parameter ticks: since each follower that should fetch did so. One that has fetched since the last tick has 1.
-    mutating func tick(_ ticks: [BrokerID: Int], inSync: Set<BrokerID>) {
+    mutating func tick(_ signs: [BrokerID: Signs], inSync: Set<BrokerID>) {
         fading = []
-        for id in Set(ticks.keys).union(records.keys) {
-            let count = ticks[id] ?? 0
+        trailing = []
+        receiving = receiving.filter { $0.value > 1 }.mapValues { $0 - 1 }
+        for (id, sign) in signs
+        where sign.ticksSinceAny < HealingLimits.pauseTicks
+            && sign.ticksSinceFetch >= HealingLimits.pauseTicks
+        {
+            receiving[id] = silenceTicks
+            if sign.ticksSinceFetch >= silenceTicks { trailing.insert(id) }
+        }
+        for id in Set(signs.keys).union(records.keys) {
+            let count = signs[id]?.ticksSinceAny ?? 0
             if count < HealingLimits.pauseTicks {
                 noteFetch(by: id)
             } else if inSync.contains(id) || count > HealingLimits.pauseTicks {

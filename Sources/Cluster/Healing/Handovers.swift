@@ -47,6 +47,9 @@ package struct LeaderAction: Sendable, Equatable {
 /// - Several followers are in sync and all are silent, or the leader cannot commit with those that still fetch.
 /// - A successor has every committed record: it is in sync, or eligible.
 ///
+/// A trailing follower is no witness. It is evicted only if another in-sync follower keeps up, because otherwise the batch is
+/// just large.
+///
 /// The controller may refuse. Offers are then repeated with a back-off, and after three ticks silent followers are evicted
 /// as usual. The back-off outlasts the leadership, so that brokers without links do not pass a partition around quickly.
 struct Handovers: Sendable {
@@ -70,7 +73,8 @@ struct Handovers: Sendable {
             // Followers that lose their links together are found silent a tick apart.
             let staying = facts.inSync.filter { !silent.contains($0) }
             let waits = !staying.isEmpty && staying.allSatisfy(followers.fading.contains)
-            return LeaderAction(evict: waits ? [] : silent)
+            let keepsUp = staying.contains { followers.receiving[$0] == nil }
+            return LeaderAction(evict: waits ? [] : keepsUp ? followers.overdue : silent)
         }
         var (due, pause) = offers[id] ?? (now...now, HealingLimits.offer)
         due = (due.upperBound < now - 1 ? now : due.lowerBound)...now

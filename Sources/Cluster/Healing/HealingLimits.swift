@@ -22,6 +22,8 @@ package enum HealingLimits {
     static let surveysWithoutQuorum = 5
     /// While a wait of 2 s or more has lasted for these ticks, it may yet turn out to be a stall.
     static let (undecidedSeconds, undecidedTicks) = (2, 1...4)
+    /// A link is suspect if so many bytes take `hangTicks` to a peer and back. That is about 1 Mbit/s.
+    package static let echoBytes = 256 << 10
 
     // MARK: Other brokers
 
@@ -40,5 +42,7 @@ package enum HealingLimits {
     static let probation = Suspicion(backOff: 5...40, memory: 300)
     /// A full directory is checked for room after this. A quota can fail writes while the disk reports free space.
     static let fullDirectory = Suspicion(backOff: 1...32, memory: 32)
+    /// The rest after an echo. It grows while frames stay slow, because slow clients look the same.
+    static let echo = Suspicion(backOff: 4...32, memory: 32)
     static let offer = Suspicion(backOff: 1...32, memory: 120)
 }

@@ -6,8 +6,7 @@ package import ApusPrimitives
 /// docs/internals/self-healing.md has the states.
 package struct HealingMachine: Sendable {
     package private(set) var verdict: HealingVerdict
-    /// For each follower that should fetch, the ticks since it did.
-    private var unheard: [BrokerID: Int] = [:]
+    private var signs: [BrokerID: FollowerHistory.Signs] = [:]
     private var handovers = Handovers()
     /// Ticks in a row at which a wait of this broker was long enough to explain a follower's silence.
     private var ownWaitTicks = 0
@@ -38,13 +37,20 @@ package struct HealingMachine: Sendable {
         case .contactSurvey(let reports):
             verdict.contact.note(reports, isSelfFenced: verdict.isSelfFenced)
         case .followerTick(let expected, let inSync):
-            unheard = Dictionary(
-                uniqueKeysWithValues: expected.map { ($0, (unheard[$0] ?? 0) + 1) })
-            verdict.followers.tick(unheard, inSync: inSync)
+            signs = signs.filter { expected.contains($0.key) }
+            for id in expected {
+                signs[id, default: .init()].ticksSinceAny += 1
+                signs[id]?.ticksSinceFetch += 1
+            }
+            verdict.followers.tick(signs, inSync: inSync)
             handovers.tick()
             let isWaiting = verdict.work.waitSeconds >= HealingLimits.undecidedSeconds
             ownWaitTicks = isWaiting ? ownWaitTicks + 1 : 0
-        case .fetch(let follower): unheard[follower]? = 0
+        case .fetch(let follower): signs[follower]? = .init()
+        case .receiving(let follower):
+            // It comes only once a second, so it may miss a tick.
+            signs[follower]?.ticksSinceAny = -1
+            verdict.work.link.hasSlowFollower = true
         case .leaderTick(let leader, let hasResponded):
             verdict.leaderSilence[leader] =
                 (hasResponded ? 0 : verdict.leaderSilence[leader] ?? 0) + 1
@@ -53,7 +59,9 @@ package struct HealingMachine: Sendable {
     }
 
     /// Whether a silent follower has fetched since the last tick. The other links may then be about to return too.
-    package var isSilenceEnding: Bool { verdict.followers.silent.contains { unheard[$0] == 0 } }
+    package var isSilenceEnding: Bool {
+        verdict.followers.silent.contains { signs[$0]?.ticksSinceAny ?? 1 <= 0 }
+    }
 
     /// A stalled leader evicts nobody, because that could leave too few replicas to replace it. Nor does one that is
     /// still finding out whether it is stalled.

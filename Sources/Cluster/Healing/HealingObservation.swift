@@ -24,6 +24,8 @@ package enum HealingObservation: Sendable {
     /// Once a second: the followers that should fetch, and the brokers in this leader's in-sync sets.
     case followerTick(expected: Set<BrokerID>, inSync: Set<BrokerID>)
     case fetch(by: BrokerID)
+    /// The follower says, about once a second, that a large response is still arriving.
+    case receiving(BrokerID)
     /// Once a second for each leader that is followed or doubted: whether it has responded since.
     case leaderTick(BrokerID, hasResponded: Bool)
     /// A doubted leader has responded, or was fenced.
@@ -35,6 +37,8 @@ package struct DirectoryFacts: Sendable {
     package var holdsMetadataLog = false
     package var isFull = false
     package var lacksDescriptors = false
+    /// It identifies the oldest sync of one of its files that has not ended.
+    package var oldestSync: UInt64?
 
     package init() {}
 }
@@ -46,6 +50,10 @@ package struct WorkWaits: Sendable {
     package var loop = ProbeWait()
     /// The probe of the lane in which flushes run. It delays what a slow disk delays, so it counts for each disk.
     package var flushLane = ProbeWait()
+    /// The probe of the link: an echo from the quicker of two peers.
+    package var echo = ProbeWait()
+    /// Since the last tick, a client loop has received a part of a frame that takes long.
+    package var hasSlowFrames = false
     /// Ticks for which a lane has finished no job, or the metadata log has had no room.
     package var stalledTicks = 0
     /// The metadata log waits for its lane, or for room.

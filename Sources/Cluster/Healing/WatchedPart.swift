@@ -18,8 +18,7 @@ package struct WatchedPart: Sendable {
     var needsComparison: Bool { isSlow || points >= HealingLimits.suspectPoints }
 
     mutating func addSecond(waiting milliseconds: Int64) {
-        mean += (Double(milliseconds) - mean) / HealingLimits.meanSeconds
-        worstMean = max(worstMean, meanMilliseconds)
+        addToMean(milliseconds)
         if milliseconds < HealingLimits.slowMilliseconds {
             points = max(points - 1, 0)
             suspicion.relax()
@@ -27,6 +26,18 @@ package struct WatchedPart: Sendable {
             if isSlow { return suspicion.prolong(by: HealingLimits.slowPoints) }
             points = min(points + HealingLimits.slowPoints, HealingLimits.mostPoints)
         }
+    }
+
+    /// For a part that is probed only now and then. It is suspect for as long as one probe is overdue.
+    mutating func addSecond(waiting milliseconds: Int64, isOverdue: Bool) {
+        addToMean(milliseconds)
+        points = isOverdue ? HealingLimits.suspectPoints : 0
+        if isOverdue { suspicion.prolong(by: HealingLimits.slowPoints) } else { suspicion.relax() }
+    }
+
+    private mutating func addToMean(_ milliseconds: Int64) {
+        mean += (Double(milliseconds) - mean) / HealingLimits.meanSeconds
+        worstMean = max(worstMean, meanMilliseconds)
     }
 
     /// The part is slow if most peers wait less than a quarter as long. It is cleared if most wait over half as long.

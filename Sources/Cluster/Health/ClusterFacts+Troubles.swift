@@ -102,6 +102,11 @@ extension BrokerTrouble {
             finding(
                 .problem, "stalled",
                 "\(place) has stood still for \(number) s; check its disks, or restart it")
+        case .slow where name == Self.linkName:
+            finding(
+                .problem, "slow",
+                "\(place) is much slower than those of the other brokers, so replicas stay out of sync where they can; check its bandwidth and its packet loss"
+            )
         case .slow:
             finding(
                 .problem, "slow",

@@ -42,6 +42,9 @@ package final class PeerLink: Sendable {
 
     package var isIdle: Bool { session.value.isIdle }
 
+    /// A response that takes long to arrive has made progress a moment ago.
+    package var isReceiving: Bool { session.value.isReceiving }
+
     /// The last attempt to connect was refused. Only up to date after `probe`.
     package var isRefused: Bool { session.value.isRefused }
 

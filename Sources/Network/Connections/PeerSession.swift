@@ -13,18 +13,20 @@ internal import ApusWireProtocol
 /// until it is open.
 /// Inputs: a request, an answer, a request's time is up, the connection ends. Effects: each request is
 /// answered or failed once. A request without an answer in its time ends the connection: answers
-/// come in order, so later ones would wait, too.
+/// come in order, so later ones would wait, too. But no time is up while a large response keeps arriving.
 ///
 /// A stream lasts as long as its connection. Its responses also arrive during a new login, while its requests wait.
 final class PeerSession: ConnectionHandler {
     private struct Pending {
         let apiKey: APIKey
         let versions: ClosedRange<Int16>
-        let timer: TimerToken
+        let timer: Deadline
         let frame: (_ version: Int16, _ correlationID: Int32) -> [Payload]?
         /// Gets the answer after its header, and the version.
         let complete: (Result<(ByteReader, Int16), PeerFailure>) -> Void
     }
+    /// A class, because its timer is replaced while the request waits in a queue.
+    private final class Deadline { var token = TimerToken(rawValue: 0) }
     private struct Stream {
         let version: Int16
         let receive: (Result<FetchResponse, PeerFailure>) -> Void
@@ -45,6 +47,8 @@ final class PeerSession: ConnectionHandler {
     private static let handshakeMilliseconds: Int64 = 60_000
     /// A probe that comes later than this after the last one starts without knowledge.
     private static let probeMilliseconds: Int64 = 500
+    /// A large response that pauses for longer is no longer arriving.
+    private static let pauseMilliseconds: Int64 = 1500
     /// Every node that can be a peer knows this version of ApiVersions.
     private static let versionsVersion: Int16 = 3
     /// Other requests never have a negative one.
@@ -85,6 +89,16 @@ final class PeerSession: ConnectionHandler {
         if case .asking = state { waiting.isEmpty } else { waiting.isEmpty && sent.isEmpty }
     }
 
+    var isReceiving: Bool {
+        switch state {
+        case .closed, .connecting, .asking: false
+        case .loggingIn(let connection), .open(let connection):
+            connection.lastSlowProgress.map {
+                loop.now.milliseconds(since: $0) < Self.pauseMilliseconds
+            } ?? false
+        }
+    }
+
     private var isLoginDue: Bool { handshake.renewalTime.map { loop.now >= $0 } ?? false }
 
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
@@ -113,10 +127,12 @@ final class PeerSession: ConnectionHandler {
         _ complete: @escaping (Result<(ByteReader, Int16), PeerFailure>) -> Void
     ) -> Pending {
         lastNumber += 1
-        let (number, session) = (lastNumber, LoopBound(self, alreadyOn: loop))
-        let timer = loop.schedule(at: loop.now.adding(milliseconds: milliseconds)) {
-            session.value.timeOut(
-                number, "\(Request.apiKey) got no response within \(milliseconds) ms")
+        let timer = Deadline()
+        let (number, bound) = (lastNumber, LoopBound((self, timer), alreadyOn: loop))
+        timer.token = loop.schedule(at: loop.now.adding(milliseconds: milliseconds)) {
+            let (session, timer) = bound.value
+            session.timeOut(
+                number, timer, "\(Request.apiKey) got no response within \(milliseconds) ms")
         }
         return Pending(
             apiKey: Request.apiKey, versions: versions ?? Request.versions, timer: timer,
@@ -213,7 +229,7 @@ final class PeerSession: ConnectionHandler {
         guard let (version, request) = sent.remove(answeredBy: frame) else {
             return end(.disconnected("it sent an unexpected response"))
         }
-        loop.cancel(request.timer)
+        loop.cancel(request.timer.token)
         do throws(DecodeError) {
             let body = try ByteReader(bodyOf: frame, respondingTo: request.apiKey, version: version)
             request.complete(.success((body, version)))
@@ -231,7 +247,14 @@ final class PeerSession: ConnectionHandler {
         }
     }
 
-    private func timeOut(_ number: UInt64, _ reason: String) {
+    private func timeOut(_ number: UInt64, _ timer: Deadline, _ reason: String) {
+        if isReceiving {
+            let bound = LoopBound((self, timer), alreadyOn: loop)
+            timer.token = loop.schedule(at: loop.now.adding(milliseconds: Self.pauseMilliseconds)) {
+                bound.value.0.timeOut(number, bound.value.1, reason)
+            }
+            return
+        }
         // A connection on which not even the versions are told may be dead, and nobody else would notice.
         if case .asking = state { return end(.disconnected(reason)) }
         // So may one on which nothing but the login is awaited.
@@ -258,14 +281,14 @@ final class PeerSession: ConnectionHandler {
         (waiting, posted) = ([:], [])
         stream.take()?.receive(.failure(failure))
         for request in unanswered {
-            loop.cancel(request.timer)
+            loop.cancel(request.timer.token)
             request.complete(.failure(failure))
         }
     }
 
     /// Queues the failure, so that it does not arrive inside the call that made the request.
     private func fail(_ request: Pending, _ failure: PeerFailure) {
-        loop.cancel(request.timer)
+        loop.cancel(request.timer.token)
         LoopBound(request, alreadyOn: loop).execute { $0.complete(.failure(failure)) }
     }
 }

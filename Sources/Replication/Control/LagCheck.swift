@@ -98,7 +98,7 @@ package final class LagCheck: Sendable {
     }
 
     private func judgePartitions() {
-        let silent = liveness.verdict.followers.silent
+        let silent = liveness.verdict.followers.overdue
         if silent.isEmpty { return }
         var offers: [Offer] = []
         var shrinking: [TopicPartition] = []

@@ -8,8 +8,8 @@ internal import ApusWireProtocol
 /// Reports to the `HealingMachine` whether a broker responds that this one follows, or followed last. While the machine
 /// doubts that broker, it is probed over a connection of its own.
 ///
-/// While the fetcher has nothing to ask for, as on a full or slow disk, the probe is an empty Fetch at each tick. Otherwise the
-/// leader would take this broker for one that cannot reach it (`Handovers`).
+/// While the fetcher receives a large response or has nothing to ask for, the probe is an empty Fetch at each tick. Otherwise
+/// the leader would take this broker for one that cannot reach it.
 ///
 /// For its fetcher's loop only.
 final class LeaderReach {

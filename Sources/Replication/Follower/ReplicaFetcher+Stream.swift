@@ -42,6 +42,7 @@ extension ReplicaFetcher {
         let deadline = now.adding(milliseconds: milliseconds)
         linkCheck.set(noLaterThan: deadline) { [self, count = responseCount] in
             guard session.isStreaming else { return }
+            if isReceiving { return expectResponse(within: Self.delays.upperBound) }
             if responseCount == count { return peers.close() }
             let silence = now.milliseconds(since: lastStreamed ?? now)
             expectResponse(within: max(Self.requestMilliseconds - silence, 1))

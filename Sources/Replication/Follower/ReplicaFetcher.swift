@@ -116,6 +116,8 @@ final class ReplicaFetcher {
     private var linkBackoff = Backoff(delays)
 
     var now: MonotonicTime { scope.loop.now }
+    /// A large response is still arriving.
+    var isReceiving: Bool { peers.link(to: leader)?.isReceiving == true }
 
     init(
         from leader: BrokerID, to own: FetchingFollower, view: CurrentView, network: PeerNetwork,
@@ -156,9 +158,9 @@ final class ReplicaFetcher {
             !followed.isEmpty
         } idleFetch: { [self] in
             idleFetch()
-        } recovered: { [peers] in
+        } recovered: { [self] in
             // The connection may take long to notice that the link is back.
-            peers.close()
+            if !isReceiving { peers.close() }
         }
         linkBackoff.reset()
         if session.isStreaming { expectResponse(within: 2 * Int64(Self.maxWait)) }
@@ -193,7 +195,7 @@ final class ReplicaFetcher {
         // A cable that was cut gives no error, so the connection is closed if no response comes soon.
         let deadline = now.adding(milliseconds: 2 * Int64(Self.maxWait))
         linkCheck.set(noLaterThan: deadline) { [self, count = responseCount] in
-            if responseCount == count, requestsInFlight > 0 { peers.close() }
+            if responseCount == count, requestsInFlight > 0, !isReceiving { peers.close() }
         }
     }
 
@@ -237,20 +239,25 @@ final class ReplicaFetcher {
             })
     }
 
-    /// nil while a request or a stream is under way, or a commit may wait for this broker: then its silence must show. A wait
-    /// for a slow disk is not silence, because the broker judges that itself, beside its peers.
+    /// An empty Fetch that keeps the leader from taking this broker for silent, while it receives a large response or has
+    /// nothing to ask for.
+    ///
+    /// It is nil while a commit may wait for an idle fetcher, because then its silence must show. A wait for a slow disk is
+    /// not silence, because the broker judges that itself, beside its peers.
     private func idleFetch() -> FetchRequest? {
-        guard requestsInFlight == 0, !session.isStreaming, !followed.isEmpty else { return nil }
+        if followed.isEmpty { return nil }
+        var request = FetchRequest()
+        request.setSender(own)
+        request.sessionEpoch = -1
+        request.isReceiving = isReceiving
+        if request.isReceiving { return request }
+        guard requestsInFlight == 0, !session.isStreaming else { return nil }
         let (image, isSlow) = (view.now.image, view.liveness.verdict.work.hasWaitedLately)
         let isExcused = followed.keys.allSatisfy {
             isSlow && followed[$0]?.phase == .busy
                 || image.partition($0)?.isr.contains(own.id) != true
         }
-        guard isExcused else { return nil }
-        var request = FetchRequest()
-        request.setSender(own)
-        request.sessionEpoch = -1
-        return request
+        return isExcused ? request : nil
     }
 
     /// nil if the partition is not to be fetched now. It must not touch the session, which is calling.

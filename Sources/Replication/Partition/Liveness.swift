@@ -44,8 +44,8 @@ package final class Liveness: Sendable {
     }
 
     /// A fetch changes no verdict before the next tick.
-    package func noteFetch(by follower: BrokerID) {
-        machine.withLock { $0.step(.fetch(by: follower)) }
+    package func noteFetch(by follower: BrokerID, isReceiving: Bool) {
+        machine.withLock { $0.step(isReceiving ? .receiving(follower) : .fetch(by: follower)) }
     }
 
     func welcomes(_ broker: BrokerID) -> Bool { machine.withLock { $0.verdict.welcomes(broker) } }

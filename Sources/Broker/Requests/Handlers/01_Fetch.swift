@@ -65,7 +65,7 @@ struct FetchHandler: RequestHandler {
             let loop = call.connection.loop
             // Its session is of the loop.
             if !loop.isCurrent { return loop.execute { [self] in handle(request, call) } }
-            view.liveness.noteFetch(by: follower.id)
+            view.liveness.noteFetch(by: follower.id, isReceiving: request.isReceiving)
             if followers.take(request, from: follower, call) { return }
         }
         let plan: FetchPlan

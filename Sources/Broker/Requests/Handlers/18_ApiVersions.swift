@@ -39,6 +39,9 @@ struct ApiVersionsHandler: RequestHandler {
             response.meanWaitMilliseconds = verdict.work.meanWaitMilliseconds
             response.hasController = verdict.contact.hasController
         }
+        if broker != nil, let echo = request.echo, echo.count <= HealingLimits.echoBytes {
+            response.echo = echo
+        }
         let image = image()
         response.finalizedFeaturesEpoch = image.provenance.offset.rawValue
         let others = image.features.keys.map { ($0, image.features[$0] ?? 0) }

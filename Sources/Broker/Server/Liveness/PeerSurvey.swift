@@ -16,29 +16,31 @@ final class PeerSurvey {
     private static let peerLimit = 32
     private static let timeoutMilliseconds: Int64 = 2000
 
-    private let node: BrokerID
     private let view: CurrentView
     private let peers: PeerDirectory
     private var isRunning = false
 
     init(view: CurrentView, network: PeerNetwork) {
         let configuration = view.now.settings
-        node = configuration.nodeID
         self.view = view
         peers = PeerDirectory(
             view: view, listener: configuration.interBrokerListenerName, network: network,
             loop: network.loops[0], clientID: "apus-survey-\(configuration.nodeID)")
     }
 
+    private var links: [(BrokerID, PeerLink)] {
+        view.now.otherBrokers.prefix(Self.peerLimit).compactMap { id in
+            peers.link(to: id).map { (id, $0) }
+        }
+    }
+
+    /// Opens the connections ahead of a survey. On a crowded link, that alone could take all of its time.
+    func connect() { for (_, link) in links { link.probe() } }
+
     /// Does nothing while an earlier survey runs.
     func run(_ done: @escaping (PeerReports) -> Void) {
         if isRunning { return }
-        // Fenced brokers too: the metadata may stand still for as long as the trouble lasts.
-        let others = view.now.image.brokers.values.filter { $0.id != node }
-            .sorted { ($0.isFenced ? 1 : 0, $0.id) < ($1.isFenced ? 1 : 0, $1.id) }
-        let links = others.prefix(Self.peerLimit).compactMap { broker in
-            peers.link(to: broker.id).map { (broker.id, $0) }
-        }
+        let links = links
         if links.isEmpty { return done(PeerReports()) }
         isRunning = true
         var request = ApiVersionsRequest.ofThisNode
@@ -68,4 +70,12 @@ final class PeerSurvey {
 
     /// Closes the connections. A survey that runs ends with the responses that it has.
     func close() { peers.close() }
+}
+
+extension ClusterView {
+    /// Fenced brokers come last. They are included because the metadata may stand still for as long as a trouble lasts.
+    var otherBrokers: [BrokerID] {
+        image.brokers.values.filter { $0.id != settings.nodeID }
+            .sorted { ($0.isFenced ? 1 : 0, $0.id) < ($1.isFenced ? 1 : 0, $1.id) }.map(\.id)
+    }
 }

@@ -13,7 +13,8 @@ internal import ApusWireProtocol
 /// Reports to the `HealingMachine` on the broker's own work, and carries out its `Fitness`. It does nothing in a cluster of
 /// one broker.
 ///
-/// Inputs: failed writes, and each second a probe of every log directory and of the threads (`ThreadProbes`). Effects:
+/// Inputs: failed writes, and each second a probe of every log directory and of the threads (`ThreadProbes`), and a `LinkEcho`
+/// when the machine asks for one. Effects:
 /// - Replicas leave the in-sync sets (`Withdrawals`), and the health check is told why.
 /// - The node resigns as the active controller, or asks to be fenced.
 /// - A heartbeat reports a failed directory at once. If it is the metadata log's, the node stops.
@@ -26,6 +27,7 @@ final class WorkWatch: Sendable {
         var lacksDescriptors: [Bool]
         let survey: PeerSurvey
         let threads: ThreadProbes
+        let echo: LinkEcho
         /// What was carried out last.
         var withdrawal = Withdrawal()
         var offlineCount = 0
@@ -33,11 +35,12 @@ final class WorkWatch: Sendable {
         var stalledTicks = 0
         var isStopping = false
 
-        init(directoryCount: Int, _ survey: PeerSurvey, _ threads: ThreadProbes) {
+        init(directoryCount: Int, _ survey: PeerSurvey, _ threads: ThreadProbes, _ echo: LinkEcho) {
             probes = Array(repeating: ProbeWait(), count: directoryCount)
             lacksDescriptors = Array(repeating: false, count: directoryCount)
             self.survey = survey
             self.threads = threads
+            self.echo = echo
         }
     }
 
@@ -69,6 +72,7 @@ final class WorkWatch: Sendable {
         ) { storage.directories.reduce(0) { $0 &+ $1.upkeepSteps } }
         let network = member.security.brokers(over: member.peers.network.sockets)
         let survey = PeerSurvey(view: partitions.view, network: network)
+        let echo = LinkEcho(view: partitions.view, network: network, loops: healer.network.loops)
         self.storage = storage
         self.member = member
         self.heartbeats = heartbeats
@@ -79,7 +83,7 @@ final class WorkWatch: Sendable {
                 partitions: partitions), on: scope.loop)
         home = storage.directories.firstIndex { $0.log(MetadataLog.partition) != nil } ?? 0
         bound = LoopBound(
-            State(directoryCount: storage.directories.count, survey, threads), on: scope.loop)
+            State(directoryCount: storage.directories.count, survey, threads, echo), on: scope.loop)
     }
 
     func start() {
@@ -104,6 +108,7 @@ final class WorkWatch: Sendable {
         scope.execute { [self] in
             scope.end()
             state.survey.close()
+            state.echo.close()
         }
     }
 
@@ -115,6 +120,7 @@ final class WorkWatch: Sendable {
         guard isActive else { return }
         state.stalledTicks = member.quorum.isWaitingForRoom ? state.stalledTicks + 1 : 0
         state.threads.tick()
+        state.echo.wait.tick()
         for (index, directory) in storage.directories.enumerated() {
             if directory.isOffline { state.probes[index] = ProbeWait() }
             state.probes[index].tick()
@@ -123,6 +129,8 @@ final class WorkWatch: Sendable {
         waits.disks = state.probes
         waits.loop = state.threads.slowestLoop
         waits.flushLane = state.threads.wait(for: .durability)
+        waits.echo = state.echo.wait
+        waits.hasSlowFrames = state.echo.takeSlowFrames()
         waits.stalledTicks = max(state.stalledTicks, state.threads.laneTicks)
         waits.isMetadataLogHeldUp = state.stalledTicks + state.threads.wait(for: .quorum).ticks > 0
         waits.lateMilliseconds = scope.loop.now.milliseconds(since: due)
@@ -131,6 +139,8 @@ final class WorkWatch: Sendable {
         for index in online where !state.probes[index].isRunning {
             probe(index, checksRoom: fitness.directories[index].isDueForRoomCheck)
         }
+        if fitness.link.needsEcho { state.echo.start() }
+        if waits.echo.ticks > 0 { state.survey.connect() }
         if fitness.needsSurvey { survey(atTicks: fitness.longestTicks) }
         reconcile()
     }
@@ -225,7 +235,11 @@ final class WorkWatch: Sendable {
                 found.append(BrokerTrouble(kind, path, mean))
             }
         }
-        for (name, part) in [("the process", fitness.pauses), ("an event loop", fitness.loops)] {
+        let parts = [
+            ("the process", fitness.pauses), ("an event loop", fitness.loops),
+            (BrokerTrouble.linkName, fitness.link.waits),
+        ]
+        for (name, part) in parts {
             if let mean = part.slowMean { found.append(BrokerTrouble(.slow, name, mean)) }
         }
         let lacksDescriptors = online.contains { state.lacksDescriptors[$0] }
@@ -259,6 +273,7 @@ final class WorkWatch: Sendable {
         case .isStalled:
             "is not served, because \(state.threads.stalls.first?.name ?? "the metadata log") stands still"
         case .stutters: "is served slowly, because this broker keeps pausing"
+        case .hasNarrowLink: "is served slowly, because this broker's network link is narrow"
         }
     }
 }

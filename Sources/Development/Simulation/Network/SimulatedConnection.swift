@@ -31,6 +31,7 @@ package final class SimulatedConnection: Connection, @unchecked Sendable {
 
     // Receiving
     private var frames: FrameAssembler
+    private var pace = FramePace()
     private var unread: [Bytes] = []
     private var isReading = false
     private var isHeldBack = false
@@ -84,6 +85,8 @@ package final class SimulatedConnection: Connection, @unchecked Sendable {
         if case .open = phase { return true }
         return false
     }
+
+    package var lastSlowProgress: MonotonicTime? { pace.lastSlowProgress }
 
     /// The client takes its time with what comes.
     var hasSlowReader: Bool { link?.hasSlowReader ?? false }
@@ -168,7 +171,8 @@ package final class SimulatedConnection: Connection, @unchecked Sendable {
         }
         _ = home.schedule(at: home.now.adding(milliseconds: 1000)) { [weak self] in
             guard let self else { return }
-            watchAcknowledgements(missedSeconds: link?.isAcknowledged == true ? 0 : missedSeconds + 1)
+            watchAcknowledgements(
+                missedSeconds: link?.isAcknowledged == true ? 0 : missedSeconds + 1)
         }
     }
 
@@ -187,6 +191,7 @@ extension SimulatedConnection {
         guard isOpen else { return }
         lastActivity = home.now
         home.carried(piece.count)
+        if frames.reservedBytes > 0, pace.advance(at: home.now) { home.slowFrameCount += 1 }
         unread.append(piece)
         read()
     }
@@ -217,7 +222,9 @@ extension SimulatedConnection {
                 hasMoreInput = cursor < piece.count
                 deliver(frame)
             case .needsMore: return cursor
-            case .needsMemory: frames.reserve()
+            case .needsMemory:
+                frames.reserve()
+                pace.begin(at: home.now)
             case .violation(let what): close(what)
             }
         }

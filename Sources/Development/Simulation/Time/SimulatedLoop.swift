@@ -34,6 +34,7 @@ package final class SimulatedLoop: EventLoop, @unchecked Sendable {
     /// When the last turn was over.
     private var free = MonotonicTime(nanoseconds: 0)
     private var isStalled = false
+    package internal(set) var slowFrameCount = 0
 
     /// From asking to the begin of a turn, in microseconds.
     private static let latency: ClosedRange<Int64> = 1...100

@@ -51,6 +51,7 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
 
     // Reading
     @safe @exclusivity(unchecked) var frames: FrameAssembler
+    var pace = FramePace()
     /// A longer frame closes the connection.
     private(set) var frameLimit: Int
     /// Received but not yet cut into frames: reading stopped in the middle.
@@ -127,6 +128,8 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
         if case .closed = phase { return true }
         return false
     }
+
+    var lastSlowProgress: MonotonicTime? { pace.lastSlowProgress }
 
     var keptBytes: Int { memoryUse.kept }
 

@@ -53,6 +53,7 @@ protocol ReadinessSource: AnyObject {
     private let thread = Atomic<UInt>(0)
     private let turns = Atomic<Int>(0)
     private let busy = Atomic<Int64>(0)
+    private let slowFrames = Atomic(0)
 
     private var sources = SlotTable<any ReadinessSource>()
     private var timers = TimerHeap()
@@ -151,6 +152,10 @@ protocol ReadinessSource: AnyObject {
     func requireCurrent() { precondition(isCurrent, "called off the event loop \(name)") }
 
     var busyNanoseconds: Int64 { busy.load(ordering: .relaxed) }
+
+    var slowFrameCount: Int { slowFrames.load(ordering: .relaxed) }
+
+    func noteSlowFrame() { slowFrames.wrappingAdd(1, ordering: .relaxed) }
 
     /// How often the loop has woken.
     var turnCount: Int { turns.load(ordering: .relaxed) }

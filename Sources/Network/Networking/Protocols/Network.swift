@@ -10,6 +10,8 @@ package protocol EventLoop: JobLoop {
     var isCurrent: Bool { get }
     /// The time that all turns so far have taken. From any thread.
     var busyNanoseconds: Int64 { get }
+    /// It grows while any of its connections receives a slow frame (`FramePace`). From any thread.
+    var slowFrameCount: Int { get }
 
     /// Runs `job` once on the loop: later in the same turn or in the next one when called from it,
     /// else as soon as it wakes. Jobs of one caller keep their order. A loop that has ended drops the
@@ -27,6 +29,7 @@ package protocol EventLoop: JobLoop {
 extension EventLoop {
     /// Of a loop that does not measure.
     package var busyNanoseconds: Int64 { 0 }
+    package var slowFrameCount: Int { 0 }
 
     /// Runs `job` at once where the caller is on this loop, else soon.
     package func enter(_ job: @escaping @Sendable () -> Void) {
@@ -80,6 +83,9 @@ package protocol Connection: AnyObject, Sendable {
     /// Whether more has been received than the frame that the handler is being given. If so, `received` or
     /// `receivingPaused` follows before the loop does anything else.
     var hasMoreInput: Bool { get }
+
+    /// When bytes last arrived of a frame that takes long (`FramePace`). On the loop.
+    var lastSlowProgress: MonotonicTime? { get }
 
     /// From the next frame on a longer one closes the connection; nil for what its options say. On the loop.
     func limitFrames(to bytes: Int?)
@@ -208,6 +214,7 @@ package protocol Network: AnyObject, Sendable {
 extension Connection {
     package var peerCertificateName: String? { nil }
     package var hasMoreInput: Bool { false }
+    package var lastSlowProgress: MonotonicTime? { nil }
     package func limitFrames(to _: Int?) {}
     package func identify(asNode _: Bool) {}
     package func startTLS(_: TLSContext, host _: String) -> Bool { false }

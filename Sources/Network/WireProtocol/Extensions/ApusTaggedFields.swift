@@ -147,7 +147,29 @@ extension DescribeLogDirsResponse.DescribeLogDirsPartition {
     }
 }
 
+extension FetchRequest {
+    /// The follower asks for nothing, and only says that a large response is still arriving on another connection.
+    package var isReceiving: Bool {
+        get { unknownTaggedFields.apusField != nil }
+        set { unknownTaggedFields.apusField = newValue ? .empty : nil }
+    }
+}
+
+extension ApiVersionsRequest {
+    /// Bytes that a broker sends back, so that the sender can time its link.
+    package var echo: Bytes? {
+        get { unknownTaggedFields.apusField }
+        set { unknownTaggedFields.apusField = newValue }
+    }
+}
+
 extension ApiVersionsResponse {
+    /// The request's `echo`.
+    package var echo: Bytes? {
+        get { unknownTaggedFields[apus: 1] }
+        set { unknownTaggedFields[apus: 1] = newValue }
+    }
+
     /// How long the broker has lately had to wait for its slowest part, on average, if `includeDiskWait` asks for it.
     package var meanWaitMilliseconds: Int64? {
         get { unknownTaggedFields.apusNumber }
@@ -207,6 +229,9 @@ package struct BrokerTrouble: Sendable, Equatable {
         // These have neither.
         case selfFenced, outOfDescriptors
     }
+
+    /// The name of a `slow` trouble that is about the network.
+    package static let linkName = "the network link"
 
     package let kind: Kind
     package let name: String
