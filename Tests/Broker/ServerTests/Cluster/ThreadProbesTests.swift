@@ -1,3 +1,4 @@
+import ApusHealing
 import ApusNetworking
 import ApusPrimitives
 import ApusTestSupport
@@ -35,6 +36,6 @@ struct ThreadProbesTests {
             }
         }
         try eventually { ticks.withLock { $0.count } == 2 }
-        #expect(ticks.withLock { $0 } == [0, Fitness.fenceTicks])
+        #expect(ticks.withLock { $0 } == [0, HealingLimits.fenceTicks])
     }
 }

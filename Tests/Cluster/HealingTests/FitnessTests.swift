@@ -1,17 +1,17 @@
 import ApusPrimitives
 import Testing
 
-@testable import ApusServer
+@testable import ApusHealing
 
 @Suite("A broker judges its waits beside those of its peers")
 struct FitnessTests {
     /// Broker 1 of three, all of them voters, with one log directory.
     private struct Broker {
-        var fitness = Fitness(directoryCount: 1, home: 0)
-        var peers = [2, 3].map { Fitness.Peer(id: BrokerID($0), meanWaitMilliseconds: 5) }
+        var fitness = Fitness()
+        var means: [BrokerID: Int64?] = [BrokerID(2): 5, BrokerID(3): 5]
         var silent: [BrokerID] = []
         var isReplaced = false
-        private var disk = Wait()
+        private var disk = ProbeWait()
         private var (now, probeEnd): (Int64, Int64) = (0, 0)
 
         private func time(_ milliseconds: Int64) -> MonotonicTime {
@@ -27,22 +27,32 @@ struct FitnessTests {
                     disk.begin(at: time(now))
                     probeEnd = now + syncs
                 }
-                fitness.tick(Fitness.Waits(disks: [disk], lateMilliseconds: late))
-                let survey = Fitness.Survey(
-                    ownTicks: fitness.longestTicks, peers: peers.filter { !silent.contains($0.id) },
-                    silent: silent, otherVoters: peers.map(\.id), majority: 2)
-                fitness.note(survey, isReplaced: isReplaced)
+                var facts = DirectoryFacts()
+                facts.holdsMetadataLog = true
+                fitness.note([facts])
+                var waits = WorkWaits()
+                waits.disks = [disk]
+                waits.lateMilliseconds = late
+                fitness.tick(waits)
+                var reports = PeerReports()
+                reports.silent = silent
+                reports.peers = means.filter { !silent.contains($0.key) }.map { ($0, 0, $1, true) }
+                fitness.standing.hasLeft = isReplaced
+                fitness.note(
+                    reports, (Array(means.keys), 2, true), askedAtTicks: fitness.longestTicks)
             }
         }
 
-        mutating func setPeers(mean: Int64?) {
-            for index in peers.indices { peers[index].meanWaitMilliseconds = mean }
-        }
+        mutating func setPeers(mean: Int64?) { means = means.mapValues { _ in mean } }
+
+        var hangs: Bool { fitness.trouble(of: 0) == .hangs }
+        var limps: Bool { fitness.directories.first?.waits.isSlow == true }
+        var stutters: Bool { fitness.trouble(of: 0) == .stutters }
 
         /// The seconds with quick syncs until the disk is no longer slow.
         mutating func recover() -> Int {
             var seconds = 0
-            while fitness.limps(0), seconds < 1000 {
+            while limps, seconds < 1000 {
                 run(seconds: 1)
                 seconds += 1
             }
@@ -54,19 +64,19 @@ struct FitnessTests {
     func slowDisk(syncs: Int64) {
         var broker = Broker()
         broker.run(seconds: 7, syncs: syncs)
-        #expect(!broker.fitness.limps(0))
+        #expect(!broker.limps)
         broker.run(seconds: 6, syncs: syncs)
-        #expect(broker.fitness.limps(0) && broker.fitness.reasonToResign != nil)
-        #expect(!broker.fitness.stutters && !broker.fitness.isStalled)
+        #expect(broker.limps && broker.fitness.reasonToResign != nil)
+        #expect(!broker.stutters && !broker.fitness.isStalled)
     }
 
     @Test("two pauses are no verdict, however long", arguments: [3000, 600_000] as [Int64])
     func pauses(late: Int64) {
         var broker = Broker()
         broker.run(seconds: 2, late: late)
-        #expect(!broker.fitness.stutters)
+        #expect(!broker.stutters)
         broker.run(seconds: 1, late: late)
-        #expect(broker.fitness.stutters && !broker.fitness.limps(0))
+        #expect(broker.stutters && !broker.limps)
     }
 
     @Test("a broker that paused stays out for as long as its disk is slow")
@@ -74,20 +84,20 @@ struct FitnessTests {
         var broker = Broker()
         broker.run(seconds: 3, late: 3000)
         broker.run(seconds: 60, syncs: 2000)
-        #expect(broker.fitness.stutters)
+        #expect(broker.stutters)
         broker.run(seconds: 25)
-        #expect(!broker.fitness.stutters)
+        #expect(!broker.stutters)
     }
 
     @Test("a hang ends with its wait, and leaves no verdict")
     func oneHang() {
         var broker = Broker()
         broker.run(seconds: 5, syncs: 30_000)
-        #expect(broker.fitness.hangs(0) && !broker.fitness.wantsFence)
+        #expect(broker.hangs && !broker.fitness.wantsFence)
         broker.run(seconds: 5)
         #expect(broker.fitness.wantsFence)
         broker.run(seconds: 22)
-        #expect(!broker.fitness.hangs(0) && !broker.fitness.isStalled && !broker.fitness.limps(0))
+        #expect(!broker.hangs && !broker.fitness.isStalled && !broker.limps)
     }
 
     @Test("each relapse doubles the back-off, until the disk has been well for long")
@@ -109,7 +119,7 @@ struct FitnessTests {
         broker.setPeers(mean: mean)
         for round in 0..<200 {
             broker.run(seconds: 4, syncs: [3000, 20, 1500, 700][round % 4])
-            #expect(!broker.fitness.limps(0))
+            #expect(!broker.limps)
         }
     }
 
@@ -117,12 +127,12 @@ struct FitnessTests {
     func peersSlowDown() {
         var broker = Broker()
         broker.run(seconds: 20, syncs: 900)
-        broker.peers[0].meanWaitMilliseconds = 900
+        broker.means[BrokerID(2)] = 900
         broker.run(seconds: 1, syncs: 900)
-        #expect(broker.fitness.limps(0))
+        #expect(broker.limps)
         broker.setPeers(mean: 900)
         broker.run(seconds: 1, syncs: 900)
-        #expect(!broker.fitness.limps(0))
+        #expect(!broker.limps)
     }
 
     @Test("a voter that the quorum needs gives up nothing")
@@ -130,7 +140,7 @@ struct FitnessTests {
         var broker = Broker()
         broker.silent = [BrokerID(3)]
         broker.run(seconds: 30, syncs: 99_000)
-        #expect(!broker.fitness.hangs(0) && !broker.fitness.isStalled)
+        #expect(!broker.hangs && !broker.fitness.isStalled)
         #expect(broker.fitness.reasonToResign == nil)
     }
 
@@ -139,7 +149,7 @@ struct FitnessTests {
         var broker = Broker()
         broker.silent = [BrokerID(3)]
         broker.run(seconds: 3, late: 3000)
-        #expect(broker.fitness.stutters && broker.fitness.reasonToResign == nil)
+        #expect(broker.stutters && broker.fitness.reasonToResign == nil)
     }
 
     @Test("without a quorum it takes back what nobody has taken over", arguments: [false, true])

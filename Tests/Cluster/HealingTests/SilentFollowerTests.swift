@@ -1,7 +1,7 @@
 import ApusPrimitives
 import Testing
 
-@testable import ApusReplication
+@testable import ApusHealing
 
 private func brokers(_ ids: [Int32]) -> [BrokerID] { ids.map { BrokerID($0) } }
 
@@ -19,7 +19,9 @@ struct FollowerHistoryTests {
         mutating func pass(_ seconds: Int, fetching: Bool) {
             for _ in 0..<seconds {
                 ticks = fetching ? 1 : ticks + 1
-                history.tick([Self.id: ticks], inSync: isInSync ? [Self.id] : [])
+                history.tick(
+                    [Self.id: .init(ticksSinceAny: ticks, ticksSinceFetch: ticks)],
+                    inSync: isInSync ? [Self.id] : [])
             }
         }
 
@@ -125,23 +127,39 @@ struct HandoversTests {
     private func situation(
         inSync: [Int32], outOfSync: [Int32] = [], minimum: Int = 2, hasEligible: Bool = false,
         areHeldUp: Bool = true, hasGrown: Bool = false
-    ) -> Handovers.Situation {
-        Handovers.Situation(
-            inSync: brokers(inSync), outOfSync: brokers(outOfSync), hasEligible: hasEligible,
-            commits: LeaderRole.Commits(
-                minimum: minimum, areHeldUp: areHeldUp, hasGrownBelowMinimum: hasGrown))
+    ) -> LedPartitionFacts {
+        var facts = LedPartitionFacts()
+        facts.inSync = brokers(inSync)
+        facts.outOfSync = brokers(outOfSync)
+        facts.hasEligible = hasEligible
+        facts.minimum = minimum
+        facts.areCommitsHeldUp = areHeldUp
+        facts.hasGrownBelowMinimum = hasGrown
+        return facts
     }
 
-    private func verdict(
-        _ situation: Handovers.Situation, silent: [Int32], fading: [Int32] = []
-    ) -> Handovers.Verdict {
+    private func history(silent: [Int32], fading: [Int32] = []) -> FollowerHistory {
+        var signs: [BrokerID: FollowerHistory.Signs] = [:]
+        for (ids, ticks) in [(fading, 5), (silent, 6)] {
+            for id in brokers(ids) {
+                signs[id] = .init(ticksSinceAny: ticks, ticksSinceFetch: ticks)
+            }
+        }
+        var history = FollowerHistory(silenceTicks: 6)
+        history.tick(signs, inSync: [])
+        return history
+    }
+
+    private func verdict(_ facts: LedPartitionFacts, silent: [Int32], fading: [Int32] = [])
+        -> LeaderAction
+    {
         var handovers = Handovers()
-        return handovers.judge(
-            Self.id, situation, silent: Set(brokers(silent)), fading: Set(brokers(fading)))
+        return handovers.action(
+            for: Self.id, facts, given: history(silent: silent, fading: fading), canOffer: true)
     }
 
-    private func offers(_ situation: Handovers.Situation, silent: [Int32]) -> Bool {
-        !verdict(situation, silent: silent).witnesses.isEmpty
+    private func offers(_ facts: LedPartitionFacts, silent: [Int32]) -> Bool {
+        !verdict(facts, silent: silent).offer.isEmpty
     }
 
     @Test("never offers the partition because of one follower", arguments: 1...3)
@@ -153,7 +171,7 @@ struct HandoversTests {
                     inSync: Array(all[..<inSync]), outOfSync: Array(all[inSync..<count]),
                     minimum: minimum, hasEligible: true)
                 for id in all {
-                    #expect(verdict(situation, silent: [id], fading: all).witnesses.isEmpty)
+                    #expect(verdict(situation, silent: [id], fading: all).offer.isEmpty)
                 }
             }
         }
@@ -190,8 +208,9 @@ struct HandoversTests {
 
     @Test("waits a tick before it removes one, if all others are about to be silent")
     func tickApart() {
-        #expect(!verdict(situation(inSync: [2, 3]), silent: [2], fading: [3]).removesSilent)
-        #expect(verdict(situation(inSync: [2, 3, 4]), silent: [2], fading: [3]).removesSilent)
+        #expect(verdict(situation(inSync: [2, 3]), silent: [2], fading: [3]).evict.isEmpty)
+        #expect(
+            verdict(situation(inSync: [2, 3, 4]), silent: [2], fading: [3]).evict == [BrokerID(2)])
     }
 
     @Test("repeats a refused offer with a back-off, and removes followers after three ticks")
@@ -199,10 +218,11 @@ struct HandoversTests {
         var handovers = Handovers()
         let verdicts = (0..<20).map { _ in
             handovers.tick()
-            return handovers.judge(
-                Self.id, situation(inSync: [2, 3]), silent: Set(brokers([2, 3])))
+            return handovers.action(
+                for: Self.id, situation(inSync: [2, 3]), given: history(silent: [2, 3]),
+                canOffer: true)
         }
-        #expect(verdicts.indices.filter { !verdicts[$0].witnesses.isEmpty } == [0, 1, 3, 7, 15])
-        #expect(verdicts.indices.filter { !verdicts[$0].removesSilent } == [0, 1, 2])
+        #expect(verdicts.indices.filter { !verdicts[$0].offer.isEmpty } == [0, 1, 3, 7, 15])
+        #expect(verdicts.indices.filter { verdicts[$0].evict.isEmpty } == [0, 1, 2])
     }
 }
