@@ -36,8 +36,6 @@ struct PartitionCopy {
     }
 
     mutating func append(_ slice: ArchiveSlice, first: RecordBatchHeader) throws(LogError) {
-        // A batch may be older than a setting that has made the segments smaller.
-        log.configuration.segmentBytes = max(segmentBytes, slice.records.count)
         let base = min(first.baseOffset, start)
         if copiedBytes == 0, base > .zero { try log.truncateFully(startingAt: base) }
         try log.appendAsFollower(slice.records)

@@ -54,6 +54,9 @@ package struct LogConfiguration: Sendable, Equatable {
 
     package init() {}
 
+    /// The size at which a segment is rolled. An index holds positions of 32 bits.
+    var largestSegmentSize: Int { min(segmentBytes, Int(Int32.max)) }
+
     /// The age at which a segment is rolled. The active segment is never cleaned, so a compacted log
     /// rolls no later than its maximum compaction lag.
     var largestSegmentAge: Int64 {

@@ -35,6 +35,9 @@ extension LogContents {
                     ? duplicate.timestamp : .none,
                 logStartOffset: earliestOffset, duplicate: true)
         }
+        guard bytes.count <= configuration.largestSegmentSize else {
+            throw .appendTooLarge(size: bytes.count, limit: configuration.largestSegmentSize)
+        }
         if let logAppendTime { summary.maxTimestamp = logAppendTime }
         let isRollDue = try isRollDue(
             forBytes: bytes.count, maxTimestamp: summary.maxTimestamp,
@@ -50,7 +53,8 @@ extension LogContents {
             logAppendTime: logAppendTime ?? .none, logStartOffset: earliestOffset, duplicate: false)
     }
 
-    /// Appends batches that already have their offsets and epochs.
+    /// Appends batches that already have their offsets and epochs. No setting may refuse them, because
+    /// their leader may have stored them under other settings.
     ///
     /// Returns how many bytes were appended. The rest belongs in another segment, because its offsets
     /// are too far away. Zero means that the log has to be flushed first (see `hasCopiedGaps`).

@@ -3,13 +3,12 @@ internal import ApusRecordFormat
 
 extension LogContents {
     /// Whether the append would make the active segment too large or too old, or fill its indexes.
-    /// These are Kafka's rules.
+    /// These are Kafka's rules. An empty segment takes an append of any size.
     mutating func isRollDue(
         forBytes count: Int, maxTimestamp: Timestamp, lastOffset: Offset, now: Timestamp,
         _ configuration: LogConfiguration
     ) throws(LogError) -> Bool {
-        let limit = min(configuration.segmentBytes, Int(Int32.max))
-        guard count <= limit else { throw .appendTooLarge(size: count, limit: limit) }
+        let limit = configuration.largestSegmentSize
         let active = activeIndex
         if segments[active].relative(lastOffset) == nil { return true }
         let size = segments[active].size
