@@ -122,6 +122,16 @@ extension Partition {
         withState { $0.machine.role?.followers(having: offset) ?? [] }
     }
 
+    /// The broker that this replica follows, and whether the metadata counts the replica as in sync. It is nil
+    /// while this broker leads, or nobody does.
+    package var following: (leader: BrokerID, isInSync: Bool)? {
+        withState { state in
+            let leadership = state.machine.leadership
+            if leadership.leader == .none || leadership.leader == context.node { return nil }
+            return (leadership.leader, leadership.assignment.inSync.contains(context.node))
+        }
+    }
+
     // MARK: Followers
 
     /// Reads up to the log's end. Fetching from `offset` says that the follower has everything below it, if its

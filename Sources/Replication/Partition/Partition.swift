@@ -223,7 +223,12 @@ package final class Partition: Sendable {
             {
                 state.log.highWatermark = state.log.knownEndOffset ?? .zero
             }
+            let wasInSync = state.machine.leadership.assignment.inSync.contains(context.node)
             step(.metadataChanged(new), &state, &wakeups)
+            // Consumers that wait here are sent back to the leader.
+            if wasInSync, !new.assignment.inSync.contains(context.node) {
+                wakeups.add(state.consumers)
+            }
         }
     }
 

@@ -112,6 +112,14 @@ struct FetchOutcome {
         sources.append(partition)
     }
 
+    /// Tells the consumer to read the target that was added last from another replica.
+    mutating func prefer(_ replica: BrokerID) {
+        data[data.count - 1].preferredReadReplica = replica
+    }
+
+    /// Makes the fetch respond without waiting for more.
+    mutating func cutShort() { isCutShort = true }
+
     /// Whether a session's client has not heard that before.
     func isNews(at index: Int) -> Bool {
         data[index].byteCount > 0 || data[index].errorCode != 0

@@ -68,8 +68,12 @@ struct FetchReading: Sendable {
             read.preferred = nearer
             outcome.noteChecking(checkingCount)
             outcome.add(target, of: partition, read)
+            if !partition.isLeading { sendBackIfBehind(from: partition, in: cluster, &outcome) }
         } catch {
             add(error, to: &outcome, for: target, of: source)
+            if error.code == .kafkaStorageError {
+                sendBackIfOutOfSync(target, in: cluster, &outcome)
+            }
         }
     }
 

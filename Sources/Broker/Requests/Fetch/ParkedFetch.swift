@@ -187,6 +187,7 @@ final class ParkedFetch: PartitionWaiter, Sendable {
                 return true
                 #endif
             }
+            if !source.wasLeading, reading.mustLeave(source.partition) { return true }
             do throws(Refusal) {
                 let slice = try reading.read(
                     reading.plan.targets[source.target], of: source.partition,
