@@ -75,7 +75,7 @@ package struct Coordinators: LeadershipObserver {
             handleOrder: { markers.deliver($0, for: $1) })
         verifier = TransactionVerifier(
             own: configuration.nodeID, view: view, transactions: transactions,
-            peers: peers.verifier, memory: memory?.unverified ?? .max)
+            peers: peers.verifier, memory: memory)
         hangingTransactions = HangingTransactions(
             view: view, transactions: transactions, writer: markerWriter,
             peers: directory("hanging-transactions"), log: world.log)

@@ -37,18 +37,20 @@ struct TransactionVerifier: Sendable {
     private let pending: PendingVerifications
     /// For requests that wait. Apart, so that another broker's silence does not stop what is coordinated here.
     private let memory: (here: MemoryAllowance, elsewhere: MemoryAllowance)
+    private let loan: NetworkMemory.Loan?
 
-    /// - Parameter memory: bytes, see `MemoryShares.unverified`.
     init(
         own: BrokerID, view: CurrentView, transactions: TransactionCoordinator,
-        peers: PeerDirectory, memory: Int
+        peers: PeerDirectory, memory: MemoryShares?
     ) {
         self.own = own
         self.view = view
         self.transactions = transactions
         self.peers = peers
         pending = PendingVerifications(view: view)
-        self.memory = (MemoryAllowance(limit: memory), MemoryAllowance(limit: memory))
+        let limit = memory?.unverified ?? .max
+        self.memory = (MemoryAllowance(limit: limit), MemoryAllowance(limit: limit))
+        loan = memory?.loan
     }
 
     /// Nobody is asked any more.
@@ -100,8 +102,10 @@ struct TransactionVerifier: Sendable {
         let memory = isHere ? memory.here : memory.elsewhere
         if memory.isUsedUp { return answer(question.all(.coordinatorNotAvailable)) }
         memory.take(bytes)
-        let done: Answer = { codes in
+        loan?.take(bytes)
+        let done: Answer = { [loan] codes in
             memory.take(-bytes)
+            loan?.take(-bytes)
             answer(codes)
         }
         if isHere { return askHere(question, done) }

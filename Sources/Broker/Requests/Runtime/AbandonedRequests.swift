@@ -1,4 +1,4 @@
-internal import ApusNetworking
+package import ApusNetworking
 internal import ApusPrimitives
 internal import ApusWireProtocol
 internal import Synchronization
@@ -64,11 +64,14 @@ package final class AbandonedRequests: Sendable {
 
     private let longMemory: MemoryAllowance
     private let shortMemory: MemoryAllowance
+    private let loan: NetworkMemory.Loan
     private let kinds = Guarded<[Kind: Int]>([:])
 
     /// - Parameter limit: bytes of short requests, and again of long ones.
-    package init(limit: Int) {
-        (longMemory, shortMemory) = (MemoryAllowance(limit: limit), MemoryAllowance(limit: limit))
+    package init(limit: Int, loan: NetworkMemory.Loan) {
+        longMemory = MemoryAllowance(limit: limit)
+        shortMemory = MemoryAllowance(limit: limit)
+        self.loan = loan
     }
 
     /// Returns nil where the request is not to be served.
@@ -85,6 +88,7 @@ package final class AbandonedRequests: Sendable {
 
     private func count(_ bytes: Int, of kind: Kind) {
         (kind.isLong ? longMemory : shortMemory).take(bytes)
+        loan.take(bytes)
         kinds.withLock { kinds in
             let sum = kinds[kind, default: 0] + bytes
             kinds[kind] = sum == 0 ? nil : sum

@@ -2,6 +2,12 @@ package import ApusNetworking
 package import ApusSettings
 
 /// What parts of a broker may take of the memory that it has for its clients (`memory.max`), in bytes.
+///
+/// Together they stay within it:
+/// - Requests and responses have one half, `frames` and `kept`. The `unverified` and `abandoned` requests borrow
+///   from that half (`loan`), and so add nothing.
+/// - `groups`, `transactions`, `shareStates` and `producers` have seven sixteenths.
+/// - The last sixteenth is for the running request, which needs `opened` or `answer`.
 package struct MemoryShares: Sendable {
     /// Requests of which a part has come (`queued.max.request.bytes`).
     package let frames: Int
@@ -29,6 +35,7 @@ package struct MemoryShares: Sendable {
     package let elements: Int
     /// Not bytes: connections in a handshake or a login. Each takes up to 200 KB.
     let strangers: Int
+    package let loan = NetworkMemory.Loan()
 
     package init(_ configuration: BrokerConfiguration, of memory: Int) {
         frames = configuration.queuedMaxRequestBytes ?? memory / 4
@@ -50,5 +57,5 @@ package struct MemoryShares: Sendable {
     /// The longest request: others have room beside it.
     package var longestRequest: Int { frames - frames / 4 }
 
-    package var network: NetworkMemory { NetworkMemory(frames: frames, kept: kept) }
+    package var network: NetworkMemory { NetworkMemory(frames: frames, kept: kept, loan: loan) }
 }

@@ -336,7 +336,8 @@ extension Broker {
             maximumMemory: memory?.answer ?? .max,
             maximumElements: memory?.elements ?? AnswerRules.elementLimit,
             background: world.background, access: security.accessGuard { view.now.image },
-            throttles: throttles, abandoned: memory.map { AbandonedRequests(limit: $0.abandoned) },
+            throttles: throttles,
+            abandoned: memory.map { AbandonedRequests(limit: $0.abandoned, loan: $0.loan) },
             view: view, peerLog: RateLimitedLog(world.log))
     }
 

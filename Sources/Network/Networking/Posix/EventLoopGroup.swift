@@ -28,7 +28,7 @@ package final class EventLoopGroup: Network {
         precondition(count > 0, "a network needs a loop")
         self.world = world
         self.limits = limits
-        frameMemory = FrameMemory(limit: memory.frames)
+        frameMemory = FrameMemory(limit: memory.frames, loan: memory.loan)
         peerLog = RateLimitedLog(world.log)
         var loops: [SocketLoop] = []
         var threads: [PosixThread] = []
@@ -36,7 +36,7 @@ package final class EventLoopGroup: Network {
             for number in 0..<count {
                 let loop = try SocketLoop(
                     name: "\(name.prefix(12))-\(number)", world: world, peerLog: peerLog,
-                    keptBytes: memory.kept / count, turnMilliseconds: turnMilliseconds ?? 2)
+                    kept: KeptMemory(memory, loops: count), turnMilliseconds: turnMilliseconds ?? 2)
                 threads.append(try Self.start(loop))
                 loops.append(loop)
             }

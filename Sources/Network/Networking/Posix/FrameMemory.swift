@@ -28,7 +28,6 @@ final class FrameMemory: Sendable {
     }
 
     private struct State {
-        let limit: Int
         var reserved = 0
         /// Of long frames.
         var reservedByLong = 0
@@ -37,7 +36,7 @@ final class FrameMemory: Sendable {
         var waiting: [SocketConnection] = []
 
         /// One that is larger than all there may be has room when nothing else is under way.
-        func hasRoom(for bytes: Int) -> Bool {
+        func hasRoom(for bytes: Int, within limit: Int) -> Bool {
             if reserved == 0 { return true }
             let isLong = bytes > FrameMemory.shortFrame
             return bytes <= limit - reserved
@@ -50,18 +49,21 @@ final class FrameMemory: Sendable {
         }
     }
 
-    private let state: Mutex<State>
+    /// Frames may take so many bytes while nothing is on loan.
+    let limit: Int
+    private let loan: NetworkMemory.Loan
+    private let state = Mutex(State())
 
-    var limit: Int { state.withLock { $0.limit } }
-
-    /// - Parameter limit: bytes.
-    init(limit: Int) { state = Mutex(State(limit: limit)) }
+    init(limit: Int, loan: NetworkMemory.Loan = NetworkMemory.Loan()) {
+        self.limit = limit
+        self.loan = loan
+    }
 
     /// Reserves memory for a frame. Returns false where there is none now; the connection then waits for
     /// some, and `memoryWasFreed` is called on its loop.
     func reserve(_ bytes: Int, for connection: SocketConnection, at now: MonotonicTime) -> Bool {
         state.withLock { state in
-            guard state.hasRoom(for: bytes) else {
+            guard state.hasRoom(for: bytes, within: loan.remainder(ofFrames: limit)) else {
                 state.waiting.append(connection)
                 return false
             }

@@ -86,16 +86,15 @@ protocol ReadinessSource: AnyObject {
         case draining(until: MonotonicTime)
     }
 
-    /// - Parameter keptBytes: memory that connections may keep together; see `KeptMemory`.
     init(
-        name: String, world: World, peerLog: RateLimitedLog, keptBytes: Int, turnMilliseconds: Int
+        name: String, world: World, peerLog: RateLimitedLog, kept: KeptMemory, turnMilliseconds: Int
     ) throws(NetworkError) {
         self.name = name
         self.clock = world.clock
         self.log = world.log
         self.peerLog = peerLog
         nanosecondsATurn = Int64(turnMilliseconds) * 1_000_000
-        kept = KeptMemory(limit: keptBytes)
+        self.kept = kept
         turnBegan = world.clock.monotonic()
         lastLook = turnBegan
         do { poller = try Poller() } catch {
@@ -230,11 +229,21 @@ protocol ReadinessSource: AnyObject {
 
     var isMemoryShort: Bool { kept.isShort }
 
+    func isMemoryShort(for connection: SocketConnection) -> Bool {
+        connection.isOfCluster ? kept.isShortForCluster : kept.isShort
+    }
+
     var isCrowded: Bool { kept.isCrowded }
 
     /// A connection keeps `use` now, after `before`.
     func keeps(_ use: KeptMemory.Use, after before: KeptMemory.Use) {
         kept.change(from: before, to: use)
+        reviewMemory()
+    }
+
+    /// Starts the relief if memory is short, and wakes those who wait if there is room.
+    private func reviewMemory() {
+        kept.updateLimit()
         if kept.isShort || kept.isCrowded, reliefTimer == nil { relieveLater() }
         if awaitingRoom.isEmpty || kept.isCrowded { return }
         for (connection, _) in awaitingRoom { connection.memoryWasFreed() }
@@ -272,13 +281,15 @@ protocol ReadinessSource: AnyObject {
         // Last, so that connections which are closed here start no second timer.
         defer {
             reliefTimer = nil
-            if kept.isShort || kept.isCrowded { relieveLater() }
+            reviewMemory()
         }
+        reviewMemory()
         makeRoom()
         if !kept.isShort { return }
-        let greediest = connections.filter { !$0.mayWrite && $0.frameMemory != nil }.max {
-            $0.keptBytes < $1.keptBytes
-        }
+        let greediest =
+            connections
+            .filter { !$0.mayWrite && $0.frameMemory != nil && isMemoryShort(for: $0) }
+            .max { $0.keptBytes < $1.keptBytes }
         if let greediest, greediest.keptBytes > KeptMemory.modest {
             greediest.violation(
                 "it does not read its responses, which take \(greediest.keptBytes) bytes "

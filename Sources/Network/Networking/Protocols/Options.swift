@@ -1,3 +1,5 @@
+internal import Synchronization
+
 /// How the stream of a connection is cut into what its handler gets.
 package enum Framing: Hashable, Sendable {
     /// A four-byte big-endian length before each frame, as Kafka has it.
@@ -39,15 +41,41 @@ package struct ConnectionOptions: Sendable {
 }
 
 /// Bytes of memory that the accepted connections of a network may take together.
-package struct NetworkMemory: Hashable, Sendable {
+package struct NetworkMemory: Sendable {
+    /// The memory that requests take while they wait outside the network. Connections get that much less: a
+    /// quarter of it comes out of `frames`, and the rest out of `kept`.
+    ///
+    /// Nobody waits for a loan, and connections always keep three quarters of `frames` and a quarter of `kept`.
+    /// So both sides make progress whatever the other one does. Callable from any thread.
+    package final class Loan: Sendable {
+        private let bytes = Atomic(0)
+
+        package init() {}
+
+        /// Borrows so many bytes more, or returns some if the count is below 0.
+        package func take(_ count: Int) { bytes.add(count, ordering: .relaxed) }
+
+        /// Returns what is left of the limit for frames.
+        func remainder(ofFrames limit: Int) -> Int {
+            limit - min(bytes.load(ordering: .relaxed), limit) / 4
+        }
+
+        /// Returns what is left of one loop's limit for kept memory.
+        func remainder(ofKept limit: Int, loops: Int) -> Int {
+            limit - min(bytes.load(ordering: .relaxed) / loops, limit) / 4 * 3
+        }
+    }
+
     /// By requests of which a part has come.
     package var frames: Int
     /// By requests without a reply and by replies that are not sent.
     package var kept: Int
+    package let loan: Loan
 
-    package init(frames: Int = .max, kept: Int = .max) {
+    package init(frames: Int = .max, kept: Int = .max, loan: Loan = Loan()) {
         self.frames = frames
         self.kept = kept
+        self.loan = loan
     }
 }
 

@@ -20,16 +20,31 @@ struct KeptMemory {
         var share = 0
     }
 
-    private let limit: Int
+    private let memory: NetworkMemory
+    private let loops: Int
+    /// Connections may keep so many bytes while nothing is on loan.
+    private let fullLimit: Int
+    /// It changes only in `updateLimit`, so that the loop can wake those who wait for room.
+    private var limit: Int
     private var total = Use()
 
-    /// - Parameter limit: bytes.
-    init(limit: Int) { self.limit = limit }
+    /// - Parameter loops: how many loops share `memory`.
+    init(_ memory: NetworkMemory, loops: Int) {
+        self.memory = memory
+        self.loops = loops
+        fullLimit = memory.kept / loops
+        limit = fullLimit
+    }
 
     var isShort: Bool { total.kept > limit }
+    /// The cluster's own connections lend nothing.
+    var isShortForCluster: Bool { total.kept > fullLimit }
     var isCrowded: Bool { total.share > limit }
     /// Whether a quarter of the limit is free of modest shares.
     var hasRoom: Bool { total.share <= limit - limit / 4 }
+
+    /// Takes account of what is on loan now.
+    mutating func updateLimit() { limit = memory.loan.remainder(ofKept: fullLimit, loops: loops) }
 
     /// A connection keeps `now`, after `before`.
     mutating func change(from before: Use, to now: Use) {
