@@ -44,10 +44,21 @@ struct BreakageTerms {
         case never
     }
 
+    /// When the health check has to name one of the suspects.
+    enum Naming {
+        /// Clients suffer, or a copy is missing.
+        case afterHarm
+        /// The fault lasts, whether or not it does harm.
+        case always
+        /// All nodes are equally badly off, so it need not name any.
+        case optional
+    }
+
     /// Milliseconds until the operator repairs it; zero if the node has to get over it at once.
     var duration = WatchedCluster.promise
     var writes = Writes.goOn
     var settling = Settling.fully
+    var naming = Naming.afterHarm
     /// The node fails work that other clients may ask for, so the health check may name it although none here suffers.
     var mayBeNamed = true
     /// The health check must find no problem at any time.
@@ -65,6 +76,10 @@ struct BreakageTerms {
     var destroysRecords = false
     /// Syncs take so long that it matters what other threads do meanwhile.
     var hasSlowSyncs = false
+    /// The clients include a `BulkProducer`, and bytes cost the nodes no more time than on real machines.
+    var hasBulkProducer = false
+    /// Each broker has a rack of its own, and consumers that name a rack read there.
+    var hasRacks = false
     /// Of the watched topic, to let writes depend on what is broken.
     var topicSettings: [(String, String)] = []
 

@@ -7,7 +7,8 @@ package struct BreakageCase: Sendable, CustomStringConvertible {
     static let untidyFamilies: [any Breakage.Type] = [
         SlowBreakage.self, RunningFileBreakage.self, DeletedTopicBreakage.self, GapsBreakage.self,
         PowerBreakage.self, Staggered.self, Intermittent.self, BesideStoppedNode.self,
-        DuringBulkWork.self, NearlyFull.self, Synced.self,
+        DuringBulkWork.self, NearlyFull.self, Synced.self, LargeBatchBreakage.self,
+        NarrowBreakage.self, ForgottenBreakage.self, HungSegmentBreakage.self, ReadNearby.self,
     ]
     static let families = plainFamilies + untidyFamilies
 

@@ -1,15 +1,26 @@
 internal import ApusPrimitives
 
-/// The clients of a trial: three producers, and a consumer that reads the history again and again.
+/// A producer whose waits are judged.
+protocol WatchedProducer: AnyObject {
+    var timings: ClientTimings { get }
+    /// When it got the oldest record that is not acknowledged yet; nil if there is none.
+    var waitingSince: MonotonicTime? { get }
+    /// Its longest wait for one record in milliseconds, including the current wait.
+    var longestWait: Int64 { get }
+}
+
+/// The clients of a trial: three producers, perhaps a bulk producer, and a consumer that reads the history again and
+/// again.
 ///
 /// They go on by themselves, so whoever drives the trial may wait for a node meanwhile.
 ///
 /// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
 final class BreakageClients: @unchecked Sendable {
     /// Milliseconds that a producer may take for a record; nil for any time.
-    var limit: (DefaultClient.Timings) -> Int64? = { _ in nil }
+    var limit: (ClientTimings) -> Int64? = { _ in nil }
     /// The limit counts from this time at the earliest.
     var limitStart = MonotonicTime(nanoseconds: 0)
+    let bulk: BulkProducer?
     private let scene: ClusterScene
     private let producers: [DefaultClient]
     private let consumer: DefaultClient
@@ -17,8 +28,11 @@ final class BreakageClients: @unchecked Sendable {
 
     /// Milliseconds between two records of a producer, and between two readings.
     private static let (writeInterval, readInterval): (Int64, Int64) = (500, 2000)
+    /// Milliseconds between two records of the bulk producer.
+    private static let loadInterval: Int64 = 100
 
-    init(of topic: WatchedTopic, in cluster: WatchedCluster) {
+    init(of topic: WatchedTopic, in cluster: WatchedCluster, bulk: BulkProducer? = nil) {
+        self.bulk = bulk
         scene = cluster.scene
         producers = [.impatient, .librdkafka, .java].map {
             DefaultClient($0, of: topic, in: cluster)
@@ -27,15 +41,19 @@ final class BreakageClients: @unchecked Sendable {
         tick()
     }
 
+    private var allProducers: [any WatchedProducer] { producers + (bulk.map { [$0] } ?? []) }
+
     /// No record waits for its acknowledgement.
-    var isIdle: Bool { producers.allSatisfy { $0.waitingSince == nil } }
+    var isIdle: Bool { allProducers.allSatisfy { $0.waitingSince == nil } }
 
     /// When the client that has waited longest began to wait.
-    var waitingSince: MonotonicTime? { (producers + [consumer]).compactMap(\.waitingSince).min() }
+    var waitingSince: MonotonicTime? {
+        (allProducers.map(\.waitingSince) + [consumer.waitingSince]).compactMap { $0 }.min()
+    }
 
     /// In milliseconds, by producer.
     var longestWaits: [String: Int64] {
-        Dictionary(uniqueKeysWithValues: producers.map { ($0.timings.name, $0.longestWait) })
+        Dictionary(uniqueKeysWithValues: allProducers.map { ($0.timings.name, $0.longestWait) })
     }
 
     /// Has each producer write one record after another.
@@ -80,15 +98,23 @@ final class BreakageClients: @unchecked Sendable {
         }
     }
 
+    /// Has the bulk producer write at this rate whenever the other producers write.
+    func keepLoading(bytesPerSecond: Int) {
+        if isWriting { bulk?.write(byteCount: bytesPerSecond * Int(Self.loadInterval) / 1000) }
+        scene.agenda.after(milliseconds: Self.loadInterval) { [weak self] in
+            self?.keepLoading(bytesPerSecond: bytesPerSecond)
+        }
+    }
+
     private func tick() {
-        for producer in producers {
+        for producer in allProducers {
             if let since = producer.waitingSince, let limit = limit(producer.timings) {
                 let wait = scene.agenda.now.milliseconds(since: max(since, limitStart))
                 scene.judge.require(
                     wait <= limit, "\(producer.timings.name) has waited \(wait) ms for a write")
             }
-            if isWriting { producer.write() }
         }
+        for producer in producers where isWriting { producer.write() }
         scene.agenda.after(milliseconds: Self.writeInterval) { [weak self] in self?.tick() }
     }
 }

@@ -56,6 +56,7 @@ final class BreakageTrial: @unchecked Sendable {
         let healing = heals ? [] : Self.withoutHealing
         let cluster = try WatchedCluster(
             target.layout, settings: Self.settings + healing, sleepsInSyncs: terms.hasSlowSyncs,
+            hasRacks: terms.hasRacks, costs: terms.hasBulkProducer ? .realBytes : .machine,
             trace: trace)
         // Otherwise the runs with and without self-healing could lose different resets.
         cluster.scene.fabric.weather.resetPercent = 100
@@ -79,7 +80,9 @@ final class BreakageTrial: @unchecked Sendable {
         try cluster.scene.pass(milliseconds: 1200)
         earlierDisk = victim.backUp()
         try topic.elect(leader)
-        clients = BreakageClients(of: topic, in: cluster)
+        let bulk = terms.hasBulkProducer ? try BulkProducer(beside: topic, in: cluster) : nil
+        bulk?.write(byteCount: 1)
+        clients = BreakageClients(of: topic, in: cluster, bulk: bulk)
         try clients.writeOnce()
         // Followers learn the high watermark with their next fetch, and then checkpoint it.
         try cluster.scene.pass(milliseconds: 800)
@@ -101,6 +104,7 @@ final class BreakageTrial: @unchecked Sendable {
     func relieveVictim() {
         victim.repair()
         cluster.scene.fabric.openAll()
+        cluster.scene.fabric.liftLimits()
         if exchange(&isVictimHalted, with: false) { victim.start() }
     }
 

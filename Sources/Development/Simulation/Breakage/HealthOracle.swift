@@ -7,7 +7,7 @@ internal import ApusPrimitives
 /// is missing if a node is down, or its disk lacks a record that was acknowledged 2 s ago.
 ///
 /// - Once harm has lasted for `noticing`, each health check names a node that is to blame, up to `catchingUp`
-///   before its end.
+///   before its end. `BreakageTerms.naming` may demand more or less.
 /// - A node that is to blame may be named until `BreakageTerms.clearing` after the last harm. With `mayBeNamed`, the
 ///   fault itself counts as harm for this rule.
 /// - No other node is named for longer than `confusion`.
@@ -85,6 +85,9 @@ final class HealthOracle: @unchecked Sendable {
     }
 
     private func watchDisks() {
+        if trial.terms.naming == .always, trial.repairTime == nil {
+            suspects.note("the fault has lasted", from: now, to: now)
+        }
         for node in cluster.nodes {
             let isBroker = cluster.brokers.contains { $0 === node }
             guard !node.isUp || isBroker && lacksCopy(node) else { continue }
@@ -118,7 +121,9 @@ final class HealthOracle: @unchecked Sendable {
         try require(
             !trial.terms.isHarmless || problems.isEmpty,
             "a false alarm: \(problems.map(\.sentence))")
-        try requireNamed(&suspects, in: problems, asked: asked)
+        if trial.terms.naming != .optional {
+            try requireNamed(&suspects, in: problems, asked: asked)
+        }
         try requireNamed(&stopped, in: problems, asked: asked)
         let blames = problems.filter { !isLostVote($0) && !isOfWitness($0) }
         for node in cluster.nodes.map(\.id) {

@@ -13,6 +13,8 @@ final class WatchedCluster {
 
     /// Milliseconds within which writes go on, and within which everything else happens.
     static let (promise, patience): (Int64, Int64) = (15_000, 30_000)
+    private static let rackSelector =
+        "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
     let scene: ClusterScene
     let brokers: [SimulatedNode]
@@ -27,20 +29,25 @@ final class WatchedCluster {
     /// - Parameters:
     ///   - settings: of all nodes.
     ///   - brokerSettings: of brokers that are not controllers.
+    ///   - hasRacks: each node has a rack of its own, and consumers read from the replica in theirs.
     init(
         _ layout: Layout = .combined, settings: [String] = [], brokerSettings: [String] = [],
-        sleepsInSyncs: Bool = false,
+        sleepsInSyncs: Bool = false, hasRacks: Bool = false, costs: WorkCosts = .machine,
         trace: (@Sendable (String) -> Void)? = nil
     ) throws(Violation) {
         let roles = layout == .dedicated ? [NodeSettings.controllerOnly] : []
+        func rackSettings(_ id: Int) -> [String] {
+            hasRacks ? ["broker.rack=\(NodeSettings.rack(of: id))", Self.rackSelector] : []
+        }
         // With dedicated controllers, a leader has a follower of each kind.
         let scene = try ClusterScene(
             of: 3, seed: 1, streaming: .allBut(node: 6), overrides: settings + roles,
-            sleepsInSyncs: sleepsInSyncs, trace: trace)
+            ownSettings: rackSettings, sleepsInSyncs: sleepsInSyncs, trace: trace)
         scene.fabric.weather = .calm
         var added: [SimulatedNode] = []
         for id in 4...6 where layout == .dedicated {
-            added.append(try scene.addBroker(id, host: "node-\(id)", settings: brokerSettings))
+            let own = brokerSettings + rackSettings(id)
+            added.append(try scene.addBroker(id, host: "node-\(id)", settings: own))
         }
         self.scene = scene
         brokers = added.isEmpty ? scene.nodes : added
@@ -48,6 +55,7 @@ final class WatchedCluster {
         let all = scene.nodes + added
         for node in all {
             node.change { $0 = DiskState() }
+            node.costs = costs
             // As the daemon does.
             node.whenGivenUp = { [weak node] in node?.stop() }
             node.start()

@@ -44,6 +44,11 @@ final class WatchedTopic {
     /// The offset after the last acknowledged record.
     var end: Int64 { (acknowledged.keys.max() ?? -1) + 1 }
 
+    /// When the first of the records from this offset on was acknowledged; nil if there is none.
+    func firstAcknowledgement(from offset: Int64) -> MonotonicTime? {
+        acknowledgementTimes.filter { $0.key >= offset }.values.min()
+    }
+
     var leader: SimulatedNode? {
         cluster.brokers.first { Int32($0.id) == partition?.leader.rawValue }
     }

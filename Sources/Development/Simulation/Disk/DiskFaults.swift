@@ -25,6 +25,8 @@ package struct DiskFaults: Sendable {
     var isOutOfDescriptors = false
     /// Learns of every call, and stalls the caller while the disk hangs.
     var hang: DiskHang?
+    /// Gets the path of each file that is about to be synced, outside the disk's lock. It may hold the caller.
+    var willSync: (@Sendable (String) -> Void)?
     /// One read in so many fails.
     package var failingReads: Int?
     /// The same, of segments other than those of the metadata log.

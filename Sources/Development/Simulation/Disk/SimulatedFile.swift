@@ -107,6 +107,7 @@ final class SimulatedFile: File {
     }
 
     func synchronize() throws(FileError) {
+        disk.faults.willSync?(path)
         try disk.change("sync", path) { (core) throws(Refusal) in
             try core.begin("sync", path)
             core.spendSync()

@@ -9,6 +9,7 @@ internal import Synchronization
 /// either hears of it or does not (half-open), and what was under way is gone.
 /// The way from one host to another can be closed for a while: what is sent then arrives when it is open
 /// again, and no link is made. So can the links from one host to one listener.
+/// A way can also have a limited rate, which the links on it share.
 /// A process that dies lets its machine end its links; a machine without power tells nobody, and
 /// what reaches it later is answered by a reset once it is back.
 package final class Fabric: Sendable {
@@ -22,6 +23,7 @@ package final class Fabric: Sendable {
         var dark: Set<String> = []
         /// What waits on ways that are closed, in the order of its sending.
         var closed: [Way: [Agenda.Job]] = [:]
+        var bottlenecks: [Bottleneck] = []
     }
     private let state = Mutex(State())
     package let agenda: Agenda
@@ -98,6 +100,21 @@ package final class Fabric: Sendable {
             return state.closed[way] != nil
         }
         if !mustWait { job() }
+    }
+
+    // MARK: Rates
+
+    /// Limits what one host sends to another, until `liftLimits`. A host that is left out stands for all hosts together.
+    package func limit(from: String? = nil, to: String? = nil, bitsPerSecond: Int) {
+        let bottleneck = Bottleneck(from: from, to: to, bitsPerSecond: Int64(bitsPerSecond))
+        state.withLock { $0.bottlenecks.append(bottleneck) }
+    }
+
+    package func liftLimits() { state.withLock { $0.bottlenecks = [] } }
+
+    func bottlenecks(from: String, to: String) -> [Bottleneck] {
+        let all = state.withLock { $0.bottlenecks }
+        return all.isEmpty ? all : all.filter { $0.lies(between: from, and: to) }
     }
 
     // MARK: For networks and connections

@@ -11,7 +11,9 @@ final class Link: @unchecked Sendable {
     let client: SimulatedConnection
     let server: SimulatedConnection
     /// Of the server's listener.
-    private let port: UInt16
+    let port: UInt16
+    private let toClient: Flow
+    private let toServer: Flow
     let hasSlowReader: Bool
     private(set) var isSevered = false
     /// What waits on the way to the client, in order; nil unless responses are held back.
@@ -27,6 +29,8 @@ final class Link: @unchecked Sendable {
         self.port = port
         self.client = client
         self.server = server
+        toClient = Flow(fabric: fabric, from: server.ownHost, to: client.ownHost)
+        toServer = Flow(fabric: fabric, from: client.ownHost, to: server.ownHost)
         hasSlowReader = fabric.agenda.chance(percent: fabric.weather.slowReaderPercent)
         fabric.add(self)
     }
@@ -43,15 +47,38 @@ final class Link: @unchecked Sendable {
         end === client ? server : client
     }
 
+    private func flow(to receiver: SimulatedConnection) -> Flow {
+        receiver === client ? toClient : toServer
+    }
+
+    /// Whether its ends are on these two hosts, in either order.
+    func joins(_ one: String, _ other: String) -> Bool {
+        Set([client.ownHost, server.ownHost]) == [one, other]
+    }
+
     /// Both ends exist and can reach each other.
     var isWhole: Bool {
         !isSevered && [client, server].allSatisfy { !$0.isClosed && !$0.home.isEnded }
     }
 
+    /// Whether a TCP keep-alive would be acknowledged now. The machine does that even if its process stands still.
+    var isAcknowledged: Bool {
+        let from = client.ownHost
+        let to = server.ownHost
+        return isWhole && !fabric.isDark(from) && !fabric.isDark(to)
+            && fabric.isOpen(from: from, to: to) && fabric.isOpen(from: to, to: from)
+            && fabric.isOpen(from: from, to: to, port: port)
+    }
+
+    /// A firewall forgets the link: nothing passes any more, and nobody is told.
+    func forget() { cut([]) }
+
     /// Nothing passes from here on. Those in `notices` hear of it, sooner or later.
     func cut(_ notices: Notices) {
         if isSevered { return }
         isSevered = true
+        toClient.discard()
+        toServer.discard()
         fabric.remove(self)
         for (end, notice) in [(client, Notices.client), (server, .server)]
         where notices.contains(notice) {
@@ -71,10 +98,12 @@ final class Link: @unchecked Sendable {
     /// Carries a piece from `sender` to its peer.
     func carry(_ piece: Bytes, from sender: SimulatedConnection) {
         let receiver = peer(of: sender)
-        arrive(at: receiver) { [self] in
-            if receiver.isClosed || receiver.home.isEnded { return refuse(sender) }
-            agenda.note(UInt64(CRC32C.checksum(piece)))
-            receiver.home.post { receiver.arrived(piece) }
+        flow(to: receiver).send(piece) { [self] part in
+            arrive(at: receiver) { [self] in
+                if receiver.isClosed || receiver.home.isEnded { return refuse(sender) }
+                agenda.note(UInt64(CRC32C.checksum(part)))
+                receiver.home.post { receiver.arrived(part) }
+            }
         }
     }
 
@@ -82,7 +111,9 @@ final class Link: @unchecked Sendable {
     func carryEnd(from sender: SimulatedConnection) {
         let receiver = peer(of: sender)
         let isAbrupt = agenda.chance(percent: 50)
-        arrive(at: receiver) { receiver.home.post { receiver.peerIsGone(abruptly: isAbrupt) } }
+        flow(to: receiver).send(.empty) { [self] _ in
+            arrive(at: receiver) { receiver.home.post { receiver.peerIsGone(abruptly: isAbrupt) } }
+        }
         if receiver.isClosed { fabric.remove(self) }
     }
 

@@ -33,12 +33,13 @@ final class ClusterScene: ClientScene {
 
     /// - Parameters:
     ///   - overrides: settings of all nodes, `key=value`.
+    ///   - ownSettings: gives the settings that only the node with this id has.
     ///   - isInterleaved: threads may stop at locks and disk calls. Half of such scenes have two log directories.
     ///   - sleepsInSyncs: threads stop for slow syncs, and nowhere else. Otherwise a job takes effect when it begins.
     ///   - trace: gets a line for each thing that happens, with its time.
     init(
         of count: Int, seed: UInt64, streaming: StreamingMix = .all, overrides: [String],
-        sabotage: Sabotage = .none,
+        ownSettings: (Int) -> [String] = { _ in [] }, sabotage: Sabotage = .none,
         isInterleaved: Bool = false, sleepsInSyncs: Bool = false,
         trace: (@Sendable (String) -> Void)? = nil
     ) throws(Violation) {
@@ -64,7 +65,7 @@ final class ClusterScene: ClientScene {
             nodes.append(
                 try SimulatedNode(
                     id, voters: (1...count).map { "node-\($0)" },
-                    overrides: overrides + self.streaming.settings(of: id),
+                    overrides: overrides + self.streaming.settings(of: id) + ownSettings(id),
                     sabotage: sabotage, pauses: pauses, fabric: fabric,
                     judge: judge, seed: random.next(), trace: sink))
         }

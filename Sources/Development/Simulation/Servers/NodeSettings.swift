@@ -6,6 +6,9 @@ internal import ApusSettings
 struct NodeSettings {
     static let controllerOnly = "process.roles=controller"
 
+    /// The rack of a node in a cluster where each has its own.
+    static func rack(of id: Int) -> String { "rack-\(id)" }
+
     private let id: Int
     private let host: String
     private let words: [String]

@@ -84,8 +84,11 @@ final class SimulatedNode: @unchecked Sendable {
     private var isDiskFailed = false
     private var isDiskHanging = false
     private var isStalled = false
+    private var syncHang: SyncHang?
     /// Ends the pauses that come again and again.
     private var stutterEnd: Flag?
+    /// What the work of each process costs that starts from now on.
+    var costs = WorkCosts.machine
     /// Called when its process says that it cannot go on.
     var whenGivenUp: @Sendable () -> Void = {}
     /// These observe the disk of each process that starts from now on.
@@ -209,7 +212,7 @@ final class SimulatedNode: @unchecked Sendable {
         let interleaving = pauses.map { Interleaving(host, plan: $0, agenda: agenda) }
         let disk = SimulatedDisk(
             content, seed: seed &+ runs, defects: sabotage.disk, clock: agenda.clock,
-            costs: .machine,
+            costs: costs,
             willCall: { interleaving?.willCallDisk() })
         disk.observeDiscards(whenDiscarding)
         disk.observeAppends(whenAppending)
@@ -217,7 +220,7 @@ final class SimulatedNode: @unchecked Sendable {
         let background = SimulatedBackground(agenda: agenda, lifetime: lifetime)
         let network = SimulatedNetwork(
             fabric: fabric, host: host, lifetime: lifetime, loops: 2, seed: seed &+ runs,
-            costs: .machine, isSettled: { background.isIdle })
+            costs: costs, isSettled: { background.isIdle })
         let run = Run(disk: disk, lifetime: lifetime, background: background, network: network)
         trouble(run)
         return run
@@ -381,6 +384,16 @@ final class SimulatedNode: @unchecked Sendable {
         trace?(.info, "has a disk that hangs")
     }
 
+    /// Every thread of its process that syncs this file stalls until `repair`. Threads must be interleaved.
+    func hangSyncs(of path: String) -> SyncHang {
+        let hang = SyncHang(path: path)
+        syncHang = hang
+        let interleaving = run?.lifetime.interleaving
+        run?.disk.faults.willSync = { if $0 == hang.path { interleaving?.wait(for: hang) } }
+        trace?(.info, "hangs in syncs of \(path)")
+        return hang
+    }
+
     /// Its process's event loops. The last one is the quorum's.
     var loops: [SimulatedLoop] { run?.network.allLoops ?? [] }
     var loopCount: Int { loops.count }
@@ -423,6 +436,7 @@ final class SimulatedNode: @unchecked Sendable {
             run?.background.resume()
         }
         stutterEnd.take()?.set()
+        syncHang.take()?.end.set()
         setOutOfDescriptors(false)
         (isDiskFailed, isDiskHanging, failingReads) = (false, false, nil)
         trouble(spare: nil, slowSyncs: nil)

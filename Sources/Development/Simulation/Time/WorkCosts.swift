@@ -27,5 +27,13 @@ package struct WorkCosts: Sendable {
         return costs
     }()
 
+    /// Bytes cost what they do on a real machine, for runs in which the time of megabytes on the network matters.
+    static let realBytes = {
+        var costs = machine
+        costs.carriedByte = 1
+        costs.writtenByte = 2
+        return costs
+    }()
+
     package init() {}
 }

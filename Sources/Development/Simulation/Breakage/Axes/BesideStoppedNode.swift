@@ -10,12 +10,19 @@ struct BesideStoppedNode: Breakage {
 
     var terms: BreakageTerms {
         base.terms.with {
-            ($0.duration, $0.writes) = (30_000, .mayStop)
+            if base is ForgottenBreakage {
+                // New connections work, so the two nodes that are left can go on.
+                $0.settling = .never
+                $0.otherSuspects = runningPeers
+                return
+            }
+            $0.duration = 30_000
+            $0.writes = .mayStop
             guard base is LinkBreakage else { return }
             // With two nodes left, each is as cut off as the other. Both disconnect their writers for the whole outage,
             // so a client's back-off reaches its limit.
             $0.otherSuspects = runningPeers
-            $0.tolerance += DefaultClient.Timings.librdkafka.reconnect.upperBound
+            $0.tolerance += ClientTimings.librdkafka.reconnect.upperBound
         }
     }
 
@@ -26,6 +33,7 @@ struct BesideStoppedNode: Breakage {
             .lane(.quorum), .lane(.publication), .lane(.probing), .lane(.maintenance),
         ]
         var bases: [any Breakage] = processes + SlowBreakage.severe + [LinkBreakage.isolation]
+        bases.append(ForgottenBreakage.everything)
         if trial.target.hasReplica { bases.append(RunningFileBreakage("oldest.*", .removed)) }
         // Dedicated peers differ too little to try both.
         return trial.peers.suffix(trial.target.layout == .combined ? 2 : 1).flatMap { peer in

@@ -94,6 +94,13 @@ final class Interleaving: ThreadScheduler, @unchecked Sendable {
         mayPause(at: lastPlace &+ 1, before: "a disk call")
     }
 
+    /// The calling thread is about to sync the file of `hang`.
+    func wait(for hang: SyncHang) {
+        guard HeldLocks.current.scheduler === self, let lifetime else { return }
+        hang.hasCaught.set()
+        wait { hang.end.isSet || lifetime.isOver }
+    }
+
     func wait(until isOver: @escaping () -> Bool) {
         if !isOver() { runningThread().wait(until: isOver) }
     }

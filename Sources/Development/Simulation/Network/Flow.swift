@@ -1,0 +1,55 @@
+internal import ApusPrimitives
+
+/// One direction of a link, up to the far end of the bottlenecks on its way.
+///
+/// Whatever is sent comes out in order, also when a limit is set or lifted meanwhile. Without a bottleneck it comes out
+/// at once and whole.
+///
+/// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
+final class Flow: @unchecked Sendable {
+    private typealias Segment = (bytes: Bytes, passed: @Sendable (Bytes) -> Void)
+
+    private let fabric: Fabric
+    private let from: String
+    private let to: String
+    /// The first segment is in the bottlenecks.
+    private var segments = Queue<Segment>()
+
+    private static let segmentBytes = 4096
+
+    init(fabric: Fabric, from: String, to: String) {
+        self.fabric = fabric
+        self.from = from
+        self.to = to
+    }
+
+    /// Calls `passed` with each part of the piece when that has passed. An empty piece has one part.
+    func send(_ piece: Bytes, passed: @escaping @Sendable (Bytes) -> Void) {
+        if segments.isEmpty {
+            if fabric.bottlenecks(from: from, to: to).isEmpty { return passed(piece) }
+            // The sender's own time may be ahead, and must not reserve a bottleneck for the future.
+            fabric.agenda.after(microseconds: 0) { [self] in admitFirst() }
+        }
+        for start in stride(from: 0, to: max(piece.count, 1), by: Self.segmentBytes) {
+            let end = min(start + Self.segmentBytes, piece.count)
+            segments.append((piece.slice(start..<end), passed))
+        }
+    }
+
+    /// Drops what has not passed yet.
+    func discard() { segments = Queue() }
+
+    private func admitFirst() {
+        guard let segment = segments.first else { return }
+        let now = fabric.agenda.now
+        var end = now
+        for bottleneck in fabric.bottlenecks(from: from, to: to) {
+            end = max(end, bottleneck.admit(byteCount: segment.bytes.count, at: now))
+        }
+        fabric.agenda.at(end) { [self] in
+            guard let segment = segments.popFirst() else { return }
+            segment.passed(segment.bytes)
+            admitFirst()
+        }
+    }
+}
