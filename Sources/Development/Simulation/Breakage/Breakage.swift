@@ -50,7 +50,7 @@ struct BreakageTerms {
         case afterHarm
         /// The fault lasts, whether or not it does harm.
         case always
-        /// All nodes are equally badly off, so it need not name any.
+        /// No single node is at fault, so it need not name any.
         case optional
     }
 

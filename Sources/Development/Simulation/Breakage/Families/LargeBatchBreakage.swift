@@ -32,7 +32,8 @@ enum LargeBatchBreakage: Breakage {
         case .equalLinks: BreakageTerms(duration: 4000, isHarmless: true, hasBulkProducer: true)
         case .oneFollower(let leader):
             BreakageTerms(
-                duration: 20_000, settling: .never, clearing: BreakageTerms.relapsingClearing,
+                duration: 20_000, settling: .never, naming: .optional,
+                clearing: BreakageTerms.relapsingClearing,
                 otherSuspects: [leader], hasBulkProducer: true)
         }
     }
