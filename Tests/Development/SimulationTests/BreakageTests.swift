@@ -82,6 +82,67 @@ struct BreakageTests {
         try #require(try Self.untidy.get().first { $0.breakage.name.hasPrefix(name) }).run()
     }
 
+    /// Runs one case of a combined cluster.
+    private func run(
+        _ name: String, of family: any Breakage.Type, on role: BreakageTarget.Role
+    ) throws {
+        let target = BreakageTarget(layout: .combined, role: role)
+        let cases = try BreakageCase.all(for: target, of: [family])
+        try #require(cases.first { $0.breakage.name.hasPrefix(name) }).run()
+    }
+
+    @Test("a large batch on steady links moves no leader and raises no alarm", arguments: [13, 33])
+    func largeBatch(seconds: Int) throws {
+        try run("large batch, \(seconds) s", of: LargeBatchBreakage.self, on: .leader)
+    }
+
+    @Test("writes do not wait for the one follower that a large batch reaches slowly")
+    func largeBatchForOneFollower() throws {
+        try run("large batch", of: LargeBatchBreakage.self, on: .follower)
+    }
+
+    @Test(
+        "a leader on a narrow link is replaced, unless all links are narrow",
+        arguments: ["narrow, both ways", "narrow, the links of all brokers"])
+    func narrowLink(name: String) throws { try run(name, of: NarrowBreakage.self, on: .leader) }
+
+    @Test("writes that need a follower go on after a firewall has forgotten its connections")
+    func forgottenConnections() throws {
+        let name = "forgotten with a minimum of 3, broker connections with all nodes"
+        try run(name, of: ForgottenBreakage.self, on: .follower)
+        try run("beside stopped node 1, forgotten", of: BesideStoppedNode.self, on: .follower)
+    }
+
+    @Test(
+        "a consumer leaves a follower that has fallen out of sync",
+        arguments: ["used up, space", "link, all connections with node"])
+    func nearbyConsumer(fault: String) throws {
+        try run("read nearby, \(fault)", of: ReadNearby.self, on: .follower)
+    }
+
+    @Test("the health check names a node on which the sync of one segment hangs")
+    func hungSegment() throws { try run("hung sync", of: HungSegmentBreakage.self, on: .follower) }
+
+    @Test("a keep-alive is acknowledged unless the way or the other end is gone")
+    func keepAlive() throws {
+        let trial = try BreakageTrial(BreakageTarget(layout: .combined, role: .follower))
+        let fabric = trial.cluster.scene.fabric
+        let victim = trial.victim
+        let leader = try #require(trial.topic.leader)
+        let links = fabric.links.filter { $0.isWhole && $0.joins(victim.host, leader.host) }
+        try #require(links.count >= 2)
+        victim.pause(milliseconds: 1000)
+        #expect(links[0].isAcknowledged)
+        fabric.close(from: victim.host, to: leader.host)
+        #expect(!links[0].isAcknowledged)
+        fabric.openAll()
+        links[0].forget()
+        #expect(!links[0].isAcknowledged)
+        #expect(links[1].isAcknowledged)
+        victim.kill()
+        #expect(!links[1].isAcknowledged)
+    }
+
     @Test("a dedicated controller that hangs costs no writer its broker")
     func hungController() throws {
         let target = BreakageTarget(layout: .dedicated, role: .controller)

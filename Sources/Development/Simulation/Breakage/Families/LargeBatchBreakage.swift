@@ -67,8 +67,12 @@ enum LargeBatchBreakage: Breakage {
         while trial.clients.bulk?.waitingSince != nil {
             try cluster.scene.pass(milliseconds: 1000)
             let wait = cluster.scene.agenda.now.milliseconds(since: start)
+            guard trial.heals else {
+                // With Kafka's timeouts a follower may start its fetch again and again, and never finish.
+                if wait > limit { return }
+                continue
+            }
             try require(wait <= limit, "the batch is not acknowledged in \(wait) ms")
-            guard trial.heals else { continue }
             for id in partitions {
                 let partition = cluster.brokers.image?.partition(id)
                 try require(
