@@ -169,6 +169,8 @@ final class PeerSession: ConnectionHandler {
         var options = ConnectionOptions()
         // That bounds what a server owes; what this node wants to say has a bound of its own.
         options.unsentBytes = .max
+        // A follower has to take any batch that its leader has stored.
+        options.maximumFrameBytes = Int(Int32.max)
         options.unacknowledgedSeconds = ConnectionOptions.nodeSilenceSeconds
         options.tls = network.tls
         options.resetsAtClose = resetsAtClose
@@ -190,11 +192,14 @@ final class PeerSession: ConnectionHandler {
         // It may have closed before it was known here.
         if connection.isClosed { return end(.disconnected("it closed the connection at once")) }
         isRefused = false
+        // Until the handshake is over, a huge length more likely belongs to another protocol.
+        connection.limitFrames(to: ConnectionOptions().maximumFrameBytes)
         perform(handshake.begin(version: Self.versionsVersion), on: connection)
     }
 
     private func sendWaiting(on connection: any Connection) {
         state = .open(connection)
+        connection.limitFrames(to: nil)
         for frame in exchange(&posted, with: []) { connection.send(frame) }
         let requests = waiting.sorted { $0.key < $1.key }.map(\.value)
         waiting = [:]

@@ -18,7 +18,7 @@ extension SocketConnection {
 
     /// Whether it keeps more than it may while memory is short.
     private var isImmodest: Bool {
-        isCrowded ? keptBytes > 0 : home.isMemoryShort && keptBytes > KeptMemory.modest
+        isCrowded ? keptBytes > 0 : home.isMemoryShort(for: self) && keptBytes > KeptMemory.modest
     }
 
     /// Whether it is one of too many clients that keep memory; see `KeptMemory`.

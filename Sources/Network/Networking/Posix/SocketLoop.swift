@@ -232,8 +232,6 @@ protocol ReadinessSource: AnyObject {
 
     // MARK: Memory
 
-    var isMemoryShort: Bool { kept.isShort }
-
     func isMemoryShort(for connection: SocketConnection) -> Bool {
         connection.isOfCluster ? kept.isShortForCluster : kept.isShort
     }
