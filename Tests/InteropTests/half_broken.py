@@ -31,7 +31,13 @@ from confluent_kafka import (
     Producer,
     TopicPartition,
 )
-from confluent_kafka.admin import AdminClient, NewTopic
+from confluent_kafka.admin import (
+    AdminClient,
+    AlterConfigOpType,
+    ConfigEntry,
+    ConfigResource,
+    NewTopic,
+)
 from false_alarms import ELECTION
 from harness import print_left_out
 
@@ -202,6 +208,25 @@ def cut_off(trial: Trial) -> Iterator[None]:
     return dropping([(*ends, None) for pair in pairs for ends in (pair, pair[::-1])])
 
 
+def forgotten_connections(trial: Trial) -> Iterator[None]:
+    """A follower that acks=all needs gets nothing more on the connections that it has."""
+    follower, leader = trial.others[0], trial.victim
+    minimum = ConfigEntry(
+        "min.insync.replicas", "3", incremental_operation=AlterConfigOpType.SET
+    )
+    topic = ConfigResource("topic", TOPIC, incremental_configs=[minimum])
+    trial.admin.incremental_alter_configs([topic])[topic].result(30)
+    yield
+    listing = ["ss", "-N", follower.machine.name, "-tnH", "state", "established"]
+    sockets = subprocess.check_output([*listing, "dst", leader.address], text=True)
+    ports = [int(line.split()[2].rpartition(":")[2]) for line in sockets.splitlines()]
+    if not ports:
+        raise AssertionError("the follower has no connection to its leader")
+    steps = dropping([(leader, follower, port) for port in ports])
+    next(steps)
+    yield from steps
+
+
 def unread_log(trial: Trial) -> Iterator[None]:
     victim, pipe = trial.victim, trial.victim.directory / "pipe"
     os.mkfifo(pipe)
@@ -288,14 +313,15 @@ CASES = {
         unreachable_leader,
         follower_cannot_fetch,
         cut_off,
+        forgotten_connections,
         unread_log,
         frozen_disk,
         idle_connections,
         full_disk,
     )
 }
-#: What --short runs: a damaged file, a lost link and a full disk.
-SHORT = ["oldest_segment", "unreachable_leader", "full_disk"]
+#: What --short runs: a damaged file, a lost link, forgotten connections and a full disk.
+SHORT = ["oldest_segment", "unreachable_leader", "forgotten_connections", "full_disk"]
 
 
 def try_case(name: str, cluster: Cluster) -> str:
