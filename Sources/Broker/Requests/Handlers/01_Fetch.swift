@@ -24,6 +24,7 @@ internal import ApusWireProtocol
 ///   their log is another one (KIP-101, KIP-595). Those of Apus may turn their session into a `FollowerStream`.
 /// - Reading from the closest replica (KIP-392), from 11 on: followers answer consumers, up to the high
 ///   watermark that they know; with `replica.selector.class` leaders name the replica in a consumer's rack.
+///   A follower that is out of sync, or has fenced itself, names the leader.
 /// - A consumer's fetch whose partitions take long to read, as when their indexes are not cached, leaves the
 ///   event loop for the rest of them.
 /// - A broker that has fenced itself disconnects a consumer that waits, so that it looks for the new leader.
