@@ -125,6 +125,7 @@ private struct StorageOpening {
             producerBytes: producerBytes / configuration.partitionDirectories.count,
             hooks: StoreDirectory.hooks,
             keepsInventory: configuration.roles.contains(.broker),
+            neighbors: configuration.partitionDirectories.filter { $0 != path },
             configuration: { $0 == MetadataLog.partition ? Storage.metadataConfiguration : nil },
             progress: { lines.note($0) })
         do throws(LogStoreError) {

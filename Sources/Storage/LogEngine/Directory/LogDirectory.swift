@@ -93,6 +93,7 @@ package final class LogDirectory: Sendable {
     ///   - openFiles: how many files may be open at a time; by default a quarter of the process's limit.
     ///   - producerBytes: the memory for the producer tables of all logs.
     ///   - keepsInventory: logs are compared with what they had (`LogInventory`).
+    ///   - neighbors: the owner's other log directories, from which a log may have been moved here by hand.
     ///   - journalBytes: the most that the `Journal` grows to.
     ///   - configuration: a topic's settings, if the caller knows them. They claim its logs.
     ///   - progress: called during recovery, from several threads but one at a time.
@@ -100,7 +101,8 @@ package final class LogDirectory: Sendable {
     package static func open(
         _ path: String, world: World, defaults: LogConfiguration = LogConfiguration(),
         openFiles: Int? = nil, producerBytes: Int = .max, hooks: Hooks = Hooks(),
-        keepsInventory: Bool = false, journalBytes: Int = JournalFile.sizeLimit,
+        keepsInventory: Bool = false, neighbors: [String] = [],
+        journalBytes: Int = JournalFile.sizeLimit,
         configuration: (TopicPartition) -> LogConfiguration? = { _ in nil },
         progress: @escaping @Sendable (RecoveryReport.Progress) -> Void = { _ in }
     ) throws(LogError) -> LogDirectory {
@@ -134,6 +136,8 @@ package final class LogDirectory: Sendable {
         report.keptJournal = try JournalReplay(context: context).run(marker: markerKind)
         let found = try FoundLog.list(context)
         try context.inventory?.read(found.map(\.partition), checkpoints.logStart, context)
+        context.inventory?.noteArrivals(
+            among: found.map(\.partition), isClean: isClean, neighbors: neighbors, files)
         report.logCount = found.count
         report.isNew = !hadOwner && found.isEmpty
         if isClean { report.brokerEpoch = brokerEpoch(in: marker, files) }

@@ -41,9 +41,9 @@ final class LogInventory: Sendable {
     private struct State {
         var transactionIndexes: [TopicPartition: [TransactionIndex]] = [:]
         var entries: [TopicPartition: Entry] = [:]
-        /// Logs that the file names without describing them.
+        /// Logs that the file names without describing them, and those that were brought here by hand.
         var undescribed: Set<TopicPartition> = []
-        /// The file was read, so a log that it does not name is younger than it.
+        /// The file was read, so a log that it does not name was created here since.
         var namesAll = false
         var losses: [TopicPartition: LogLoss] = [:]
     }
@@ -89,6 +89,28 @@ final class LogInventory: Sendable {
         }
         state.withLock { [read] in $0 = read }
         stored.withLock { [file] in $0 = file }
+    }
+
+    /// Has the logs that were brought here by hand taken as they are, because retention may have trimmed them
+    /// elsewhere. Call it after `read`.
+    ///
+    /// After a clean stop, these are all that the file does not name. After a crash, such a log may be new, so the
+    /// checkpoint of another log directory has to list it.
+    func noteArrivals(
+        among found: [TopicPartition], isClean: Bool, neighbors: [String], _ files: any FileSystem
+    ) {
+        var arrivals = state.withLock { state in Set(found.filter { state.entries[$0] == nil }) }
+        if !isClean, !arrivals.isEmpty {
+            let listed = neighbors.flatMap { neighbor -> [TopicPartition] in
+                let path = neighbor + "/" + OffsetCheckpoint.recoveryPoint.rawValue
+                guard let bytes = try? files.readAll(path, limit: CheckpointText.sizeLimit),
+                    let offsets = try? OffsetCheckpoint.decode(bytes, file: path)
+                else { return [] }
+                return Array(offsets.keys)
+            }
+            arrivals.formIntersection(listed)
+        }
+        state.withLock { [arrivals] in $0.undescribed.formUnion(arrivals) }
     }
 
     private static func decode(

@@ -1,0 +1,73 @@
+import ApusLogEngine
+import ApusPrimitives
+import Testing
+
+@Suite("A log that is moved by hand between a stopped broker's directories") struct MovedLogTests {
+    private let scene: Scene
+    private let other: TemporaryDirectory
+    private let files = PosixFileSystem()
+
+    init() throws {
+        scene = try Scene()
+        other = try TemporaryDirectory()
+        scene.directory.expectDamage()
+    }
+
+    private func open(_ path: String) throws -> LogDirectory {
+        try LogDirectory.open(
+            path, world: scene.world, keepsInventory: true,
+            neighbors: [scene.path, other.path].filter { $0 != path }
+        ) { [scene] _ in scene.configuration }
+    }
+
+    /// The log has three segments of one record each.
+    private func createLog(in directory: LogDirectory) throws -> Log {
+        let log = try directory.createLog(
+            scene.partition, topicID: TopicID(high: 1, low: 2), configuration: scene.configuration)
+        for value in ["a", "b", "c"] {
+            try log.roll(now: scene.now)
+            try log.append(value)
+        }
+        try log.flush()
+        return log
+    }
+
+    private func removeSegment(_ base: Int64) throws {
+        try files.remove("\(other.path)/\(scene.partition)/\(LogFileName.name(Offset(base), .log))")
+    }
+
+    @Test("has not lost what retention had deleted", arguments: [false, true])
+    func trimmed(isClean: Bool) throws {
+        let source = try open(scene.path)
+        var target = try open(other.path)
+        let original = try createLog(in: source)
+        try original.advanceLogStart(to: Offset(1))
+        try original.applyRetention(now: Timestamp(1000))
+        for directory in [source, target] {
+            try directory.writeCheckpoints()
+            if isClean { try directory.close() } else { directory.abandon() }
+        }
+        try files.rename(scene.partitionPath, to: "\(other.path)/\(scene.partition)")
+        for _ in 0..<2 {
+            target = try open(other.path)
+            #expect(try target.log(scene.partition)?.values() == ["b", "c"])
+            #expect(target.losses.isEmpty)
+            try target.close()
+        }
+        // From now on, the new directory knows what the log has.
+        try removeSegment(1)
+        let log = try #require(try open(other.path).log(scene.partition))
+        #expect(try log.values() == ["c"] && log.gaps == [Offset(1)..<Offset(2)])
+    }
+
+    @Test("is told from one that was created after the last checkpoint")
+    func created() throws {
+        try open(scene.path).close()
+        let directory = try open(other.path)
+        try directory.writeCheckpoints()
+        _ = try createLog(in: directory)
+        directory.abandon()
+        try removeSegment(0)
+        #expect(try open(other.path).log(scene.partition)?.gaps == [Offset(0)..<Offset(1)])
+    }
+}
