@@ -60,6 +60,24 @@ import Testing
         #expect(try log.values() == ["c"] && log.gaps == [Offset(1)..<Offset(2)])
     }
 
+    @Test(
+        "leaves the stop clean only if all of it has arrived",
+        arguments: [nil, 0, 1, 2] as [Int64?])
+    func arrival(emptied: Int64?) throws {
+        let source = try open(scene.path)
+        _ = try createLog(in: source)
+        for directory in [source, try open(other.path)] {
+            try directory.close(brokerEpoch: BrokerEpoch(7))
+        }
+        let moved = "\(other.path)/\(scene.partition)"
+        try files.rename(scene.partitionPath, to: moved)
+        if let emptied {
+            _ = try files.open(moved + "/" + LogFileName.name(Offset(emptied), .log), .replace)
+        }
+        let intact = try open(scene.path).intactIncarnations
+        #expect(intact.contains(BrokerEpoch(7), .zero) == (emptied == nil))
+    }
+
     @Test("is told from one that was created after the last checkpoint")
     func created() throws {
         try open(scene.path).close()

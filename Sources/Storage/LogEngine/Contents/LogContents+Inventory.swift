@@ -38,16 +38,8 @@ extension LogContents {
         return segments.contains(where: \.lacksAborted)
     }
 
-    /// A hash of where the segments begin, and of the sizes of the closed ones. Never negative.
     var fingerprint: Int64 {
-        var hash: UInt64 = 0xcbf2_9ce4_8422_2325
-        for index in segments.indices {
-            let size = index < activeIndex ? segments[index].size : 0
-            for number in [segments[index].baseOffset.rawValue, Int64(size)] {
-                hash = (hash ^ hash >> 29 ^ UInt64(bitPattern: number)) &* 0x100_0000_01b3
-            }
-        }
-        return Int64(hash >> 1)
+        LogInventory.Entry.fingerprint(of: segments.map { ($0.baseOffset, $0.size) })
     }
 
     /// Reads the end of each closed segment that reaches past `start`. If the end cannot be read, a gap begins after

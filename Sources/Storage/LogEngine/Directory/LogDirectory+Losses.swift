@@ -88,4 +88,22 @@ extension LogDirectory {
         try? context.world.files.remove(path + "/" + IntactIncarnations.fileName)
         IntactIncarnations.none.adding(incarnation, in: path, context.world.files)
     }
+
+    /// Whether another log directory has all the segments that a log had here at the clean stop. Blocks.
+    static func findsWhole(
+        _ id: TopicPartition, in neighbor: String, _ context: DirectoryContext,
+        _ checkpoints: DirectoryCheckpoints
+    ) -> Bool {
+        let directory = neighbor + "/\(id)"
+        let files = context.world.files
+        let bases = Log.segmentBases(among: (try? files.list(directory)) ?? []).sorted()
+        let sizes = bases.map {
+            (try? files.attributes(directory + "/" + LogFileName.name($0, .log)))?.size ?? 0
+        }
+        let fingerprint = LogInventory.Entry.fingerprint(of: zip(bases, sizes).map { ($0, $1) })
+        guard let newest = bases.last, context.inventory?[id]?.fingerprint == fingerprint,
+            let whole = try? WholeBatches(at: newest, in: directory, files)
+        else { return false }
+        return whole.offsets.upperBound == checkpoints.recoveryPoint[id]
+    }
 }

@@ -49,15 +49,19 @@ package final class LogDirectory: Sendable {
     private init(
         context: DirectoryContext, checkpoints: DirectoryCheckpoints, commits: GroupCommit,
         hooks: Hooks,
-        logs: [TopicPartition: Log], lock: any FileLock, report: RecoveryReport
+        logs: [TopicPartition: Log], lock: any FileLock, report: RecoveryReport, neighbors: [String]
     ) {
         likelyIntactIncarnations =
             report.keptJournal == nil && report.findings.allSatisfy(\.isPartialWrite)
             ? .read(in: context.path, after: report.brokerEpoch, context.world.files) : .none
+        func isPresent(_ id: TopicPartition) -> Bool {
+            logs[id] != nil
+                || neighbors.contains { Self.findsWhole(id, in: $0, context, checkpoints) }
+        }
         // Records that recovery has truncated may have been acknowledged.
         let hasLoss =
             context.inventory?.losses.isEmpty == false
-            || report.wasCleanStop && context.inventory?.missesLog { logs[$0] != nil } == true
+            || report.wasCleanStop && context.inventory?.missesLog(isPresent) == true
         intactIncarnations = report.findings.isEmpty && !hasLoss ? likelyIntactIncarnations : .none
         path = context.path
         self.context = context
@@ -93,7 +97,7 @@ package final class LogDirectory: Sendable {
     ///   - openFiles: how many files may be open at a time; by default a quarter of the process's limit.
     ///   - producerBytes: the memory for the producer tables of all logs.
     ///   - keepsInventory: logs are compared with what they had (`LogInventory`).
-    ///   - neighbors: the owner's other log directories, from which a log may have been moved here by hand.
+    ///   - neighbors: the owner's other log directories, because a log may have been moved between them by hand.
     ///   - journalBytes: the most that the `Journal` grows to.
     ///   - configuration: a topic's settings, if the caller knows them. They claim its logs.
     ///   - progress: called during recovery, from several threads but one at a time.
@@ -174,7 +178,7 @@ package final class LogDirectory: Sendable {
         }
         let directory = LogDirectory(
             context: context, checkpoints: checkpoints, commits: commits, hooks: hooks, logs: logs,
-            lock: lock, report: report)
+            lock: lock, report: report, neighbors: neighbors)
         if checkpoints.recoveryPoint.wasLost { try directory.replaceLostCheckpoint() }
         if !isClean { try directory.lowerHighWatermarks() }
         return directory

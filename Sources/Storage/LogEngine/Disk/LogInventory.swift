@@ -26,6 +26,18 @@ final class LogInventory: Sendable {
         var epoch = LeaderEpoch.none
 
         static let noFingerprint: Int64 = -1
+
+        /// A hash of where the segments begin, and of the sizes of the closed ones. It is never negative.
+        static func fingerprint(of segments: [(base: Offset, size: Int)]) -> Int64 {
+            var hash: UInt64 = 0xcbf2_9ce4_8422_2325
+            for (index, segment) in segments.enumerated() {
+                let size = index < segments.count - 1 ? segment.size : 0
+                for number in [segment.base.rawValue, Int64(size)] {
+                    hash = (hash ^ hash >> 29 ^ UInt64(bitPattern: number)) &* 0x100_0000_01b3
+                }
+            }
+            return Int64(hash >> 1)
+        }
     }
 
     /// What the transaction index of a segment had.

@@ -82,7 +82,7 @@ extension Log {
         return bases.count != version.segmentCount || total != version.sizeInBytes
     }
 
-    private static func segmentBases(among names: [String]) -> [Offset] {
+    static func segmentBases(among names: [String]) -> [Offset] {
         names.compactMap { if case .live(let base, .log) = LogFileName($0) { base } else { nil } }
     }
 
