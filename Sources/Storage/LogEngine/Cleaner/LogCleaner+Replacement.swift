@@ -19,7 +19,7 @@ extension LogCleaner {
                     isTransactional: isTransactional,
                     // Not through the pool, which reopens files by their paths. These files will be
                     // renamed.
-                    files: context.world.files)
+                    files: context.unpooledFiles)
             }
         }
     }

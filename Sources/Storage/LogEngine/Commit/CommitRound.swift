@@ -87,7 +87,7 @@ struct CommitRound {
         let planned = parts.indices.filter { parts[$0].plan?.syncCount ?? 0 > 0 }
         run(planned, files: syncCount, syncs, isWhole: isWhole) { (part) throws(LogError) in
             do throws(FileError) {
-                try part.plan?.synchronize(part.log.context.world.files)
+                try part.plan?.synchronize(part.log.context.unpooledFiles)
             } catch  where error.isMissing && part.log.isClosed {
                 // The log was deleted meanwhile, so its records no longer matter.
                 throw .closed(part.log.topicPartition)

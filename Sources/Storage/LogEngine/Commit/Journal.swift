@@ -64,7 +64,7 @@ final class Journal: Sendable {
     private let state = Guarded(State(), rank: .checkpoint)
     private let isClosed: Atomic<Bool>
 
-    private var files: any FileSystem { context.world.files }
+    private var files: any FileSystem { context.unpooledFiles }
 
     init(_ context: DirectoryContext, limit: Int) {
         self.context = context

@@ -18,6 +18,10 @@ extension LogDirectory {
             &+ context.removals.removedCount.load(ordering: .relaxed)
     }
 
+    /// The oldest sync of the logs' files, directories, checkpoints or journal that has begun and not ended. No other
+    /// sync of this directory has its number. It does not wait for the disk, and the probe's sync does not count.
+    package var oldestSync: (path: String, number: UInt64)? { context.unpooledFiles.oldest }
+
     /// Calls `body` whenever the directory goes offline or becomes full. It is called from the thread
     /// that was writing, possibly under a log's lock, so it must not block or use a log.
     package func onTrouble(_ body: @escaping @Sendable () -> Void) {

@@ -12,7 +12,9 @@ package final class DirectoryContext: Sendable {
     package let path: String
     let removals = DeferredRemovals()
     let syncs: SharedSyncs
-    /// All files of logs are opened here.
+    /// Files that must not be reopened by their paths are opened here. The pool uses it too.
+    let unpooledFiles: SyncWatch
+    /// All other files of logs are opened here.
     let pool: FilePool
     /// Bytes that are set aside for growing segments (`SpaceAhead`).
     let reservedBytes = Atomic(0)
@@ -46,8 +48,10 @@ package final class DirectoryContext: Sendable {
         self.world = world
         self.path = path
         fullDisk = FullDiskLine(path: path, world: world)
-        pool = FilePool(world.files, limit: descriptors)
-        syncs = SharedSyncs(world: world, volume: volume)
+        let watch = SyncWatch(world.files)
+        unpooledFiles = watch
+        pool = FilePool(watch, limit: descriptors)
+        syncs = SharedSyncs(world: world, volume: volume.map { watch.watching($0, at: path) })
     }
 
     package var files: any FileSystem { pool }

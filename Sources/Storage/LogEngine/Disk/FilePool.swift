@@ -9,7 +9,7 @@ internal import Synchronization
 /// A sync or a send needs the descriptor itself, and gets it from `holding()`. Such files come on top
 /// of the limit, so no caller holds more than half of it.
 ///
-/// All other calls go straight to the world's file system. Any thread may call it.
+/// All other calls go straight to the directory's `SyncWatch`. Any thread may call it.
 final class FilePool: FileSystem {
     /// The open files, and the hand of the clock.
     private struct Ring: Sendable {
@@ -17,13 +17,13 @@ final class FilePool: FileSystem {
         var hand = 0
     }
 
-    private let inner: any FileSystem
+    private let inner: SyncWatch
     /// The most descriptors that are open at a time.
     let limit: Int
     private let ring = Guarded(Ring(), rank: .filePool)
     private let lostTrack = Atomic<Bool>(false)
 
-    init(_ inner: any FileSystem, limit: Int) {
+    init(_ inner: SyncWatch, limit: Int) {
         self.inner = inner
         self.limit = max(limit, 1)
     }
@@ -44,25 +44,25 @@ final class FilePool: FileSystem {
     }
 
     /// The slot's file, opened again if need be.
-    fileprivate func current(_ slot: FileSlot, _ path: String) throws(FileError) -> any File {
+    fileprivate func current(_ slot: FileSlot, _ path: String) throws(FileError) -> WatchedFile {
         if let file = slot.file { return file }
         let file = try acquire(path, .readWrite)
         return admit(slot, file)
     }
 
     /// Opens a file. If the process has no descriptor left, it closes others in the pool first.
-    private func acquire(_ path: String, _ mode: OpenMode) throws(FileError) -> any File {
+    private func acquire(_ path: String, _ mode: OpenMode) throws(FileError) -> WatchedFile {
         do throws(FileError) {
-            return try inner.open(path, mode)
+            return try inner.openWatched(path, mode)
         } catch  where error.isOutOfDescriptors {
             evict(toAtMost: openCount * 3 / 4, besides: nil)
-            return try inner.open(path, mode)
+            return try inner.openWatched(path, mode)
         }
     }
 
     /// Gives the slot a file, unless another thread was first. Returns the slot's file.
     @discardableResult
-    private func admit(_ slot: FileSlot, _ file: any File) -> any File {
+    private func admit(_ slot: FileSlot, _ file: WatchedFile) -> WatchedFile {
         let installed = slot.install(file)
         guard installed === file else { return installed }
         ring.withLock { ring in
@@ -75,7 +75,7 @@ final class FilePool: FileSystem {
 
     private func evict(toAtMost bound: Int, besides kept: FileSlot?) {
         // Freeing this array closes the descriptors, outside the lock.
-        var closed: [any File] = []
+        var closed: [WatchedFile] = []
         ring.withLock { ring in
             var looks = 2 * ring.slots.count + 1
             while ring.slots.count > bound, looks > 0 {
@@ -97,7 +97,7 @@ final class FilePool: FileSystem {
     }
 
     /// Takes a slot out of the ring, and its file out of the slot.
-    private func take(_ slot: FileSlot, _ ring: inout Ring) -> (any File)? {
+    private func take(_ slot: FileSlot, _ ring: inout Ring) -> WatchedFile? {
         guard let place = slot.place else { return nil }
         let last = ring.slots.removeLast()
         if last !== slot {
@@ -117,7 +117,7 @@ final class FilePool: FileSystem {
 /// own.
 private final class FileSlot: @unchecked Sendable {
     private struct State: Sendable {
-        var file: (any File)?
+        var file: WatchedFile?
         var wasUsed = false
         var wasWritten = false
     }
@@ -127,14 +127,14 @@ private final class FileSlot: @unchecked Sendable {
 
     /// The open file, which then counts as used.
     @inline(__always)
-    var file: (any File)? {
+    var file: WatchedFile? {
         state.withLock { state in
             state.wasUsed = true
             return state.file
         }
     }
 
-    func install(_ file: any File) -> any File {
+    func install(_ file: WatchedFile) -> WatchedFile {
         state.withLock { state in
             if let earlier = state.file { return earlier }
             state.file = file
@@ -154,7 +154,7 @@ private final class FileSlot: @unchecked Sendable {
         }
     }
 
-    func empty() -> (file: (any File)?, wasWritten: Bool) {
+    func empty() -> (file: WatchedFile?, wasWritten: Bool) {
         state.withLock { state in
             defer { state = State() }
             return (state.file, state.wasWritten)
@@ -177,7 +177,7 @@ private final class PooledFile: File {
 
     deinit { pool.release(slot) }
 
-    private var current: any File {
+    private var current: WatchedFile {
         get throws(FileError) { try pool.current(slot, path) }
     }
 
@@ -185,18 +185,18 @@ private final class PooledFile: File {
         get throws(FileError) {
             let file = try current
             slot.noteWrite()
-            return file
+            return file.inner
         }
     }
 
     /// It has no stable descriptor. See `holding`.
     var descriptor: CInt? { nil }
     func holding() throws(FileError) -> any File { try current }
-    func size() throws(FileError) -> Int { try current.size() }
+    func size() throws(FileError) -> Int { try current.inner.size() }
     func read(
         into buffer: UnsafeMutableRawBufferPointer, at position: Int
     ) throws(FileError) -> Int {
-        unsafe try current.read(into: buffer, at: position)
+        unsafe try current.inner.read(into: buffer, at: position)
     }
     func write(_ chunks: [Bytes], at position: Int) throws(FileError) {
         try writable.write(chunks, at: position)

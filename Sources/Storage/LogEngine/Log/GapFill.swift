@@ -204,7 +204,7 @@ package struct GapFill: Sendable {
     ) throws(Failure) {
         guard var changed = piece.take() else { return }
         defer { piece = changed }
-        let (log, files) = (log, context.world.files)
+        let (log, files) = (log, context.unpooledFiles)
         try Self.inLog { () throws(LogError) in
             try log.restructure { () throws(LogError) in
                 _ = try log.logEndOffset

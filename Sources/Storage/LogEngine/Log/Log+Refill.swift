@@ -79,7 +79,7 @@ extension Log {
                     at: isNear ? min(start, header.baseOffset) : header.baseOffset, like: model,
                     indexInterval: configuration.indexIntervalBytes, isTransactional: false,
                     // Not through the pool, which reopens files by their paths.
-                    files: context.world.files)
+                    files: context.unpooledFiles)
             }
             return GapPiece(segment, from: start, truncationCount: truncationCount)
         }

@@ -53,7 +53,7 @@ extension Log {
     private func copy(
         _ offsets: Range<Offset>, to draft: String, renamingTo path: String
     ) throws(LogError) {
-        let files = context.world.files
+        let files = context.unpooledFiles
         var size = 0
         try forEachSegment(in: offsets) { _, region in size += region.count }
         // Check first, or each attempt would fill the disk again.
@@ -93,7 +93,7 @@ extension Log {
     private func copy(_ region: FileRegion, named base: Offset, in draft: String) throws(LogError) {
         let path = draft + "/" + LogFileName.name(base, .log)
         let file = try context.writing { () throws(FileError) in
-            try context.world.files.open(path, .replace)
+            try context.unpooledFiles.open(path, .replace)
         }
         for position in stride(from: 0, to: region.count, by: Self.copyBytes) {
             let bytes = try context.reading { () throws(FileError) in
