@@ -3,7 +3,7 @@ import ApusPrimitives
 import ApusReplication
 import Testing
 
-@Suite("What a refill does about a gap") struct RefillPlanTests {
+@Suite("What a repair does about a defect") struct RefillPlanTests {
     private typealias Peer = RefillPlan.Peer
 
     private func span(_ offsets: Range<Int64>) -> Range<Offset> {
@@ -22,12 +22,12 @@ import Testing
 
     /// For the gap from 10 to 19.
     private func step(
-        _ peers: [Peer], failures: [RefillPlan.Failure] = [],
+        _ peers: [Peer], for defect: LogDefect = .gap, failures: [RefillPlan.Failure] = [],
         _ change: (inout RefillPlan.Circumstances) -> Void = { _ in }
     ) -> RefillPlan.Step {
         var circumstances = RefillPlan.Circumstances()
         change(&circumstances)
-        var plan = RefillPlan(gap: span(10..<20), peers: peers, circumstances)
+        var plan = RefillPlan(defect, at: span(10..<20), peers: peers, circumstances)
         for (peer, failure) in zip(peers, failures) { plan.note(failure, of: peer.id) }
         return plan.step
     }
@@ -58,6 +58,28 @@ import Testing
         #expect(step([peer(1)], failures: [.passing]) { $0.isDispensable = true } == .wait)
         let incomplete = [peer(1, gap: 50..<60)]
         #expect(step(incomplete, failures: [.lasting]) { $0.isDispensable = true } == .wait)
+    }
+
+    @Test("each replica is asked once for a bad batch")
+    func badBatch() {
+        let peers = [peer(1, nil), peer(2, nil)]
+        #expect(step(peers, for: .badBatch) == .overwrite(from: BrokerID(1)))
+        #expect(step(peers, for: .badBatch, failures: [.lasting]) == .overwrite(from: BrokerID(2)))
+        #expect(step(peers, for: .badBatch, failures: [.lasting, .passing]) == .wait)
+    }
+
+    @Test("a log drops its end or all its records only if nobody relies on them")
+    func droppedRecords() {
+        func end(_ facts: WritableKeyPath<RefillPlan.Circumstances, Bool>...) -> RefillPlan.Step {
+            step([], for: .lostEnd) { for fact in facts { $0[keyPath: fact] = true } }
+        }
+        #expect(end(\.hasWaited) == .wait)
+        #expect(end(\.canRefill) == .wait)
+        #expect(end(\.canRefill, \.hasWaited) == .refetchEnd)
+        #expect(end(\.isSole) == .skipEnd)
+        #expect(end(\.isSole, \.isArchived) == .wait)
+        #expect(step([peer(1)], for: .unreadable) == .wait)
+        #expect(step([peer(1)], for: .unreadable) { $0.canRefill = true } == .replaceLog)
     }
 
     @Test("a doubtful copy comes last")

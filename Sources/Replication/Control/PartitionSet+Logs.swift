@@ -221,7 +221,7 @@ extension PartitionSet {
         guard log.isDamaged || partition.awaitsRefill || storage.directoryID(of: log) == nil,
             let image = now.image.partition(partition.id)
         else { return false }
-        return image.canRefill(node)
+        return RefillPlan(.unreadable, .init(canRefill: image.canRefill(node))).step == .replaceLog
     }
 
     private func renew(_ partition: Partition) {

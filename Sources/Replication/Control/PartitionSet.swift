@@ -167,9 +167,9 @@ package final class PartitionSet: Sendable {
                 + "replicas of \(lagging.sorted().firstFew); see `apus topic describe`")
     }
 
-    /// From now on, `damage` fills the logs' gaps, and repairs the damage that uploads find.
+    /// From now on, `damage` repairs the logs' defects, and the damage that uploads find.
     package func use(_ damage: DamageWatch) {
-        damage.fillGaps(foundIn: context)
+        damage.repairDefects(foundIn: context)
         archives?.use(damage)
     }
 

@@ -34,6 +34,7 @@ package final class Publication: Sendable {
 
     /// That of the control loop.
     var scope: Scope { partitions.control.scope }
+    var context: PartitionContext { partitions.context }
     var archives: ArchiveService? { partitions.archives }
     private var world: World { partitions.storage.world }
 

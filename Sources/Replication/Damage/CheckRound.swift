@@ -13,6 +13,8 @@ struct CheckRound: Sendable {
         case finished
     }
 
+    /// A round reads this many bytes at a time.
+    static let partBytes = 65_536...(1 << 20)
     /// To look at a partition without closed segments counts as much.
     private static let leastBytes = 4096
 

@@ -16,10 +16,8 @@ struct ReplicaReader {
 
     private let peers: PeerDirectory
 
-    init(
-        _ configuration: BrokerConfiguration, view: CurrentView, network: PeerNetwork,
-        loop: any EventLoop
-    ) {
+    init(view: CurrentView, network: PeerNetwork, loop: any EventLoop) {
+        let configuration = view.now.settings
         peers = PeerDirectory(
             view: view, listener: configuration.interBrokerListenerName, network: network,
             loop: loop,

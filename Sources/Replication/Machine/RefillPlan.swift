@@ -1,5 +1,17 @@
 package import ApusPrimitives
 
+/// A kind of harm to a log. Each has its own remedies.
+package enum LogDefect: Sendable, CaseIterable {
+    /// Some bytes are not the batch that was written there.
+    case badBatch
+    /// Records below the log's end are missing, and another replica may have them.
+    case gap
+    /// The log is interrupted, and may have lost its newest records.
+    case lostEnd
+    /// The log cannot be opened.
+    case unreadable
+}
+
 /// The offsets that a replica says it has.
 package struct ReplicaHoldings: Sendable, Equatable {
     package let offsets: Range<Offset>
@@ -20,10 +32,12 @@ package struct ReplicaHoldings: Sendable, Equatable {
     }
 }
 
-/// Decides what one attempt does about the beginning of a log's first gap. It does no I/O.
+/// Decides what one attempt does about a defect of a log. It does no I/O.
 ///
 /// Inputs: what each other replica has, and why a copy from it has failed. Effects: `Step`.
 ///
+/// A bad batch is overwritten from any replica that has the same bytes. A log that is unreadable or has lost its end
+/// drops records only if nobody relies on them. These rules hold for the beginning of a log's first gap:
 /// - Offsets are given up only if the leader has deleted them, or if every replica says that it lacks them.
 /// - A copy that is certain to fit the log comes first, from any replica.
 /// - Otherwise the whole log is copied again, if the leader has no gap and the partition can do without this replica.
@@ -47,20 +61,29 @@ package struct RefillPlan: Sendable {
     package struct Circumstances: Sendable {
         /// Compaction or tiering can make two sound replicas differ.
         package var mayDiffer = false
-        /// The archive has the gap's records, and readers would skip them if the gap were given up.
+        /// The archive may have the lost records, and readers would skip them if they were given up.
         package var isArchived = false
         /// Another broker leads, and enough others are in sync.
         package var isDispensable = false
-        /// There has been time for another replica to take over the leadership.
+        /// Another broker leads, and this replica is neither in sync nor eligible to lead.
+        package var canRefill: Bool
+        /// The partition has no other replica.
+        package var isSole = false
+        /// There has been time for another replica to take over the leadership, or for a proposal to arrive.
         package var hasWaited = false
 
-        package init() {}
+        package init(canRefill: Bool = false) { self.canRefill = canRefill }
     }
 
     package enum Step: Sendable, Equatable {
         case forgetDeleted(below: Offset)
         case acceptLoss(below: Offset)
         case copy(Range<Offset>, from: Peer, acceptsDoubt: Bool)
+        case overwrite(from: BrokerID)
+        /// The log ends earlier, and fetches its newest records again.
+        case refetchEnd
+        /// The log goes on after the offsets of its newest records.
+        case skipEnd
         case replaceLog
         case wait
     }
@@ -76,14 +99,21 @@ package struct RefillPlan: Sendable {
         case lasting
     }
 
+    private let defect: LogDefect
     private let gap: Range<Offset>
     private let peers: [Peer]
     private let circumstances: Circumstances
     private var failures: [BrokerID: Failure] = [:]
 
     /// - Parameter peers: all other replicas, in the order in which to try them.
-    package init(gap: Range<Offset>, peers: [Peer], _ circumstances: Circumstances) {
-        (self.gap, self.peers, self.circumstances) = (gap, peers, circumstances)
+    package init(
+        _ defect: LogDefect, at gap: Range<Offset> = Offset.zero..<Offset.zero, peers: [Peer] = [],
+        _ circumstances: Circumstances
+    ) {
+        self.defect = defect
+        self.gap = gap
+        self.peers = peers
+        self.circumstances = circumstances
     }
 
     package mutating func note(_ failure: Failure, of broker: BrokerID) {
@@ -91,6 +121,18 @@ package struct RefillPlan: Sendable {
     }
 
     package var step: Step {
+        switch defect {
+        case .badBatch:
+            peers.first { failures[$0.id] == nil }.map { .overwrite(from: $0.id) } ?? .wait
+        case .gap: stepForGap
+        // Only a start compares a log with its archive.
+        case .lostEnd where circumstances.isSole: circumstances.isArchived ? .wait : .skipEnd
+        case .lostEnd: circumstances.canRefill && circumstances.hasWaited ? .refetchEnd : .wait
+        case .unreadable: circumstances.canRefill ? .replaceLog : .wait
+        }
+    }
+
+    private var stepForGap: Step {
         let leader = peers.first { $0.role == .leader }
         if let start = leader?.holdings?.offsets.lowerBound, start > gap.lowerBound {
             return .forgetDeleted(below: min(start, gap.upperBound))

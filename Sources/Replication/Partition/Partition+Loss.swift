@@ -5,7 +5,7 @@ internal import ApusWireProtocol
 
 /// What a replica does while its log has gaps, where it had records (`Log.gaps`).
 ///
-/// - In any role it fetches the lost records from a replica that has them (`Refills`).
+/// - In any role it fetches the lost records from a replica that has them (`RepairQueue`).
 /// - As a follower it does not fetch meanwhile, so it stays out of the in-sync set, unless acks=all needs it.
 /// - It leads only if no whole replica can, and hands over once others are in sync (`Withdrawals`). Until then it
 ///   keeps consumers and followers from skipping a gap, coordinators from loading, its archive from growing, and

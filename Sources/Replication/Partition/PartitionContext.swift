@@ -35,8 +35,8 @@ final class PartitionContext: Sendable {
     let bucket: Bucket?
     /// Has logs that await a refill replaced. `Publication` sets it.
     let whenRefillIsDue = Guarded<@Sendable () -> Void>({})
-    /// Has the gaps of these partitions' logs filled. It takes no partition's lock. `DamageWatch` sets it.
-    let whenGapsAreFound = Guarded<@Sendable (Set<TopicPartition>) -> Void>({ _ in })
+    /// Has the defects of these partitions' logs repaired. It takes no partition's lock. `DamageWatch` sets it.
+    let whenDefectsAreFound = Guarded<@Sendable (Set<TopicPartition>) -> Void>({ _ in })
     /// Of records to followers.
     let sending = ReplicationThrottle()
     /// Of records from leaders.
@@ -67,7 +67,7 @@ final class PartitionContext: Sendable {
         self.bucket = bucket
     }
 
-    func fillGaps(of ids: Set<TopicPartition>) { whenGapsAreFound.withLock { $0 }(ids) }
+    func fillGaps(of ids: Set<TopicPartition>) { whenDefectsAreFound.withLock { $0 }(ids) }
 
     func checkTransactions(in id: TopicPartition) {
         soon { [self] in whenTransactionsAreOpen.withLock { $0 }(id) }

@@ -189,6 +189,35 @@ extension Storage {
         }
     }
 
+    /// The gap and the lost end of a replica's log, if it has them. Takes no log's lock.
+    func defects(of id: TopicPartition) -> [LogDefect] {
+        directories.compactMap { $0.log(id)?.loss }.flatMap { loss -> [LogDefect] in
+            (loss.gaps.isEmpty ? [] : [.gap]) + (loss.isInterrupted ? [.lostEnd] : [])
+        }
+    }
+
+    /// Recovers a replica's interrupted log as far as `RefillPlan` allows. Returns false if there is none. Blocks.
+    func reopenInterrupted(_ id: TopicPartition, _ view: ClusterView, hasWaited: Bool) -> Bool {
+        let node = view.settings.nodeID
+        for directory in directories where !directory.isOffline {
+            guard let log = directory.log(id), log.loss?.isInterrupted == true,
+                let topic = view.image.topic(log.topicID), let partition = topic[id.partition]
+            else { continue }
+            var circumstances = RefillPlan.Circumstances(canRefill: partition.canRefill(node))
+            circumstances.isSole = partition.replicas == [node]
+            circumstances.isArchived = topic.archive != nil
+            circumstances.hasWaited = hasWaited
+            let step = RefillPlan(.lostEnd, circumstances).step
+            if step != .wait { withdrawSynced([id]) }
+            // A log whose files are back need not wait. The log says why it cannot be used.
+            try? log.reopen(
+                lostEnd: step == .wait ? .refused : step == .skipEnd ? .skipped : .refetched)
+            if log.loss?.isInterrupted != true { directory.resume(incarnation) }
+            return true
+        }
+        return false
+    }
+
     /// Sets a damaged or incomplete log aside and makes an empty one in its place. Returns nil if that fails, or
     /// if the disk has no room for a second copy of the log.
     package func renew(_ damaged: Log, _ settings: BrokerConfiguration) -> Log? {

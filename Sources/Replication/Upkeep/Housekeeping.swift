@@ -33,7 +33,9 @@ package final class Housekeeping: Sendable {
     package func start(highWatermarkInterval: Int64?) {
         let heals = view.now.settings.layers.values.bool("internal.self.healing.enable")
         scope.execute { [self] in
-            let files = heals ? FileWatch(storage: storage, view: view, scope: scope) : nil
+            let files =
+                heals
+                ? FileWatch(storage: storage, context: publication.context, scope: scope) : nil
             files?.start()
             // The files are compared with the more frequent work, so that no thread wakes for them alone.
             repeatWork(every: intervalMilliseconds) { [self] in

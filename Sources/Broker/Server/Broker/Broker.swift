@@ -134,7 +134,7 @@ package final class Broker: Sendable {
             willServe: { [storage] in storage.noteAdoptions($0) })
         self.partitions = partitions
         damage = DamageWatch(
-            configuration, view: partitions.view, network: peers, world: world,
+            configuration, storage: storage, view: partitions.view, network: peers,
             meter: metrics?.meters.damage)
         let coordinators = Coordinators(
             configuration, view: partitions.view, network: peers, world: world,
@@ -201,12 +201,13 @@ package final class Broker: Sendable {
             intervalMilliseconds: Self.housekeepingMilliseconds(configuration),
             publication: publication, clock: clock,
             allOffline: { failed("no log directory can be used any more") })
+        // Housekeeping may find a defect at once.
+        partitions.use(damage)
         housekeeping.start(
             highWatermarkInterval: configuration.canHavePeers
                 ? configuration.highWatermarkCheckpointMilliseconds : nil)
         compaction.start(beside: moves)
         damage.start()
-        partitions.use(damage)
         heartbeats =
             configuration.canHavePeers
             ? Heartbeats(

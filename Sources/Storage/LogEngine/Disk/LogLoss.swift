@@ -56,6 +56,15 @@ package struct LogLoss: Sendable, Equatable {
         if !isCertain { isAccepted = false }
     }
 
+    /// Forgets the holes outside `offsets`.
+    mutating func keepGaps(in offsets: Range<Offset>) {
+        func kept(_ gap: Range<Offset>) -> Range<Offset>? {
+            gap.overlaps(offsets) ? gap.clamped(to: offsets) : nil
+        }
+        start = start.flatMap(kept)
+        middle = middle.compactMap(kept)
+    }
+
     /// Forgets what the log would have deleted by now, and an end that it has fetched again.
     ///
     /// - Parameter archived: the archive has the records below this offset.

@@ -9,15 +9,6 @@ extension Log {
     /// Offsets below the log's end whose records are lost, ascending. Cheap while the directory has none.
     package var gaps: [Range<Offset>] { context.inventory?.gaps(of: topicPartition) ?? [] }
 
-    /// Takes the log as it is from now on, because the leader has deleted what is missing, or an archive has it.
-    package func acceptGaps() {
-        context.inventory?.update(topicPartition) { entry, loss in
-            if let start = loss.start { entry?.start = start.upperBound }
-            if let last = loss.middle.last { entry?.gaplessFrom = last.upperBound }
-            (loss.start, loss.middle) = (nil, [])
-        }
-    }
-
     /// For a sole replica. Nothing waits for its gaps any more, and the next start takes the log as it finds it: with
     /// them, or with the files that were restored.
     package func forgetGaps() {

@@ -17,8 +17,8 @@ extension Log {
     /// Whether compaction may have removed records.
     package var isCompacted: Bool { configuration.cleanup.contains(.compact) || cleanedUpTo != nil }
 
-    /// Gives up the lost records below `end`, because they were deleted or no replica has them.
-    package func acceptGaps(below end: Offset) {
+    /// Gives up the lost records below `end`, because they were deleted, an archive has them, or no replica does.
+    package func acceptGaps(below end: Offset = Offset(.max)) {
         context.inventory?.update(topicPartition) { entry, loss in
             if let gap = loss.start, gap.lowerBound < end {
                 entry?.start = min(end, gap.upperBound)
@@ -146,14 +146,5 @@ extension Log {
             try files.rename(made.path(.log), to: live(.log))
             try files.synchronizeDirectory(made.directory)
         }
-    }
-}
-
-extension LogLoss {
-    /// Forgets the lost offsets outside `offsets`.
-    fileprivate mutating func keepGaps(in offsets: Range<Offset>) {
-        let kept = { (gap: Range<Offset>) in gap.overlaps(offsets) ? gap.clamped(to: offsets) : nil
-        }
-        (start, middle) = (start.flatMap(kept), middle.compactMap(kept))
     }
 }

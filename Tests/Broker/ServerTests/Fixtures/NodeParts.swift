@@ -91,7 +91,8 @@ final class BrokerParts {
         coordinators = Coordinators(
             configuration, view: view, network: peers, world: world, controller: NoController(),
             memory: nil,
-            damage: DamageWatch(configuration, view: view, network: peers, world: world, meter: nil)
+            damage: DamageWatch(
+                configuration, storage: node.storage, view: view, network: peers, meter: nil)
         )
         publication = Publication(partitions: partitions, observer: coordinators) { _ in }
         try publish(Self.registrations)

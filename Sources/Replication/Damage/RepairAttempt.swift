@@ -6,17 +6,12 @@ internal import ApusRecordFormat
 internal import ApusSettings
 internal import ApusWireProtocol
 
-/// One attempt at the beginning of a partition's first gap. It carries out what `RefillPlan` decides, on one loop.
+/// One attempt to get a bad batch or a gap from other replicas. It carries out what `RefillPlan` decides, on one loop.
 ///
-/// States: *surveying* the other replicas, one after another; then for each source *comparing* its history,
-/// and in turn *reading* from it and *writing* in the background. It ends by reporting one `Outcome`.
-final class RefillAttempt {
-    enum Outcome {
-        /// The gap has shrunk, or is gone.
-        case progress
-        case waits(String, ranOutOfRoom: Bool = false)
-    }
-
+/// States, for the beginning of the first gap: *surveying* the other replicas, one after another; then for each source
+/// *comparing* its history, and in turn *reading* from it and *writing* in the background. A bad batch needs only the
+/// last two. It ends by reporting one outcome.
+final class RepairAttempt {
     private typealias Peer = RefillPlan.Peer
 
     /// The size of the first read, from which the gap's size is estimated. An attempt that waits for room repeats it.
@@ -24,34 +19,41 @@ final class RefillAttempt {
 
     private let partition: Partition
     private let log: Log
+    /// The bad batch. Without one, the attempt is at the first gap.
+    private let place: DamagedPlace?
     private let hasWaited: Bool
-    private let view: CurrentView
+    private let queue: RepairQueue
     private let reader: ReplicaReader
-    private let world: World
-    private let scope: Scope
-    private let completion: (Outcome) -> Void
+    private let completion: (RepairQueue.Outcome) -> Void
     private var gap = Offset.zero..<Offset.zero
     /// Why each broker has not helped.
     private var reasons: [String] = []
 
     init(
-        _ partition: Partition, hasWaited: Bool, view: CurrentView, reader: ReplicaReader,
-        world: World, scope: Scope, completion: @escaping (Outcome) -> Void
+        _ partition: Partition, at place: DamagedPlace? = nil, hasWaited: Bool = false,
+        queue: RepairQueue, completion: @escaping (RepairQueue.Outcome) -> Void
     ) {
-        (self.partition, log, self.hasWaited) = (partition, partition.currentLog, hasWaited)
-        (self.view, self.reader, self.world, self.scope) = (view, reader, world, scope)
+        self.partition = partition
+        self.place = place
+        self.hasWaited = hasWaited
+        self.queue = queue
         self.completion = completion
+        log = partition.currentLog
+        reader = ReplicaReader(view: queue.view, network: queue.network, loop: queue.scope.loop)
     }
 
     func start() {
+        if place != nil {
+            let peers = partition.otherReplicas.map { Peer($0, partition.role(of: $0), nil) }
+            return carryOut(RefillPlan(.badBatch, peers: peers, .init()))
+        }
         // An earlier attempt's request holds only as long as its reasons do.
         partition.cancelRefillRequest()
-        let job = { @Sendable [log] () -> Result<Range<Offset>?, LogError> in
+        inBackground { [log] () throws(LogError) in
             log.forgetDeletedGaps()
-            do throws(LogError) { try log.dropTornEnds() } catch { return .failure(error) }
-            return .success(log.gaps.first)
-        }
-        inBackground(job) { [self] result in
+            try log.dropTornEnds()
+            return log.gaps.first
+        } then: { [self] result in
             switch result {
             case .success(let first?):
                 gap = first
@@ -67,14 +69,15 @@ final class RefillAttempt {
     private func survey(_ brokers: ArraySlice<BrokerID>, found: [Peer]) {
         guard let broker = brokers.first else {
             let circumstances = partition.circumstances(of: gap, hasWaited: hasWaited)
-            return carryOut(RefillPlan(gap: gap, peers: found, circumstances))
+            return carryOut(RefillPlan(.gap, at: gap, peers: found, circumstances))
         }
-        let next = scope.whileOpen { [self] (result: Result<ReplicaHoldings, ReplicaReadError>) in
+        let next = queue.scope.whileOpen {
+            [self] (result: Result<ReplicaHoldings, ReplicaReadError>) in
             if case .failure(let error) = result { reasons.append("broker \(broker): \(error)") }
             let peer = Peer(broker, partition.role(of: broker), try? result.get())
             survey(brokers.dropFirst(), found: found + [peer])
         }
-        guard view.now.image.broker(broker)?.isFenced == false else {
+        guard queue.view.now.image.broker(broker)?.isFenced == false else {
             return next(.failure(ReplicaReadError(reason: "it is down")))
         }
         reader.holdings(of: partition, at: broker, next)
@@ -82,28 +85,31 @@ final class RefillAttempt {
 
     private func carryOut(_ plan: RefillPlan) {
         // The log may have been truncated or replaced during the survey.
-        guard partition.currentLog === log, log.gaps.first == gap else {
+        guard place != nil || partition.currentLog === log && log.gaps.first == gap else {
             return completion(.progress)
         }
         switch plan.step {
         case .forgetDeleted(let end): accept(below: end)
         case .acceptLoss(let end):
-            world.log(
+            queue.world.log(
                 .error,
                 "no replica of \(partition.id) has the offsets \(span(to: end)): those records are lost"
             )
             // Removing the oldest segments everywhere is like retention, if the topic has any.
             let isOldest = (try? log.logStartOffset) ?? gap.lowerBound >= gap.lowerBound
             if !isOldest || !partition.configuration.deletes {
-                view.liveness.noteLoss(in: partition)
+                queue.view.liveness.noteLoss(in: partition)
             }
             accept(below: end)
         case .copy(let offsets, let source, let acceptsDoubt):
             compareHistory(with: source, acceptsDoubt: acceptsDoubt, plan) { [self] in
                 begin(offsets, from: source.id, acceptsDoubt: acceptsDoubt, plan)
             }
+        case .overwrite(let source): overwrite(from: source, plan)
         case .replaceLog: replaceLog()
-        case .wait: wait("no replica can give the offsets \(span(to: gap.upperBound))")
+        case .wait where place != nil: completion(.waits(reasons.joined(separator: "; ")))
+        case .wait, .refetchEnd, .skipEnd:
+            wait("no replica can give the offsets \(span(to: gap.upperBound))")
         }
     }
 
@@ -113,17 +119,45 @@ final class RefillAttempt {
     }
 
     private func replaceLog() {
-        let job = { @Sendable [log] () -> LogError? in
-            do throws(LogError) { try log.requireRoom(for: log.sizeOfFiles) } catch { return error }
-            return nil
-        }
-        inBackground(job) { [self] error in
-            if error == nil { partition.requestRefill() }
-            wait("the whole log has to be copied again" + (error.map { ", but \($0)" } ?? ""))
+        inBackground { [log] () throws(LogError) in
+            try log.requireRoom(for: log.sizeOfFiles)
+        } then: { [self] result in
+            let reason = "the whole log has to be copied again"
+            if case .failure(let error) = result { return wait("\(reason), but \(error)") }
+            partition.requestRefill()
+            wait(reason)
         }
     }
 
     // MARK: Copying
+
+    private func overwrite(from source: BrokerID, _ plan: RefillPlan) {
+        guard let place else { preconditionFailure("only a bad batch is overwritten") }
+        let next = queue.scope.whileOpen { [self] (result: Result<Bytes, ReplicaReadError>) in
+            let records: Bytes
+            do throws(ReplicaReadError) { records = try result.get() } catch {
+                return tryNext(plan, after: source, .passing, "\(error)")
+            }
+            inBackground(.maintenance) { [log = partition.currentLog] () throws(LogError) in
+                try log.repair(place, with: records)
+            } then: { [self] result in
+                switch result {
+                case .success(.repaired(let count)):
+                    queue.meter?.noteRepair()
+                    queue.world.log(
+                        .warn,
+                        "\(place) was damaged (\(place.reason)): \(count) bytes were repaired "
+                            + "from broker \(source)")
+                    completion(.ended)
+                case .success(.notNeeded): completion(.ended)
+                case .success(.doesNotFit):
+                    tryNext(plan, after: source, .lasting, "its records are not the same bytes")
+                case .failure(let error): tryNext(plan, after: source, .passing, "\(error)")
+                }
+            }
+        }
+        reader.read(partition, from: place.offset, at: source, next)
+    }
 
     /// Two logs that have a record of the same leader epoch at one offset have the same history up to there.
     /// Without such a record at or after the gap's end, only a replica that is in sync is believed. One that ends
@@ -133,7 +167,7 @@ final class RefillAttempt {
     ) {
         let end = (try? log.logEndOffset) ?? gap.upperBound
         let shared = source.holdings?.run(from: gap.upperBound)?.lowerBound
-        let compare = scope.whileOpen { [self] (result: Result<Bytes, ReplicaReadError>) in
+        let compare = queue.scope.whileOpen { [self] (result: Result<Bytes, ReplicaReadError>) in
             if let header = (try? result.get()).flatMap({ try? RecordBatchHeader(reading: $0) }),
                 header.lastOffset < end, let own = try? log.leaderEpoch(of: header.lastOffset),
                 own != .none
@@ -155,12 +189,9 @@ final class RefillAttempt {
     private func begin(
         _ offsets: Range<Offset>, from source: BrokerID, acceptsDoubt: Bool, _ plan: RefillPlan
     ) {
-        let job = { @Sendable [log] () -> Result<GapFill, GapFill.Failure> in
-            Result { () throws(GapFill.Failure) in
-                try GapFill(offsets, of: log, acceptsDoubt: acceptsDoubt)
-            }
-        }
-        inBackground(job) { [self] result in
+        inBackground { [log] () throws(GapFill.Failure) in
+            try GapFill(offsets, of: log, acceptsDoubt: acceptsDoubt)
+        } then: { [self] result in
             switch result {
             case .success(let fill): read(for: fill, from: source, plan)
             case .failure(let failure): fail(failure, of: source, plan, hasWritten: false)
@@ -169,7 +200,7 @@ final class RefillAttempt {
     }
 
     private func read(for fill: GapFill, from source: BrokerID, _ plan: RefillPlan) {
-        let next = scope.whileOpen { [self] (result: Result<Bytes, ReplicaReadError>) in
+        let next = queue.scope.whileOpen { [self] (result: Result<Bytes, ReplicaReadError>) in
             switch result {
             case .success(let records): write(records, to: fill, from: source, plan)
             case .failure where fill.next > gap.lowerBound: write(nil, to: fill, from: source, plan)
@@ -185,23 +216,22 @@ final class RefillAttempt {
     private func write(
         _ records: Bytes?, to fill: GapFill, from source: BrokerID, _ plan: RefillPlan
     ) {
-        let job = { @Sendable () -> Result<GapFill, GapFill.Failure> in
+        inBackground { () throws(GapFill.Failure) in
             var fill = fill
             do throws(GapFill.Failure) {
                 if let records { try fill.append(records) }
                 if records == nil || fill.isComplete { try fill.finish() }
-                return .success(fill)
+                return fill
             } catch {
                 fill.discard()
-                return .failure(error)
+                throw error
             }
-        }
-        inBackground(job) { [self] result in
+        } then: { [self] result in
             switch result {
             case .success(let fill) where records != nil && !fill.isComplete:
                 read(for: fill, from: source, plan)
             case .success(let fill):
-                world.log(
+                queue.world.log(
                     .warn,
                     "log \(partition.id) has the offsets \(span(to: fill.next)) again, from broker \(source)"
                 )
@@ -247,11 +277,10 @@ final class RefillAttempt {
 
     private func span(to end: Offset) -> String { "\(gap.lowerBound) to \(end.advanced(by: -1))" }
 
-    /// Waits for a place in the lane if it is full, so that no staged file is left behind.
-    private func inBackground<Value: Sendable>(
-        _ job: @escaping @Sendable () -> Value, then: @escaping (Value) -> Void
+    private func inBackground<Value: Sendable, Failure>(
+        _ lane: BackgroundLane = .loading, _ job: @escaping @Sendable () throws(Failure) -> Value,
+        then: @escaping (Result<Value, Failure>) -> Void
     ) {
-        if scope.submit(to: .loading, of: world.background, job, then: then) { return }
-        scope.schedule(after: 100) { [self] in inBackground(job, then: then) }
+        queue.inBackground(lane, { Result(catching: job) }, then: then)
     }
 }
