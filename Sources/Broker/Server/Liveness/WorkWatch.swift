@@ -152,6 +152,7 @@ final class WorkWatch: Sendable {
             facts.holdsMetadataLog = index == home
             facts.isFull = directory.isFull
             facts.lacksDescriptors = state.lacksDescriptors[index]
+            facts.oldestSync = directory.oldestSync?.number
             return facts
         }
     }
@@ -229,6 +230,10 @@ final class WorkWatch: Sendable {
             let (path, ticks) = (storage.directories[index].path, state.probes[index].ticks)
             if ticks >= HealingLimits.hangTicks {
                 found.append(BrokerTrouble(.stalled, path, Int64(ticks)))
+            } else if let seconds = fitness.directories[index].hungSyncSeconds,
+                let file = storage.directories[index].oldestSync?.path
+            {
+                found.append(BrokerTrouble(.stalled, "the sync of \(file)", Int64(seconds)))
             } else if let mean = fitness.directories[index].waits.slowMean {
                 let kind: BrokerTrouble.Kind =
                     withdrawals.value.hasSyncedReplica(in: index) ? .slow : .slowWithoutHarm
