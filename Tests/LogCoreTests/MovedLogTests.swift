@@ -78,6 +78,17 @@ import Testing
         #expect(intact.contains(BrokerEpoch(7), .zero) == (emptied == nil))
     }
 
+    @Test("has a gap where a segment has not arrived", arguments: [0, 1] as [Int64])
+    func missing(base: Int64) throws {
+        let source = try open(scene.path)
+        _ = try createLog(in: source)
+        for directory in [source, try open(other.path)] { try directory.close() }
+        try files.rename(scene.partitionPath, to: "\(other.path)/\(scene.partition)")
+        try removeSegment(base)
+        let directories = [try open(scene.path), try open(other.path)]
+        #expect(directories[1].log(scene.partition)?.gaps == [Offset(base)..<Offset(base + 1)])
+    }
+
     @Test("is told from one that was created after the last checkpoint")
     func created() throws {
         try open(scene.path).close()

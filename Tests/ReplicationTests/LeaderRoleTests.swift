@@ -1,3 +1,4 @@
+import ApusHealing
 import ApusPrimitives
 import Testing
 

@@ -102,7 +102,7 @@ package struct Fitness: Sendable {
         for index in directories.indices { directories[index].waits.compare(with: means) }
         loops.compare(with: means)
         pauses.compare(with: means)
-        link.waits.compare(with: means)
+        link.compare(with: peers.map { reports.echoes[$0.id] })
         let unable =
             reports.silent + peers.filter { $0.waitSeconds >= HealingLimits.hangTicks }.map(\.id)
         // Only a peer's contact with a controller says anything about voters that are not brokers.
@@ -138,6 +138,7 @@ package struct Fitness: Sendable {
 
     package var needsSurvey: Bool {
         longestTicks >= HealingLimits.hangTicks || parts.contains(where: \.needsComparison)
+            || link.wantsEchoes || link.narrowMilliseconds != nil
     }
 
     /// The others are known to work, so a hang costs the broker its partitions.
@@ -193,12 +194,12 @@ package struct Fitness: Sendable {
     private func limps(_ directory: Directory) -> Bool { hasSuccessor && directory.waits.isSlow }
 
     private var stutters: Bool { hasSuccessor && (pauses.isSlow || loops.isSlow) }
-    private var hasNarrowLink: Bool { hasSuccessor && link.waits.isSlow }
+    private var hasNarrowLink: Bool { hasSuccessor && link.narrowMilliseconds != nil }
     private var hasSuccessor: Bool { doubtCount != nil }
     private var home: Directory {
         directories.first(where: \.facts.holdsMetadataLog) ?? Directory()
     }
-    private var parts: [WatchedPart] { directories.map(\.waits) + [loops, pauses, link.waits] }
+    private var parts: [WatchedPart] { directories.map(\.waits) + [loops, pauses] }
     private var canVote: Bool {
         home.probe.milliseconds < HealingLimits.slowMilliseconds && !waits.isMetadataLogHeldUp
             && !home.waits.needsComparison

@@ -5,6 +5,7 @@ package import ApusPrimitives
 /// States of a follower:
 /// - *heard*: it has fetched since the last tick.
 /// - *receiving*: it has only said that a large response is arriving. After `silenceTicks` of that it is *trailing*.
+///   While the other in-sync followers keep up, that time counts as a pause too, but makes it trailing and not silent.
 /// - *silent*, until its next fetch: it has not fetched for `silenceTicks`, or its shorter pauses add up to 1.5 times that.
 /// - *on probation*, beside either: it went silent in an in-sync set for the second time, or by short pauses. It joins only
 ///   the in-sync sets that need it, and any pause makes it silent. That ends with its `Suspicion`.
@@ -27,9 +28,11 @@ package struct FollowerHistory: Sendable {
     }
 
     let silenceTicks: Int
-    private(set) var trailing: Set<BrokerID> = []
+    private var trailing: Set<BrokerID> = []
+    /// These fetch, and have not been receiving lately.
+    private(set) var keepingUp: Set<BrokerID> = []
     /// For those that were receiving lately, the ticks until that is forgotten.
-    private(set) var receiving: [BrokerID: Int] = [:]
+    private var receiving: [BrokerID: Int] = [:]
     private var records: [BrokerID: Record] = [:]
     /// These will be silent at the next tick, unless they fetch.
     private(set) var fading: Set<BrokerID> = []
@@ -41,32 +44,37 @@ package struct FollowerHistory: Sendable {
 
     /// Only partitions with one of these need an action.
     package var overdue: Set<BrokerID> { silent.union(trailing) }
-    package var silent: Set<BrokerID> { Set(records.filter(\.value.isSilent).keys) }
+    package var silent: Set<BrokerID> {
+        Set(records.filter(\.value.isSilent).keys).subtracting(trailing)
+    }
     package var onProbation: Set<BrokerID> { Set(records.keys.filter(isOnProbation)) }
 
     func isOnProbation(_ id: BrokerID) -> Bool { records[id]?.probation.isRaised == true }
 
     mutating func tick(_ signs: [BrokerID: Signs], inSync: Set<BrokerID>) {
         fading = []
-        trailing = []
+        let pause = HealingLimits.pauseTicks
+        let arriving = signs.filter { $1.ticksSinceAny < pause && $1.ticksSinceFetch >= pause }
         receiving = receiving.filter { $0.value > 1 }.mapValues { $0 - 1 }
-        for (id, sign) in signs
-        where sign.ticksSinceAny < HealingLimits.pauseTicks
-            && sign.ticksSinceFetch >= HealingLimits.pauseTicks
-        {
-            receiving[id] = silenceTicks
-            if sign.ticksSinceFetch >= silenceTicks { trailing.insert(id) }
-        }
+        for id in arriving.keys { receiving[id] = silenceTicks }
+        keepingUp = Set(signs.filter { $1.ticksSinceFetch < pause && receiving[$0] == nil }.keys)
         for id in Set(signs.keys).union(records.keys) {
             let count = signs[id]?.ticksSinceAny ?? 0
-            if count < HealingLimits.pauseTicks {
+            if let ticks = arriving[id]?.ticksSinceFetch, !inSync.isDisjoint(with: keepingUp),
+                !inSync.contains(where: { $0 != id && receiving[$0] != nil })
+            {
+                notePause(by: id, of: ticks, isInSync: inSync.contains(id))
+            } else if count < pause {
                 noteFetch(by: id)
-            } else if inSync.contains(id) || count > HealingLimits.pauseTicks {
+            } else if inSync.contains(id) || count > pause {
                 // One with nothing to ask for fetches only once a second, so it may miss a tick.
                 notePause(by: id, of: count, isInSync: inSync.contains(id))
                 if count == silenceTicks - 1 { fading.insert(id) }
             }
         }
+        trailing = Set(
+            arriving.filter { $1.ticksSinceFetch >= silenceTicks || records[$0]?.isSilent == true }
+                .keys)
         let members = onProbation.intersection(inSync)
         reportTicksLeft =
             members.count > 1 ? HealingLimits.reportTicks : max(reportTicksLeft - 1, 0)

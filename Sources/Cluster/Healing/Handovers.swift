@@ -73,7 +73,7 @@ struct Handovers: Sendable {
             // Followers that lose their links together are found silent a tick apart.
             let staying = facts.inSync.filter { !silent.contains($0) }
             let waits = !staying.isEmpty && staying.allSatisfy(followers.fading.contains)
-            let keepsUp = staying.contains { followers.receiving[$0] == nil }
+            let keepsUp = staying.contains(where: followers.keepingUp.contains)
             return LeaderAction(evict: waits ? [] : keepsUp ? followers.overdue : silent)
         }
         var (due, pause) = offers[id] ?? (now...now, HealingLimits.offer)

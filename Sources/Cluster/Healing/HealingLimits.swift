@@ -24,6 +24,8 @@ package enum HealingLimits {
     static let (undecidedSeconds, undecidedTicks) = (2, 1...4)
     /// A link is suspect if so many bytes take `hangTicks` to a peer and back. That is about 1 Mbit/s.
     package static let echoBytes = 256 << 10
+    /// For so many ticks a quick echo shows peers that the network is well.
+    static let freshEchoTicks = 3
 
     // MARK: Other brokers
 

@@ -51,6 +51,7 @@ package struct HealingMachine: Sendable {
             // It comes only once a second, so it may miss a tick.
             signs[follower]?.ticksSinceAny = -1
             verdict.work.link.hasSlowFollower = true
+        case .echoWanted: verdict.work.link.isAsked = true
         case .leaderTick(let leader, let hasResponded):
             verdict.leaderSilence[leader] =
                 (hasResponded ? 0 : verdict.leaderSilence[leader] ?? 0) + 1

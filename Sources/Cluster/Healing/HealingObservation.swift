@@ -26,6 +26,8 @@ package enum HealingObservation: Sendable {
     case fetch(by: BrokerID)
     /// The follower says, about once a second, that a large response is still arriving.
     case receiving(BrokerID)
+    /// A peer wants to compare its echo with this broker's.
+    case echoWanted
     /// Once a second for each leader that is followed or doubted: whether it has responded since.
     case leaderTick(BrokerID, hasResponded: Bool)
     /// A doubted leader has responded, or was fenced.
@@ -69,6 +71,8 @@ package struct PeerReports: Sendable {
     /// The mean wait is nil for brokers of Kafka and of earlier releases.
     package var peers: [(id: BrokerID, waitSeconds: Int, meanWait: Int64?, hasController: Bool)] =
         []
+    /// The milliseconds of their echoes, for those that have timed one lately.
+    package var echoes: [BrokerID: Int64] = [:]
     /// These were asked and have not responded.
     package var silent: [BrokerID] = []
     /// Every other broker refused the connection.

@@ -1,29 +1,57 @@
 /// How quickly the broker's own link carries bytes.
 ///
 /// A frame that arrives slowly may have a slow sender, so it is only a reason to measure. The broker then times an echo from
-/// two peers. The quicker one counts, so a peer's link is not taken for its own.
+/// two peers, and the quicker one counts. If that is overdue, the link is narrow only if most peers have just timed quick ones.
 ///
 /// States: *idle*; *measuring*; *resting* after an echo, so that echoes take little of a link that is narrow for everyone.
 package struct LinkPace: Sendable {
-    package internal(set) var waits = WatchedPart()
     package private(set) var needsEcho = false
     /// A follower has said that a frame from this broker arrives slowly.
     var hasSlowFollower = false
-    private var wasMeasuring = false
+    /// A peer's echo takes long, and it wants to compare.
+    var isAsked = false
+    private var echo = ProbeWait()
+    private var freshTicks = 0
     private var rest = HealingLimits.echo
+    private var suspicion = HealingLimits.slowPart
+    private var longestMilliseconds: Int64 = 0
 
-    mutating func tick(_ echo: ProbeWait, hasSlowFrames: Bool) {
+    /// The longest echo since the link was found narrow; nil unless it is.
+    package var narrowMilliseconds: Int64? { suspicion.isRaised ? longestMilliseconds : nil }
+
+    /// What the peers are told; nil unless the echo is recent. A long one counts for the whole rest.
+    package var echoMilliseconds: Int64? {
+        freshTicks > 0 || isLong && (echo.isRunning || rest.isRaised) ? echo.milliseconds : nil
+    }
+
+    /// The peers are asked to time echoes early, so that they have them when this one is overdue.
+    package var wantsEchoes: Bool { echo.ticks >= HealingLimits.undecidedSeconds }
+
+    private var isLong: Bool { echo.milliseconds / 1000 >= HealingLimits.hangTicks }
+    private var isOverdue: Bool { echo.isRunning && isLong }
+
+    mutating func tick(_ seen: ProbeWait, hasSlowFrames: Bool) {
+        let hasEnded = (needsEcho || echo.isRunning) && !seen.isRunning
         let hasReason = hasSlowFrames || hasSlowFollower
-        hasSlowFollower = false
+        echo = seen
+        freshTicks = hasEnded ? HealingLimits.freshEchoTicks : echo.isRunning ? 0 : freshTicks - 1
         rest.relax()
-        if hasReason || wasMeasuring { rest.prolong(by: 0) }
-        if wasMeasuring, !echo.isRunning { rest.raise() }
-        needsEcho = hasReason && !echo.isRunning && !rest.isRaised
-        wasMeasuring = needsEcho || echo.isRunning
-        // An overdue echo stays in the mean during the rest, or else a peer with the same trouble would blame its own link.
-        let isLong = echo.milliseconds / 1000 >= HealingLimits.hangTicks
-        waits.addSecond(
-            waiting: echo.isRunning || isLong && rest.isRaised ? echo.milliseconds : 0,
-            isOverdue: echo.isRunning && isLong)
+        if hasReason || hasEnded || echo.isRunning { rest.prolong(by: 0) }
+        if hasEnded { rest.raise() }
+        needsEcho =
+            !echo.isRunning && (hasReason && !rest.isRaised || isAsked && echoMilliseconds == nil)
+        hasSlowFollower = false
+        isAsked = false
+        if isOverdue { suspicion.prolong(by: HealingLimits.slowPoints) } else { suspicion.relax() }
+        longestMilliseconds = max(suspicion.isRaised ? longestMilliseconds : 0, echo.milliseconds)
+    }
+
+    /// - Parameter peers: their `echoMilliseconds`.
+    mutating func compare(with peers: [Int64?]) {
+        if suspicion.isRaised {
+            if peers.most({ $0 / 1000 >= HealingLimits.hangTicks }) { suspicion.clear() }
+        } else if isOverdue, peers.most({ $0 < echo.milliseconds / 4 }) {
+            suspicion.raise()
+        }
     }
 }

@@ -18,7 +18,8 @@ package struct WatchedPart: Sendable {
     var needsComparison: Bool { isSlow || points >= HealingLimits.suspectPoints }
 
     mutating func addSecond(waiting milliseconds: Int64) {
-        addToMean(milliseconds)
+        mean += (Double(milliseconds) - mean) / HealingLimits.meanSeconds
+        worstMean = max(worstMean, meanMilliseconds)
         if milliseconds < HealingLimits.slowMilliseconds {
             points = max(points - 1, 0)
             suspicion.relax()
@@ -28,31 +29,21 @@ package struct WatchedPart: Sendable {
         }
     }
 
-    /// For a part that is probed only now and then. It is suspect for as long as one probe is overdue.
-    mutating func addSecond(waiting milliseconds: Int64, isOverdue: Bool) {
-        addToMean(milliseconds)
-        points = isOverdue ? HealingLimits.suspectPoints : 0
-        if isOverdue { suspicion.prolong(by: HealingLimits.slowPoints) } else { suspicion.relax() }
-    }
-
-    private mutating func addToMean(_ milliseconds: Int64) {
-        mean += (Double(milliseconds) - mean) / HealingLimits.meanSeconds
-        worstMean = max(worstMean, meanMilliseconds)
-    }
-
     /// The part is slow if most peers wait less than a quarter as long. It is cleared if most wait over half as long.
     ///
     /// - Parameter peers: their mean waits; nil for one that does not report it.
     mutating func compare(with peers: [Int64?]) {
-        func most(_ holds: (Int64) -> Bool) -> Bool {
-            2 * peers.count { $0.map(holds) ?? false } > peers.count
-        }
         if isSlow {
-            if most({ $0 > worstMean / 2 }) { suspicion.clear() }
-        } else if needsComparison, most({ $0 < meanMilliseconds / 4 }) {
+            if peers.most({ $0 > worstMean / 2 }) { suspicion.clear() }
+        } else if needsComparison, peers.most({ $0 < meanMilliseconds / 4 }) {
             suspicion.raise()
             worstMean = meanMilliseconds
             points = 0
         }
     }
+}
+
+extension [Int64?] {
+    /// Whether it holds for most peers. One that has reported nothing counts against it.
+    func most(_ holds: (Int64) -> Bool) -> Bool { 2 * count { $0.map(holds) ?? false } > count }
 }

@@ -42,8 +42,13 @@ package final class PeerLink: Sendable {
 
     package var isIdle: Bool { session.value.isIdle }
 
-    /// A response that takes long to arrive has made progress a moment ago.
+    /// A response that takes long is still arriving, although it may pause for some seconds.
     package var isReceiving: Bool { session.value.isReceiving }
+
+    /// Whether such a response has made progress so recently.
+    package func hasReceivedPart(within milliseconds: Int64) -> Bool {
+        session.value.hasReceivedPart(within: milliseconds)
+    }
 
     /// The last attempt to connect was refused. Only up to date after `probe`.
     package var isRefused: Bool { session.value.isRefused }

@@ -47,8 +47,8 @@ final class PeerSession: ConnectionHandler {
     private static let handshakeMilliseconds: Int64 = 60_000
     /// A probe that comes later than this after the last one starts without knowledge.
     private static let probeMilliseconds: Int64 = 500
-    /// A large response that pauses for longer is no longer arriving.
-    private static let pauseMilliseconds: Int64 = 1500
+    /// A large response that pauses for longer is given up, if its time is over. Retransmissions can take seconds.
+    private static let pauseMilliseconds: Int64 = 5000
     /// Every node that can be a peer knows this version of ApiVersions.
     private static let versionsVersion: Int16 = 3
     /// Other requests never have a negative one.
@@ -89,13 +89,14 @@ final class PeerSession: ConnectionHandler {
         if case .asking = state { waiting.isEmpty } else { waiting.isEmpty && sent.isEmpty }
     }
 
-    var isReceiving: Bool {
+    var isReceiving: Bool { hasReceivedPart(within: Self.pauseMilliseconds) }
+
+    func hasReceivedPart(within milliseconds: Int64) -> Bool {
         switch state {
         case .closed, .connecting, .asking: false
         case .loggingIn(let connection), .open(let connection):
-            connection.lastSlowProgress.map {
-                loop.now.milliseconds(since: $0) < Self.pauseMilliseconds
-            } ?? false
+            connection.lastSlowProgress.map { loop.now.milliseconds(since: $0) < milliseconds }
+                ?? false
         }
     }
 
@@ -255,7 +256,7 @@ final class PeerSession: ConnectionHandler {
     private func timeOut(_ number: UInt64, _ timer: Deadline, _ reason: String) {
         if isReceiving {
             let bound = LoopBound((self, timer), alreadyOn: loop)
-            timer.token = loop.schedule(at: loop.now.adding(milliseconds: Self.pauseMilliseconds)) {
+            timer.token = loop.schedule(at: loop.now.adding(milliseconds: 1000)) {
                 bound.value.0.timeOut(number, bound.value.1, reason)
             }
             return

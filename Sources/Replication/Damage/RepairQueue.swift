@@ -101,14 +101,21 @@ final class RepairQueue {
     func addDefects(of ids: Set<TopicPartition>) {
         for id in ids.sorted() {
             for defect in storage.defects(of: id)
-            where lines[defect, default: Line()].ids.insert(id).inserted {
-                enqueue(Entry(id: id, since: now, due: now), for: defect)
+            where defect != .unreadable && lines[defect, default: Line()].ids.insert(id).inserted {
+                // Whoever has removed one of the log's files may be about to remove the others.
+                let due = now.adding(milliseconds: defect == .lostEnd ? 100 : 0)
+                enqueue(Entry(id: id, since: now, due: due), for: defect)
             }
         }
         scheduleNext()
     }
 
     func add(_ batch: BadBatch) {
+        var batch = batch
+        // An earlier entry may repair the same place, so it is checked again.
+        if let line = lines[.badBatch], line.running != nil || !line.waiting.isEmpty {
+            batch.place = nil
+        }
         enqueue(Entry(id: batch.partition.id, since: now, due: now, batch: batch), for: .badBatch)
         scheduleNext()
     }

@@ -42,8 +42,9 @@ extension ReplicaFetcher {
         let deadline = now.adding(milliseconds: milliseconds)
         linkCheck.set(noLaterThan: deadline) { [self, count = responseCount] in
             guard session.isStreaming else { return }
-            if isReceiving { return expectResponse(within: Self.delays.upperBound) }
-            if responseCount == count { return peers.close() }
+            if responseCount == count {
+                return isReceiving ? expectResponse(within: Self.delays.upperBound) : peers.close()
+            }
             let silence = now.milliseconds(since: lastStreamed ?? now)
             expectResponse(within: max(Self.requestMilliseconds - silence, 1))
         }

@@ -249,7 +249,7 @@ final class ReplicaFetcher {
         var request = FetchRequest()
         request.setSender(own)
         request.sessionEpoch = -1
-        request.isReceiving = isReceiving
+        request.isReceiving = peers.link(to: leader)?.hasReceivedPart(within: 1500) == true
         if request.isReceiving { return request }
         guard requestsInFlight == 0, !session.isStreaming else { return nil }
         let (image, isSlow) = (view.now.image, view.liveness.verdict.work.hasWaitedLately)

@@ -189,11 +189,9 @@ extension Storage {
         }
     }
 
-    /// The gap and the lost end of a replica's log, if it has them. Takes no log's lock.
+    /// Takes no log's lock.
     func defects(of id: TopicPartition) -> [LogDefect] {
-        directories.compactMap { $0.log(id)?.loss }.flatMap { loss -> [LogDefect] in
-            (loss.gaps.isEmpty ? [] : [.gap]) + (loss.isInterrupted ? [.lostEnd] : [])
-        }
+        directories.flatMap { $0.log(id)?.loss?.defects ?? [] }
     }
 
     /// Recovers a replica's interrupted log as far as `RefillPlan` allows. Returns false if there is none. Blocks.
@@ -207,11 +205,11 @@ extension Storage {
             circumstances.isSole = partition.replicas == [node]
             circumstances.isArchived = topic.archive != nil
             circumstances.hasWaited = hasWaited
-            let step = RefillPlan(.lostEnd, circumstances).step
-            if step != .wait { withdrawSynced([id]) }
+            var end = Log.LostEnd.refused
+            if case .reopen(let chosen) = RefillPlan(.lostEnd, circumstances).step { end = chosen }
+            if end != .refused { withdrawSynced([id]) }
             // A log whose files are back need not wait. The log says why it cannot be used.
-            try? log.reopen(
-                lostEnd: step == .wait ? .refused : step == .skipEnd ? .skipped : .refetched)
+            try? log.reopen(lostEnd: end)
             if log.loss?.isInterrupted != true { directory.resume(incarnation) }
             return true
         }

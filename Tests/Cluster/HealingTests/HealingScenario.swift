@@ -7,11 +7,11 @@ import ApusPrimitives
 /// A line that starts with `>` is a command. Indented lines are what the verdict has become, and are written again.
 ///
 ///     run SECONDS                     disk|loop|echo|pauses MILLISECONDS     minimum COUNT
-///     set|unset FLAG                  peer ID well|silent|refuses|lost|kafka|waits
+///     set|unset FLAG                  peer ID well|silent|refuses|lost|kafka|waits|idle
 ///     follower ID fetches|stops|receives                                     leader ID responds|stops
 ///
 /// The flags are `full`, `no-descriptors`, `stuck-lane`, `hung-sync`, `slow-frames`, `no-controller`, `needed` (no
-/// partition can do without this broker) and `refusals` (the controller refuses offers).
+/// partition can do without this broker), `asked` (a peer wants to compare echoes) and `refusals` (the controller refuses offers).
 struct HealingScenario {
     private var machine = HealingMachine()
     private var seconds = 0
@@ -21,6 +21,7 @@ struct HealingScenario {
     private var probes: [Substring: (wait: ProbeWait, end: Int64)] = [:]
     private var stuckTicks = 0
     private var inSync = others
+    private var wereEchoesWanted = false
     private var isLeading = true
     private var shown: [String] = []
     private var output = ""
@@ -125,6 +126,8 @@ struct HealingScenario {
                 .workSurvey(
                     reports, (Self.others, 2, true), askedAtTicks: verdict.work.longestTicks))
         }
+        wereEchoesWanted = verdict.work.link.wantsEchoes
+        if flags.contains("asked") { machine.step(.echoWanted) }
         let hasLeft = !verdict.work.withdrawal.unwritable.isEmpty && !flags.contains("needed")
         machine.step(
             .standing(
@@ -137,6 +140,11 @@ struct HealingScenario {
         for id in Self.others {
             let state = states["peer"]?[id] ?? "well"
             if state != "refuses" { reports.allRefused = false }
+            // A peer times an echo when it is asked to.
+            if wereEchoesWanted, state == "well" { reports.echoes[id] = 5 }
+            if wereEchoesWanted, state == "waits" {
+                reports.echoes[id] = verdict.work.link.echoMilliseconds
+            }
             switch state {
             case "silent", "refuses": reports.silent.append(id)
             case "kafka": reports.peers.append((id, 0, nil, false))

@@ -12,9 +12,10 @@ internal import ApusWireProtocol
 /// leader.
 ///
 /// A follower first serves the records that it has. So a consumer makes progress even while the leader and the
-/// follower disagree about the in-sync set, and send it to each other.
+/// follower disagree about the in-sync set, and send it to each other. Without records the fetch waits a
+/// moment (`ParkedFetch`), so that the consumer does not spin between the two.
 extension FetchReading {
-    /// Whether the fetch must not wait at this replica, because the replica is out of sync.
+    /// Whether the fetch must not wait long at this replica, because the replica is out of sync.
     func mustLeave(_ partition: Partition) -> Bool {
         isFromOwnRack(in: view.now) && partition.following?.isInSync == false
     }
@@ -27,16 +28,10 @@ extension FetchReading {
             let offset = outcome.targets.last?.fetchOffset, let data = outcome.data.last
         else { return }
         let end = isolation == .committed ? data.lastStableOffset : data.highWatermark
-        let hasReadAll = offset >= end
-        if view.liveness.movesReaders {
-            // The metadata may be stale. The leader may still count on this replica and return the consumer,
-            // so the fetch waits as usual, which keeps the two from passing it back and forth without a pause.
-            if hasReadAll { outcome.prefer(following.leader) }
-        } else if !following.isInSync {
-            if hasReadAll { outcome.prefer(following.leader) }
-            // A consumer that waited for `minBytes` would always find a few records, and never leave.
-            if hasReadAll || data.byteCount > 0 { outcome.cutShort() }
-        }
+        guard !following.isInSync || view.liveness.movesReaders else { return }
+        if offset >= end { outcome.prefer(following.leader) }
+        // A consumer that waited for `minBytes` would always find a few records, and never leave.
+        if data.byteCount > 0 { outcome.cutShort() }
     }
 
     /// Call this after a storage error has been added to `outcome`. The replica may be offline, so only the

@@ -46,6 +46,7 @@ final class ParkedFetch: PartitionWaiter, Sendable {
         /// Its session is closed or has a newer request, so it would miss changes.
         var isSuperseded = false
         var isOverdue = false
+        var isSentBack = false
         /// How often it was woken although it had records already.
         var wakeCount: Int64 = 0
 
@@ -57,6 +58,8 @@ final class ParkedFetch: PartitionWaiter, Sendable {
 
     /// How long past its deadline a fetch waits for a check.
     private static let overtimeMilliseconds: Int64 = 2000
+    /// The longest wait of a fetch that is sent back to the leader, which may return it at once.
+    private static let sendBackMilliseconds: Int64 = 250
 
     private let call: Call<FetchResponse>
     private var reading: FetchReading { state.reading }
@@ -224,6 +227,13 @@ final class ParkedFetch: PartitionWaiter, Sendable {
     }
 
     private func note(_ outcome: FetchOutcome) {
+        if !state.isSentBack, outcome.data.contains(where: { $0.preferredReadReplica != .none }) {
+            state.isSentBack = true
+            _ = loop.schedule(at: loop.now.adding(milliseconds: Self.sendBackMilliseconds)) {
+                [self] in
+                if !state.isDone, !state.isOverdue { passDeadline() }
+            }
+        }
         state.byteCount = outcome.byteCount
         state.isChecking = outcome.isChecking
         let checking = Set(outcome.checking)

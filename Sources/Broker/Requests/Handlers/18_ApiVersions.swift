@@ -37,9 +37,11 @@ struct ApiVersionsHandler: RequestHandler {
         if request.includeDiskWait, let verdict = broker?.liveness.verdict {
             response.diskWaitSeconds = Int32(clamping: verdict.work.waitSeconds)
             response.meanWaitMilliseconds = verdict.work.meanWaitMilliseconds
+            response.echoMilliseconds = verdict.work.link.echoMilliseconds
             response.hasController = verdict.contact.hasController
         }
-        if broker != nil, let echo = request.echo, echo.count <= HealingLimits.echoBytes {
+        if let broker, let echo = request.echo, echo.count <= HealingLimits.echoBytes {
+            if echo.isEmpty { broker.liveness.observe(.echoWanted) }
             response.echo = echo
         }
         let image = image()

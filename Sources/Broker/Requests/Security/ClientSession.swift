@@ -140,7 +140,8 @@ final class ClientSession: ConnectionHandler {
                 return router.serve(frame, on: connection, as: identity.principal, &memo)
             }
             questions += 1
-            guard key == .apiVersions, questions <= 2 else {
+            // A longer one could ask for a long echo, and never read it.
+            guard key == .apiVersions, questions <= 2, frame.count <= 64 << 10 else {
                 return router.reject(connection, "a request of \(key) before it has logged in")
             }
             router.serve(frame, on: connection, as: .anonymous)

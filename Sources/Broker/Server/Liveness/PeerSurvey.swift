@@ -38,13 +38,16 @@ final class PeerSurvey {
     func connect() { for (_, link) in links { link.probe() } }
 
     /// Does nothing while an earlier survey runs.
-    func run(_ done: @escaping (PeerReports) -> Void) {
+    ///
+    /// - Parameter wantsEchoes: the peers are to time their links, for a later survey.
+    func run(wantsEchoes: Bool = false, _ done: @escaping (PeerReports) -> Void) {
         if isRunning { return }
         let links = links
         if links.isEmpty { return done(PeerReports()) }
         isRunning = true
         var request = ApiVersionsRequest.ofThisNode
         request.includeDiskWait = true
+        if wantsEchoes { request.echo = .empty }
         var outcome = PeerReports()
         for (id, link) in links {
             link.call(request, within: Self.timeoutMilliseconds) { [self] result in
@@ -55,6 +58,7 @@ final class PeerSurvey {
                             id, Int(response.diskWaitSeconds), response.meanWaitMilliseconds,
                             response.hasController
                         ))
+                    outcome.echoes[id] = response.echoMilliseconds
                     outcome.allRefused = false
                 case .failure(.refused): outcome.silent.append(id)
                 case .failure:

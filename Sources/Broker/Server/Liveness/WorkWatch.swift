@@ -141,7 +141,9 @@ final class WorkWatch: Sendable {
         }
         if fitness.link.needsEcho { state.echo.start() }
         if waits.echo.ticks > 0 { state.survey.connect() }
-        if fitness.needsSurvey { survey(atTicks: fitness.longestTicks) }
+        if fitness.needsSurvey {
+            survey(atTicks: fitness.longestTicks, wantsEchoes: fitness.link.wantsEchoes)
+        }
         reconcile()
     }
 
@@ -170,8 +172,8 @@ final class WorkWatch: Sendable {
         if isTaken { state.probes[index].begin(at: scope.loop.now) }
     }
 
-    private func survey(atTicks ticks: Int) {
-        state.survey.run { [self] reports in
+    private func survey(atTicks ticks: Int, wantsEchoes: Bool) {
+        state.survey.run(wantsEchoes: wantsEchoes) { [self] reports in
             guard scope.isOpen, isActive else { return }
             let quorum = member.quorum
             let votes = (
@@ -204,6 +206,8 @@ final class WorkWatch: Sendable {
     // MARK: Acting
 
     private func reconcile() {
+        // Another thread may change it meanwhile.
+        let isActive = isActive
         let fitness = healer.observe(isActive ? .directories(directoryFacts) : .onlyBroker).work
         if let reason = fitness.reasonToResign { member.quorum.resign(because: reason) }
         if isActive { logChanges(fitness) } else { state.stalledTicks = 0 }
@@ -241,12 +245,10 @@ final class WorkWatch: Sendable {
             }
         }
         let parts = [
-            ("the process", fitness.pauses), ("an event loop", fitness.loops),
-            (BrokerTrouble.linkName, fitness.link.waits),
+            ("the process", fitness.pauses.slowMean), ("an event loop", fitness.loops.slowMean),
+            (BrokerTrouble.linkName, fitness.link.narrowMilliseconds),
         ]
-        for (name, part) in parts {
-            if let mean = part.slowMean { found.append(BrokerTrouble(.slow, name, mean)) }
-        }
+        for case (let name, let wait?) in parts { found.append(BrokerTrouble(.slow, name, wait)) }
         let lacksDescriptors = online.contains { state.lacksDescriptors[$0] }
         return found + (lacksDescriptors ? [BrokerTrouble(.outOfDescriptors, "")] : [])
     }

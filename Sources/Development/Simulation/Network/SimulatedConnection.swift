@@ -166,7 +166,8 @@ package final class SimulatedConnection: Connection, @unchecked Sendable {
 
     private func watchAcknowledgements(missedSeconds: Int) {
         if options.unacknowledgedSeconds <= 0 || isClosed { return }
-        if missedSeconds > options.unacknowledgedSeconds {
+        // That is the longest that a socket takes, because its keep-alives begin after half of the limit.
+        if missedSeconds >= options.unacknowledgedSeconds * 3 / 2 {
             return close("the peer has acknowledged nothing")
         }
         _ = home.schedule(at: home.now.adding(milliseconds: 1000)) { [weak self] in

@@ -73,6 +73,10 @@ final class FrameMemory: Sendable {
         }
     }
 
+    func hasRoom(for bytes: Int) -> Bool {
+        state.withLock { $0.hasRoom(for: bytes, within: loan.remainder(ofFrames: limit)) }
+    }
+
     /// Gives back what was reserved for the connection's frame.
     func release(of connection: SocketConnection) {
         let waiting = state.withLock { state in

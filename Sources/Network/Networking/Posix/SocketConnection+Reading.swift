@@ -227,16 +227,18 @@ extension SocketConnection {
             return true
         }
         waitsForMemory = true
-        waitForMemory(frameMemory)
+        waitForMemory(frameMemory, length)
         return false
     }
 
-    private func waitForMemory(_ memory: FrameMemory) {
+    private func waitForMemory(_ memory: FrameMemory, _ length: Int) {
         let time = home.now.adding(milliseconds: FrameMemory.patienceMilliseconds)
         memoryTimer = home.schedule(at: time) { [weak self] in
             guard let self, waitsForMemory, !isClosed else { return }
+            // A loan that is returned wakes nobody.
+            if memory.hasRoom(for: length) { return memoryWasFreed() }
             memory.giveUpGreediest(at: home.now)
-            waitForMemory(memory)
+            waitForMemory(memory, length)
         }
     }
 

@@ -9,17 +9,21 @@ extension SocketConnection {
         System.set(.keepAlive, of: descriptor, to: 1)
         let seconds = options.unacknowledgedSeconds
         if seconds <= 0 { return }
-        let delay = max(seconds / 2, 1)
-        System.set(.keepAliveDelay, of: descriptor, to: delay)
+        System.set(.keepAliveDelay, of: descriptor, to: max(seconds / 2, 1))
         System.set(.keepAliveInterval, of: descriptor, to: 1)
-        System.set(.keepAliveCount, of: descriptor, to: max(seconds - delay, 1))
+        // An outage may begin just before the first probe, so the probes alone span the limit.
+        System.set(.keepAliveCount, of: descriptor, to: seconds)
     }
 
     /// Call it after a send.
     func awaitAcknowledgement(waited milliseconds: Int64 = 0) {
         let limit = 1000 * Int64(options.unacknowledgedSeconds)
         guard limit > 0, silenceTimer == nil else { return }
-        if milliseconds >= limit { return end("the peer has acknowledged nothing for \(limit) ms") }
+        if milliseconds >= limit {
+            // The system would go on sending, and a request could arrive after its retry.
+            System.resetAtClose(descriptor)
+            return end("the peer has acknowledged nothing for \(limit) ms")
+        }
         let deadline = home.now.adding(milliseconds: limit - milliseconds)
         silenceTimer = home.schedule(at: deadline) { [weak self] in
             guard let self, !isClosed else { return }

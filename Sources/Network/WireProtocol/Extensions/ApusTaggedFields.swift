@@ -22,15 +22,20 @@ extension [TaggedField] {
         set { self[apus: 0] = newValue }
     }
 
-    /// nil if the field is absent or malformed.
     fileprivate var apusNumber: Int64? {
+        get { self[apusNumber: 0] }
+        set { self[apusNumber: 0] = newValue }
+    }
+
+    /// nil if the field is absent or malformed.
+    fileprivate subscript(apusNumber index: UInt32) -> Int64? {
         get {
-            guard let field = apusField else { return nil }
+            guard let field = self[apus: index] else { return nil }
             var reader = ByteReader(field)
             return try? reader.readInt64()
         }
         set {
-            apusField = newValue.map { number in
+            self[apus: index] = newValue.map { number in
                 var writer = ByteWriter()
                 writer.write(number)
                 return writer.finish()
@@ -156,7 +161,7 @@ extension FetchRequest {
 }
 
 extension ApiVersionsRequest {
-    /// Bytes that a broker sends back, so that the sender can time its link.
+    /// Bytes that a broker sends back, so that the sender can time its link. If they are empty, the broker times its own.
     package var echo: Bytes? {
         get { unknownTaggedFields.apusField }
         set { unknownTaggedFields.apusField = newValue }
@@ -168,6 +173,12 @@ extension ApiVersionsResponse {
     package var echo: Bytes? {
         get { unknownTaggedFields[apus: 1] }
         set { unknownTaggedFields[apus: 1] = newValue }
+    }
+
+    /// How long the broker's own echo takes, if `includeDiskWait` asks for it and it has been timed lately.
+    package var echoMilliseconds: Int64? {
+        get { unknownTaggedFields[apusNumber: 2] }
+        set { unknownTaggedFields[apusNumber: 2] = newValue }
     }
 
     /// How long the broker has lately had to wait for its slowest part, on average, if `includeDiskWait` asks for it.

@@ -91,7 +91,7 @@ final class LogInventory: Sendable {
         do throws(LogError) {
             file.content = try context.readSmallFile(path)
             if let content = file.content {
-                read = try Self.decode(content, file: path, starts)
+                read = try Self.decode(content, file: path) { starts[$0] }
             } else {
                 let isNew = !found.contains(where: Self.covers)
                 file.exists = isNew && (try? context.world.files.open(path, .replace)) != nil
@@ -103,30 +103,42 @@ final class LogInventory: Sendable {
         stored.withLock { [file] in $0 = file }
     }
 
-    /// Has the logs that were brought here by hand taken as they are, because retention may have trimmed them
-    /// elsewhere. Call it after `read`.
+    /// Finds the logs that were brought here by hand. Call it after `read`.
     ///
-    /// After a clean stop, these are all that the file does not name. After a crash, such a log may be new, so the
-    /// checkpoint of another log directory has to list it.
+    /// After a clean stop, these are all that the file does not name, and another log directory's file may describe them. After a
+    /// crash, such a log may be new, so another directory's checkpoint has to list it. One without a description is taken as it
+    /// is, because retention may have trimmed it elsewhere.
     func noteArrivals(
         among found: [TopicPartition], isClean: Bool, neighbors: [String], _ files: any FileSystem
     ) {
         var arrivals = state.withLock { state in Set(found.filter { state.entries[$0] == nil }) }
+        // Not through the context, because a neighbor's failure says nothing about this directory.
+        func offsets(_ kind: OffsetCheckpoint, in neighbor: String) -> [TopicPartition: Offset] {
+            let path = neighbor + "/" + kind.rawValue
+            let bytes = try? files.readAll(path, limit: CheckpointText.sizeLimit)
+            return bytes.flatMap { try? OffsetCheckpoint.decode($0, file: path) } ?? [:]
+        }
         if !isClean, !arrivals.isEmpty {
-            let listed = neighbors.flatMap { neighbor -> [TopicPartition] in
-                let path = neighbor + "/" + OffsetCheckpoint.recoveryPoint.rawValue
-                guard let bytes = try? files.readAll(path, limit: CheckpointText.sizeLimit),
-                    let offsets = try? OffsetCheckpoint.decode(bytes, file: path)
-                else { return [] }
-                return Array(offsets.keys)
-            }
-            arrivals.formIntersection(listed)
+            arrivals.formIntersection(neighbors.flatMap { offsets(.recoveryPoint, in: $0).keys })
         }
         state.withLock { [arrivals] in $0.undescribed.formUnion(arrivals) }
+        for neighbor in neighbors where isClean && arrivals.contains(where: Self.covers) {
+            let path = neighbor + "/" + Self.fileName
+            let starts = offsets(.logStart, in: neighbor)
+            guard let bytes = try? files.readAll(path, limit: CheckpointText.sizeLimit),
+                let former = try? Self.decode(bytes, file: path, starts: { starts[$0] })
+            else { continue }
+            state.withLock { [arrivals] state in
+                for id in arrivals where former.entries[id] != nil {
+                    state.entries[id] = former.entries[id]
+                    state.transactionIndexes[id] = former.transactionIndexes[id]
+                }
+            }
+        }
     }
 
     private static func decode(
-        _ bytes: Bytes, file: String, _ starts: OffsetCheckpointFile
+        _ bytes: Bytes, file: String, starts: (TopicPartition) -> Offset?
     ) throws(LogError) -> State {
         var state = State(namesAll: true)
         for fields in try CheckpointText.decode(bytes, fields: 6, file: file) {
@@ -142,7 +154,7 @@ final class LogInventory: Sendable {
                         size: Int(numbers[3])))
                 continue
             }
-            guard let start = starts[id], numbers[0] >= 0, numbers[1] >= 0 else {
+            guard let start = starts(id), numbers[0] >= 0, numbers[1] >= 0 else {
                 state.undescribed.insert(id)
                 continue
             }

@@ -78,9 +78,7 @@ extension Log {
 
     func noteUnreadable() {
         guard LogInventory.covers(topicPartition), let inventory = context.inventory else { return }
-        inventory.update(topicPartition) { _, loss in
-            (loss.isUnreadable, loss.isInterrupted) = (true, false)
-        }
+        inventory.update(topicPartition) { _, loss in loss.outage = .unreadable }
         context.troubleObserver.withLock { $0 }()
     }
 
