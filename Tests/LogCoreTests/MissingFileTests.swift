@@ -310,7 +310,7 @@ private final class BrokerLog {
         try rig.log.reopen(lostEnd: .refused)
         #expect(logError { try rig.log.append("refused") } != nil)
         try rig.log.reopen(lostEnd: end)
-        #expect(rig.log.loss?.defects == [] && rig.log.loss?.isCertain == true)
+        #expect(rig.log.loss?.needsRefill == false && rig.log.loss?.isCertain == true)
         let next = try rig.log.append("new").firstOffset.rawValue
         #expect(next == (end == .skipped ? 16 : losesAll ? 0 : 12))
         try rig.restart()

@@ -86,7 +86,9 @@ import Testing
         try files.rename(scene.partitionPath, to: "\(other.path)/\(scene.partition)")
         try removeSegment(base)
         let directories = [try open(scene.path), try open(other.path)]
-        #expect(directories[1].log(scene.partition)?.gaps == [Offset(base)..<Offset(base + 1)])
+        let log = try #require(directories[1].log(scene.partition))
+        #expect(try log.values().count == 2)
+        #expect(log.gaps == [Offset(base)..<Offset(base + 1)])
     }
 
     @Test("is told from one that was created after the last checkpoint")

@@ -75,8 +75,8 @@ import Testing
         }
         #expect(end(\.hasWaited) == .wait)
         #expect(end(\.canRefill) == .wait)
-        #expect(end(\.canRefill, \.hasWaited) == .reopen(.refetched))
-        #expect(end(\.isSole) == .reopen(.skipped))
+        #expect(end(\.canRefill, \.hasWaited) == .refetchEnd)
+        #expect(end(\.isSole) == .skipEnd)
         #expect(end(\.isSole, \.isArchived) == .wait)
         #expect(step([peer(1)], for: .unreadable) == .wait)
         #expect(step([peer(1)], for: .unreadable) { $0.canRefill = true } == .replaceLog)

@@ -108,7 +108,7 @@ final class RepairAttempt {
         case .overwrite(let source): overwrite(from: source, plan)
         case .replaceLog: replaceLog()
         case .wait where place != nil: completion(.waits(reasons.joined(separator: "; ")))
-        case .wait, .reopen:
+        case .wait, .refetchEnd, .skipEnd:
             wait("no replica can give the offsets \(span(to: gap.upperBound))")
         }
     }

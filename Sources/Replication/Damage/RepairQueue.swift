@@ -101,7 +101,7 @@ final class RepairQueue {
     func addDefects(of ids: Set<TopicPartition>) {
         for id in ids.sorted() {
             for defect in storage.defects(of: id)
-            where defect != .unreadable && lines[defect, default: Line()].ids.insert(id).inserted {
+            where lines[defect, default: Line()].ids.insert(id).inserted {
                 // Whoever has removed one of the log's files may be about to remove the others.
                 let due = now.adding(milliseconds: defect == .lostEnd ? 100 : 0)
                 enqueue(Entry(id: id, since: now, due: due), for: defect)

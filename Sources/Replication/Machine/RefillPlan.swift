@@ -1,5 +1,16 @@
-package import ApusLogEngine
 package import ApusPrimitives
+
+/// A kind of harm to a log. Each has its own remedies.
+package enum LogDefect: Sendable, CaseIterable {
+    /// Some bytes are not the batch that was written there.
+    case badBatch
+    /// Records below the log's end are missing, and another replica may have them.
+    case gap
+    /// The log is interrupted, and may have lost its newest records.
+    case lostEnd
+    /// The log cannot be opened.
+    case unreadable
+}
 
 /// The offsets that a replica says it has.
 package struct ReplicaHoldings: Sendable, Equatable {
@@ -69,7 +80,10 @@ package struct RefillPlan: Sendable {
         case acceptLoss(below: Offset)
         case copy(Range<Offset>, from: Peer, acceptsDoubt: Bool)
         case overwrite(from: BrokerID)
-        case reopen(Log.LostEnd)
+        /// The log ends earlier, and fetches its newest records again.
+        case refetchEnd
+        /// The log goes on after the offsets of its newest records.
+        case skipEnd
         case replaceLog
         case wait
     }
@@ -112,10 +126,8 @@ package struct RefillPlan: Sendable {
             peers.first { failures[$0.id] == nil }.map { .overwrite(from: $0.id) } ?? .wait
         case .gap: stepForGap
         // Only a start compares a log with its archive.
-        case .lostEnd where circumstances.isSole:
-            circumstances.isArchived ? .wait : .reopen(.skipped)
-        case .lostEnd:
-            circumstances.canRefill && circumstances.hasWaited ? .reopen(.refetched) : .wait
+        case .lostEnd where circumstances.isSole: circumstances.isArchived ? .wait : .skipEnd
+        case .lostEnd: circumstances.canRefill && circumstances.hasWaited ? .refetchEnd : .wait
         case .unreadable: circumstances.canRefill ? .replaceLog : .wait
         }
     }

@@ -189,9 +189,11 @@ extension Storage {
         }
     }
 
-    /// Takes no log's lock.
+    /// The gap and the lost end of a replica's log, if it has them. Takes no log's lock.
     func defects(of id: TopicPartition) -> [LogDefect] {
-        directories.flatMap { $0.log(id)?.loss?.defects ?? [] }
+        directories.compactMap { $0.log(id)?.loss }.flatMap { loss -> [LogDefect] in
+            (loss.gaps.isEmpty ? [] : [.gap]) + (loss.isInterrupted ? [.lostEnd] : [])
+        }
     }
 
     /// Recovers a replica's interrupted log as far as `RefillPlan` allows. Returns false if there is none. Blocks.
@@ -205,11 +207,11 @@ extension Storage {
             circumstances.isSole = partition.replicas == [node]
             circumstances.isArchived = topic.archive != nil
             circumstances.hasWaited = hasWaited
-            var end = Log.LostEnd.refused
-            if case .reopen(let chosen) = RefillPlan(.lostEnd, circumstances).step { end = chosen }
-            if end != .refused { withdrawSynced([id]) }
+            let step = RefillPlan(.lostEnd, circumstances).step
+            if step != .wait { withdrawSynced([id]) }
             // A log whose files are back need not wait. The log says why it cannot be used.
-            try? log.reopen(lostEnd: end)
+            try? log.reopen(
+                lostEnd: step == .wait ? .refused : step == .skipEnd ? .skipped : .refetched)
             if log.loss?.isInterrupted != true { directory.resume(incarnation) }
             return true
         }

@@ -64,7 +64,7 @@ package final class Storage: Sendable {
 
     /// The replicas whose logs have gaps or cannot be opened. Takes no log's lock.
     var incompleteReplicas: Set<TopicPartition> {
-        Set(directories.flatMap { $0.losses.filter { !$1.defects.isEmpty }.keys })
+        Set(directories.flatMap { $0.losses.filter(\.value.needsRefill).keys })
     }
 
     /// Those that failed while they were in use.

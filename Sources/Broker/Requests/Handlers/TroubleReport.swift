@@ -56,7 +56,7 @@ struct TroubleReport: Sendable {
         var lost = liveness.losses { try? view.replica($0.topic, $0.partition.rawValue) }
         for (id, loss) in storage.directories.flatMap(\.losses) {
             guard let count = view.image.partition(id)?.replicas.count else { continue }
-            if count > 1, !loss.defects.isEmpty { incomplete.append(id) }
+            if count > 1, loss.needsRefill { incomplete.append(id) }
             if count == 1, loss.isCertain || loss.isInterrupted { lost.append(id) }
         }
         let underMinimum = view.image.topicsByName.flatMap { topic in

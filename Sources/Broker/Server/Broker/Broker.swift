@@ -201,8 +201,7 @@ package final class Broker: Sendable {
             intervalMilliseconds: Self.housekeepingMilliseconds(configuration),
             publication: publication, clock: clock,
             allOffline: { failed("no log directory can be used any more") })
-        // Housekeeping may find a defect at once.
-        partitions.use(damage)
+        partitions.use(damage)  // Housekeeping may find a defect at once.
         housekeeping.start(
             highWatermarkInterval: configuration.canHavePeers
                 ? configuration.highWatermarkCheckpointMilliseconds : nil)

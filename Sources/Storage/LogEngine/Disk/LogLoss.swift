@@ -1,17 +1,5 @@
 package import ApusPrimitives
 
-/// A kind of harm to a log. Each has its own remedies.
-package enum LogDefect: Sendable, CaseIterable {
-    /// Some bytes are not the batch that was written there.
-    case badBatch
-    /// Records below the log's end are missing, and another replica may have them.
-    case gap
-    /// The log is interrupted, and may have lost its newest records.
-    case lostEnd
-    /// The log cannot be opened.
-    case unreadable
-}
-
 /// What a log once had, and lacks now. Only a directory with a `LogInventory` knows.
 package struct LogLoss: Sendable, Equatable {
     /// Offsets before the first segment.
@@ -20,14 +8,14 @@ package struct LogLoss: Sendable, Equatable {
     var middle: [Range<Offset>] = []
     /// Offsets that were on disk after the last record.
     var end: Range<Offset>?
-    /// Why the log refuses all calls: `.lostEnd` or `.unreadable`.
-    var outage: LogDefect?
+    /// The log cannot be opened.
+    var isUnreadable = false
     /// The log was opened with an end below what had been flushed or committed.
     var isShorter = false
     /// No other replica has the records. They are still reported, but nothing waits for them.
     var isAccepted = false
-
-    package var isInterrupted: Bool { outage == .lostEnd }
+    /// The log refuses all calls until it is reopened, and may have lost its newest records.
+    package internal(set) var isInterrupted = false
 
     /// The offsets before and between the segments, ascending.
     var holes: [Range<Offset>] { (start.map { [$0] } ?? []) + middle }
@@ -36,10 +24,10 @@ package struct LogLoss: Sendable, Equatable {
     package var gaps: [Range<Offset>] { isAccepted ? [] : holes }
 
     /// Records that were on disk are gone. A power cut does not do that.
-    package var isCertain: Bool { outage == .unreadable || end != nil || !holes.isEmpty }
+    package var isCertain: Bool { isUnreadable || end != nil || !holes.isEmpty }
 
-    /// What following a leader from the log's end cannot repair. A bad batch is known only to the reader that finds it.
-    package var defects: [LogDefect] { [gaps.isEmpty ? nil : .gap, outage].compactMap { $0 } }
+    /// Whether following a leader from the log's end cannot make it whole.
+    package var needsRefill: Bool { isUnreadable || isInterrupted || !gaps.isEmpty }
 
     /// Adds a hole to a log whose first segment now begins at `first`. Holes that touch become one.
     mutating func add(_ hole: Range<Offset>, firstSegment first: Offset) {

@@ -82,7 +82,7 @@ extension Log {
             state.epochBefore = contents.epochs.entries.last
         }
         guard let inventory else { return }
-        inventory.update(topicPartition) { _, loss in loss.outage = .lostEnd }
+        inventory.update(topicPartition) { _, loss in loss.isInterrupted = true }
         context.forgetIncarnations()
         context.world.log(
             .error,

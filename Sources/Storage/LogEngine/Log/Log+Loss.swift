@@ -78,7 +78,9 @@ extension Log {
 
     func noteUnreadable() {
         guard LogInventory.covers(topicPartition), let inventory = context.inventory else { return }
-        inventory.update(topicPartition) { _, loss in loss.outage = .unreadable }
+        inventory.update(topicPartition) { _, loss in
+            (loss.isUnreadable, loss.isInterrupted) = (true, false)
+        }
         context.troubleObserver.withLock { $0 }()
     }
 
