@@ -24,8 +24,10 @@ package enum HealingLimits {
     static let (undecidedSeconds, undecidedTicks) = (2, 1...4)
     /// A link is suspect if so many bytes take `hangTicks` to a peer and back. That is about 1 Mbit/s.
     package static let echoBytes = 256 << 10
-    /// For so many ticks a quick echo shows peers that the network is well.
-    static let freshEchoTicks = 3
+    /// If the first bytes return within these milliseconds, the others are spared.
+    package static let (echoSampleBytes, echoSampleMilliseconds): (Int, Int64) = (32 << 10, 300)
+    /// An echo that takes less time shows that a link is well, and does so for so many ticks.
+    static let (quickEchoMilliseconds, freshEchoTicks): (Int64, Int) = (1000, 3)
 
     // MARK: Other brokers
 

@@ -4,6 +4,7 @@
 /// two peers, and the quicker one counts. If that is overdue, the link is narrow only if most peers have just timed quick ones.
 ///
 /// States: *idle*; *measuring*; *resting* after an echo, so that echoes take little of a link that is narrow for everyone.
+/// A narrow link is idle and shows no slow frames, so after its back-off only a quick echo clears it.
 package struct LinkPace: Sendable {
     package private(set) var needsEcho = false
     /// A follower has said that a frame from this broker arrives slowly.
@@ -14,10 +15,9 @@ package struct LinkPace: Sendable {
     private var freshTicks = 0
     private var rest = HealingLimits.echo
     private var suspicion = HealingLimits.slowPart
-    private var longestMilliseconds: Int64 = 0
 
     /// The longest echo since the link was found narrow; nil unless it is.
-    package var narrowMilliseconds: Int64? { suspicion.isRaised ? longestMilliseconds : nil }
+    package private(set) var narrowMilliseconds: Int64?
 
     /// What the peers are told; nil unless the echo is recent. A long one counts for the whole rest.
     package var echoMilliseconds: Int64? {
@@ -32,9 +32,15 @@ package struct LinkPace: Sendable {
 
     mutating func tick(_ seen: ProbeWait, hasSlowFrames: Bool) {
         let hasEnded = (needsEcho || echo.isRunning) && !seen.isRunning
-        let hasReason = hasSlowFrames || hasSlowFollower
         echo = seen
         freshTicks = hasEnded ? HealingLimits.freshEchoTicks : echo.isRunning ? 0 : freshTicks - 1
+        if isOverdue { suspicion.prolong(by: HealingLimits.slowPoints) } else { suspicion.relax() }
+        let isWell =
+            !suspicion.isRaised && freshTicks > 0
+            && echo.milliseconds < HealingLimits.quickEchoMilliseconds
+        narrowMilliseconds = isWell ? nil : narrowMilliseconds.map { max($0, echo.milliseconds) }
+        let hasReason =
+            narrowMilliseconds == nil ? hasSlowFrames || hasSlowFollower : !suspicion.isRaised
         rest.relax()
         if hasReason || hasEnded || echo.isRunning { rest.prolong(by: 0) }
         if hasEnded { rest.raise() }
@@ -42,16 +48,18 @@ package struct LinkPace: Sendable {
             !echo.isRunning && (hasReason && !rest.isRaised || isAsked && echoMilliseconds == nil)
         hasSlowFollower = false
         isAsked = false
-        if isOverdue { suspicion.prolong(by: HealingLimits.slowPoints) } else { suspicion.relax() }
-        longestMilliseconds = max(suspicion.isRaised ? longestMilliseconds : 0, echo.milliseconds)
     }
 
     /// - Parameter peers: their `echoMilliseconds`.
     mutating func compare(with peers: [Int64?]) {
-        if suspicion.isRaised {
-            if peers.most({ $0 / 1000 >= HealingLimits.hangTicks }) { suspicion.clear() }
-        } else if isOverdue, peers.most({ $0 < echo.milliseconds / 4 }) {
+        if narrowMilliseconds == nil, isOverdue,
+            peers.most({ $0 < HealingLimits.quickEchoMilliseconds })
+        {
             suspicion.raise()
+            narrowMilliseconds = echo.milliseconds
+        } else if peers.most({ $0 / 1000 >= HealingLimits.hangTicks }) {
+            suspicion.clear()
+            narrowMilliseconds = nil
         }
     }
 }

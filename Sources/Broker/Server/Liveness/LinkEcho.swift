@@ -7,7 +7,8 @@ internal import ApusReplication
 internal import ApusSettings
 internal import ApusWireProtocol
 
-/// Times how long the quicker of two other brokers takes to send `HealingLimits.echoBytes` back.
+/// Times how long the quicker of two other brokers takes to send `HealingLimits.echoBytes` back. A sample goes first, and if that is
+/// quick, the rest is not sent.
 ///
 /// Kafka's brokers respond without the bytes. For the network's first loop only.
 final class LinkEcho {
@@ -18,6 +19,8 @@ final class LinkEcho {
     private let loops: [any EventLoop]
     private var slowFrameCount = 0
     private var round = 0
+    /// The links on which the echo has not failed.
+    private var open: [PeerLink] = []
     var wait = ProbeWait()
 
     /// - Parameter loops: those that receive from clients and leaders.
@@ -37,22 +40,30 @@ final class LinkEcho {
     }
 
     func start() {
-        var open = view.now.otherBrokers.prefix(2).compactMap(peers.link(to:))
+        open = view.now.otherBrokers.prefix(2).compactMap(peers.link(to:))
         if open.isEmpty { return }
-        var request = ApiVersionsRequest.ofThisNode
-        request.echo = Bytes([UInt8](repeating: 0, count: HealingLimits.echoBytes))
         round += 1
         wait.begin(at: peers.loop.now)
-        for link in open {
-            link.call(request, within: Self.timeoutMilliseconds) { [self, round] result in
+        for link in open { send(HealingLimits.echoSampleBytes, on: link) }
+    }
+
+    private func send(_ count: Int, on link: PeerLink) {
+        var request = ApiVersionsRequest.ofThisNode
+        request.echo = Bytes([UInt8](repeating: 0, count: count))
+        link.call(request, within: Self.timeoutMilliseconds) {
+            [self, round, start = peers.loop.now] result in
+            guard round == self.round, wait.isRunning else { return }
+            if case .failure = result {
                 open.removeAll { $0 === link }
-                guard round == self.round, wait.isRunning,
-                    (try? result.get()) != nil || open.isEmpty
-                else { return }
-                wait.end(at: peers.loop.now)
-                // The slower echo would only take bandwidth.
-                close()
+                if !open.isEmpty { return }
+            } else if count == HealingLimits.echoSampleBytes,
+                peers.loop.now.milliseconds(since: start) >= HealingLimits.echoSampleMilliseconds
+            {
+                return send(HealingLimits.echoBytes - count, on: link)
             }
+            wait.end(at: peers.loop.now)
+            // The slower echo would only take bandwidth.
+            close()
         }
     }
 
