@@ -78,17 +78,21 @@ import Testing
         #expect(intact.contains(BrokerEpoch(7), .zero) == (emptied == nil))
     }
 
-    @Test("has a gap where a segment has not arrived", arguments: [0, 1] as [Int64])
-    func missing(base: Int64) throws {
+    @Test(
+        "has lost a segment that has not arrived, also on a new disk",
+        arguments: [nil, 0, 1, 2] as [Int64?], [false, true])
+    func missing(base: Int64?, isNewDisk: Bool) throws {
         let source = try open(scene.path)
         _ = try createLog(in: source)
-        for directory in [source, try open(other.path)] { try directory.close() }
+        try source.close()
+        if !isNewDisk { try open(other.path).close() }
         try files.rename(scene.partitionPath, to: "\(other.path)/\(scene.partition)")
-        try removeSegment(base)
+        if let base { try removeSegment(base) }
         let directories = [try open(scene.path), try open(other.path)]
         let log = try #require(directories[1].log(scene.partition))
-        #expect(try log.values().count == 2)
-        #expect(log.gaps == [Offset(base)..<Offset(base + 1)])
+        #expect(try log.values().count == (base == nil ? 3 : 2))
+        #expect((log.loss?.isCertain == true) == (base != nil))
+        #expect(log.gaps == (base.flatMap { $0 < 2 ? [Offset($0)..<Offset($0 + 1)] : nil } ?? []))
     }
 
     @Test("is told from one that was created after the last checkpoint")

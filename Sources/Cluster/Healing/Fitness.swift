@@ -84,7 +84,7 @@ package struct Fitness: Sendable {
             pauses.addSecond(
                 waiting: max(min(second * 1000, late), pauses.isSlow ? slowDiskWait : 0))
         }
-        link.tick(seen.echo, hasSlowFrames: seen.hasSlowFrames)
+        link.tick(seen)
         if longestTicks < HealingLimits.hangTicks { othersWork = false }
         if !needsSurvey { doubtCount = nil }
     }

@@ -72,9 +72,10 @@ package struct FollowerHistory: Sendable {
                 if count == silenceTicks - 1 { fading.insert(id) }
             }
         }
-        trailing = Set(
-            arriving.filter { $1.ticksSinceFetch >= silenceTicks || records[$0]?.isSilent == true }
-                .keys)
+        trailing = Set(receiving.keys).filter { id in
+            guard let sign = signs[id], sign.ticksSinceAny < silenceTicks else { return false }
+            return sign.ticksSinceFetch >= silenceTicks || records[id]?.isSilent == true
+        }
         let members = onProbation.intersection(inSync)
         reportTicksLeft =
             members.count > 1 ? HealingLimits.reportTicks : max(reportTicksLeft - 1, 0)

@@ -26,6 +26,8 @@ package enum HealingLimits {
     package static let echoBytes = 256 << 10
     /// If the first bytes return within these milliseconds, the others are spared.
     package static let (echoSampleBytes, echoSampleMilliseconds): (Int, Int64) = (32 << 10, 300)
+    /// TCP starts slowly, so an echo takes so many round trips even on a wide link.
+    static let echoRoundTrips: Int64 = 10
     /// An echo that takes less time shows that a link is well, and does so for so many ticks.
     static let (quickEchoMilliseconds, freshEchoTicks): (Int64, Int) = (1000, 3)
 

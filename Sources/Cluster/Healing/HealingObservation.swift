@@ -54,6 +54,8 @@ package struct WorkWaits: Sendable {
     package var flushLane = ProbeWait()
     /// The probe of the link: an echo from the quicker of two peers.
     package var echo = ProbeWait()
+    /// How long one byte of that echo took; nil if the echo has failed.
+    package var roundTripMilliseconds: Int64?
     /// Since the last tick, a client loop has received a part of a frame that takes long.
     package var hasSlowFrames = false
     /// Ticks for which a lane has finished no job, or the metadata log has had no room.

@@ -12,6 +12,8 @@ package struct LinkPace: Sendable {
     /// A peer's echo takes long, and it wants to compare.
     var isAsked = false
     private var echo = ProbeWait()
+    /// An echo that a peer has asked for makes nobody else time one, or else they would never end.
+    private var isOwnEcho = false
     private var freshTicks = 0
     private var rest = HealingLimits.echo
     private var suspicion = HealingLimits.slowPart
@@ -25,27 +27,28 @@ package struct LinkPace: Sendable {
     }
 
     /// The peers are asked to time echoes early, so that they have them when this one is overdue.
-    package var wantsEchoes: Bool { echo.ticks >= HealingLimits.undecidedSeconds }
+    package var wantsEchoes: Bool { isOwnEcho && echo.ticks >= HealingLimits.undecidedSeconds }
 
     private var isLong: Bool { echo.milliseconds / 1000 >= HealingLimits.hangTicks }
     private var isOverdue: Bool { echo.isRunning && isLong }
 
-    mutating func tick(_ seen: ProbeWait, hasSlowFrames: Bool) {
-        let hasEnded = (needsEcho || echo.isRunning) && !seen.isRunning
-        echo = seen
-        freshTicks = hasEnded ? HealingLimits.freshEchoTicks : echo.isRunning ? 0 : freshTicks - 1
+    mutating func tick(_ seen: WorkWaits) {
+        let hasEnded = (needsEcho || echo.isRunning) && !seen.echo.isRunning
+        echo = seen.echo
+        freshTicks = hasEnded ? HealingLimits.freshEchoTicks : freshTicks - 1
+        if echo.isRunning || seen.roundTripMilliseconds == nil { freshTicks = 0 }
         if isOverdue { suspicion.prolong(by: HealingLimits.slowPoints) } else { suspicion.relax() }
-        let isWell =
-            !suspicion.isRaised && freshTicks > 0
-            && echo.milliseconds < HealingLimits.quickEchoMilliseconds
+        let distance = HealingLimits.echoRoundTrips * (seen.roundTripMilliseconds ?? 0)
+        let isQuick = !isLong && echo.milliseconds - distance < HealingLimits.quickEchoMilliseconds
+        let isWell = !suspicion.isRaised && freshTicks > 0 && isQuick
         narrowMilliseconds = isWell ? nil : narrowMilliseconds.map { max($0, echo.milliseconds) }
         let hasReason =
-            narrowMilliseconds == nil ? hasSlowFrames || hasSlowFollower : !suspicion.isRaised
+            narrowMilliseconds == nil ? seen.hasSlowFrames || hasSlowFollower : !suspicion.isRaised
         rest.relax()
         if hasReason || hasEnded || echo.isRunning { rest.prolong(by: 0) }
         if hasEnded { rest.raise() }
-        needsEcho =
-            !echo.isRunning && (hasReason && !rest.isRaised || isAsked && echoMilliseconds == nil)
+        if !echo.isRunning { isOwnEcho = hasReason && !rest.isRaised }
+        needsEcho = !echo.isRunning && (isOwnEcho || isAsked && echoMilliseconds == nil)
         hasSlowFollower = false
         isAsked = false
     }

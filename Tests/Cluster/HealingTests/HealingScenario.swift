@@ -6,11 +6,11 @@ import ApusPrimitives
 ///
 /// A line that starts with `>` is a command. Indented lines are what the verdict has become, and are written again.
 ///
-///     run SECONDS                     disk|loop|echo|pauses MILLISECONDS     minimum COUNT
+///     run SECONDS                     disk|loop|echo|pauses|round-trip MILLISECONDS     minimum COUNT
 ///     set|unset FLAG                  peer ID well|silent|refuses|lost|kafka|waits|idle
 ///     follower ID fetches|stops|receives                                     leader ID responds|stops
 ///
-/// The flags are `full`, `no-descriptors`, `stuck-lane`, `hung-sync`, `slow-frames`, `no-controller`, `needed` (no
+/// The flags are `full`, `no-descriptors`, `stuck-lane`, `hung-sync`, `slow-frames`, `failing-echoes`, `no-controller`, `needed` (no
 /// partition can do without this broker), `asked` (a peer wants to compare echoes) and `refusals` (the controller refuses offers).
 struct HealingScenario {
     private var machine = HealingMachine()
@@ -45,7 +45,7 @@ struct HealingScenario {
         case "unset": flags.remove(words[1])
         case "peer", "follower", "leader":
             states[words[0], default: [:]][BrokerID(Int32(words[1])!)] = words[2]
-        case "disk", "loop", "echo", "pauses", "minimum":
+        case "disk", "loop", "echo", "pauses", "round-trip", "minimum":
             numbers[words[0]] = Int64(words[1])!
             // A probe that is under way ends no later than a new one would.
             let end = min(probes[words[0]]?.end ?? 0, now + Int64(words[1])!)
@@ -111,6 +111,8 @@ struct HealingScenario {
         waits.disks = [age("disk")]
         waits.loop = age("loop")
         waits.echo = age("echo")
+        waits.roundTripMilliseconds =
+            flags.contains("failing-echoes") ? nil : numbers["round-trip"] ?? 1
         waits.hasSlowFrames = flags.contains("slow-frames")
         waits.stalledTicks = stuckTicks
         waits.lateMilliseconds = numbers["pauses"] ?? 0
@@ -191,6 +193,7 @@ struct HealingScenario {
             (work.directories[0].isDueForRoomCheck, "checks for room"),
             (work.directories[0].hungSyncSeconds != nil, "reports a hung sync"),
             (work.reasonToResign != nil, "resigns as the active controller"),
+            (work.link.wantsEchoes, "asks its peers for echoes"),
             (work.wantsFence, "asks to be fenced"),
             (work.shedsClients, "has disconnected its clients once"),
             (verdict.isSelfFenced, "sends writers elsewhere"),

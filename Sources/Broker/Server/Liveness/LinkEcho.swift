@@ -7,11 +7,28 @@ internal import ApusReplication
 internal import ApusSettings
 internal import ApusWireProtocol
 
-/// Times how long the quicker of two other brokers takes to send `HealingLimits.echoBytes` back. A sample goes first, and if that is
-/// quick, the rest is not sent.
+/// Times how long the quicker of two other brokers takes to send `HealingLimits.echoBytes` back.
 ///
 /// Kafka's brokers respond without the bytes. For the network's first loop only.
 final class LinkEcho {
+    /// The requests on one connection, in order.
+    private enum Stage {
+        /// The clock starts again after it, because a login takes many round trips.
+        case greeting
+        case roundTrip
+        /// If it is quick, the rest is not sent.
+        case sample
+        case rest
+
+        var byteCount: Int {
+            switch self {
+            case .greeting, .roundTrip: 1
+            case .sample: HealingLimits.echoSampleBytes
+            case .rest: HealingLimits.echoBytes - HealingLimits.echoSampleBytes
+            }
+        }
+    }
+
     private static let timeoutMilliseconds: Int64 = 30_000
 
     private let view: CurrentView
@@ -21,6 +38,8 @@ final class LinkEcho {
     private var round = 0
     /// The links on which the echo has not failed.
     private var open: [PeerLink] = []
+    private var hasConnected = false
+    private(set) var roundTripMilliseconds: Int64?
     var wait = ProbeWait()
 
     /// - Parameter loops: those that receive from clients and leaders.
@@ -44,24 +63,35 @@ final class LinkEcho {
         if open.isEmpty { return }
         round += 1
         wait.begin(at: peers.loop.now)
-        for link in open { send(HealingLimits.echoSampleBytes, on: link) }
+        roundTripMilliseconds = nil
+        hasConnected = false
+        for link in open { send(.greeting, on: link) }
     }
 
-    private func send(_ count: Int, on link: PeerLink) {
+    private func send(_ stage: Stage, on link: PeerLink) {
         var request = ApiVersionsRequest.ofThisNode
-        request.echo = Bytes([UInt8](repeating: 0, count: count))
+        request.echo = Bytes([UInt8](repeating: 0, count: stage.byteCount))
         link.call(request, within: Self.timeoutMilliseconds) {
             [self, round, start = peers.loop.now] result in
             guard round == self.round, wait.isRunning else { return }
-            if case .failure = result {
+            let now = peers.loop.now
+            let elapsed = now.milliseconds(since: start)
+            switch stage {
+            case _ where (try? result.get()) == nil:
                 open.removeAll { $0 === link }
                 if !open.isEmpty { return }
-            } else if count == HealingLimits.echoSampleBytes,
-                peers.loop.now.milliseconds(since: start) >= HealingLimits.echoSampleMilliseconds
-            {
-                return send(HealingLimits.echoBytes - count, on: link)
+                roundTripMilliseconds = nil
+            case .greeting:
+                if !exchange(&hasConnected, with: true) { wait.excuse(at: now) }
+                return send(.roundTrip, on: link)
+            case .roundTrip:
+                roundTripMilliseconds = roundTripMilliseconds ?? elapsed
+                return send(.sample, on: link)
+            case .sample where elapsed >= HealingLimits.echoSampleMilliseconds:
+                return send(.rest, on: link)
+            case .sample, .rest: break
             }
-            wait.end(at: peers.loop.now)
+            wait.end(at: now)
             // The slower echo would only take bandwidth.
             close()
         }

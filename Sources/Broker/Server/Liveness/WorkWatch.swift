@@ -130,6 +130,7 @@ final class WorkWatch: Sendable {
         waits.loop = state.threads.slowestLoop
         waits.flushLane = state.threads.wait(for: .durability)
         waits.echo = state.echo.wait
+        waits.roundTripMilliseconds = state.echo.roundTripMilliseconds
         waits.hasSlowFrames = state.echo.takeSlowFrames()
         waits.stalledTicks = max(state.stalledTicks, state.threads.laneTicks)
         waits.isMetadataLogHeldUp = state.stalledTicks + state.threads.wait(for: .quorum).ticks > 0

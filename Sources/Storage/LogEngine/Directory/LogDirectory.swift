@@ -140,8 +140,9 @@ package final class LogDirectory: Sendable {
         report.keptJournal = try JournalReplay(context: context).run(marker: markerKind)
         let found = try FoundLog.list(context)
         try context.inventory?.read(found.map(\.partition), checkpoints.logStart, context)
-        context.inventory?.noteArrivals(
-            among: found.map(\.partition), isClean: isClean, neighbors: neighbors, files)
+        let arrivals = context.inventory?.noteArrivals(
+            among: found.map(\.partition), isSettled: isClean || !hadOwner, neighbors: neighbors,
+            files)
         report.logCount = found.count
         report.isNew = !hadOwner && found.isEmpty
         if isClean { report.brokerEpoch = brokerEpoch(in: marker, files) }
@@ -154,8 +155,10 @@ package final class LogDirectory: Sendable {
                 plan: OpeningPlan(
                     isClean: isClean, isRecoveryPointLost: checkpoints.recoveryPoint.wasLost,
                     highWatermark: checkpoints.highWatermark[partition],
-                    flushedUpTo: checkpoints.recoveryPoint[partition],
-                    startOffset: checkpoints.logStart[partition] ?? .zero,
+                    flushedUpTo: checkpoints.recoveryPoint[partition]
+                        ?? arrivals?[partition]?.flushedUpTo,
+                    startOffset: checkpoints.logStart[partition] ?? arrivals?[partition]?.start
+                        ?? .zero,
                     cleanedUpTo: checkpoints.cleaner[partition]),
                 configuration: settings ?? defaults, isClaimed: settings != nil,
                 context: context, checkpoints: checkpoints, commits: commits)

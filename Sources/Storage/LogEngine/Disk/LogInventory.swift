@@ -105,12 +105,15 @@ final class LogInventory: Sendable {
 
     /// Finds the logs that were brought here by hand. Call it after `read`.
     ///
-    /// After a clean stop, these are all that the file does not name, and another log directory's file may describe them. After a
-    /// crash, such a log may be new, so another directory's checkpoint has to list it. One without a description is taken as it
-    /// is, because retention may have trimmed it elsewhere.
+    /// If the directory `isSettled`, by a clean stop or because it is new, these are all that the file does not name, and
+    /// another log directory's files may describe them. After a crash, such a log may be new, so another directory's
+    /// checkpoint has to list it. One without a description is taken as it is, because retention may have trimmed it.
+    ///
+    /// - Returns: where each log that is described began, and up to where it was on disk.
     func noteArrivals(
-        among found: [TopicPartition], isClean: Bool, neighbors: [String], _ files: any FileSystem
-    ) {
+        among found: [TopicPartition], isSettled: Bool, neighbors: [String], _ files: any FileSystem
+    ) -> [TopicPartition: (start: Offset?, flushedUpTo: Offset?)] {
+        var described: [TopicPartition: (start: Offset?, flushedUpTo: Offset?)] = [:]
         var arrivals = state.withLock { state in Set(found.filter { state.entries[$0] == nil }) }
         // Not through the context, because a neighbor's failure says nothing about this directory.
         func offsets(_ kind: OffsetCheckpoint, in neighbor: String) -> [TopicPartition: Offset] {
@@ -118,23 +121,26 @@ final class LogInventory: Sendable {
             let bytes = try? files.readAll(path, limit: CheckpointText.sizeLimit)
             return bytes.flatMap { try? OffsetCheckpoint.decode($0, file: path) } ?? [:]
         }
-        if !isClean, !arrivals.isEmpty {
+        if !isSettled, !arrivals.isEmpty {
             arrivals.formIntersection(neighbors.flatMap { offsets(.recoveryPoint, in: $0).keys })
         }
         state.withLock { [arrivals] in $0.undescribed.formUnion(arrivals) }
-        for neighbor in neighbors where isClean && arrivals.contains(where: Self.covers) {
+        for neighbor in neighbors where isSettled && arrivals.contains(where: Self.covers) {
             let path = neighbor + "/" + Self.fileName
             let starts = offsets(.logStart, in: neighbor)
             guard let bytes = try? files.readAll(path, limit: CheckpointText.sizeLimit),
                 let former = try? Self.decode(bytes, file: path, starts: { starts[$0] })
             else { continue }
-            state.withLock { [arrivals] state in
-                for id in arrivals where former.entries[id] != nil {
+            let ends = offsets(.recoveryPoint, in: neighbor)
+            for id in arrivals where former.entries[id] != nil {
+                described[id] = (starts[id], ends[id])
+                state.withLock { state in
                     state.entries[id] = former.entries[id]
                     state.transactionIndexes[id] = former.transactionIndexes[id]
                 }
             }
         }
+        return described
     }
 
     private static func decode(
