@@ -42,7 +42,7 @@ final class WatchedCluster {
         // With dedicated controllers, a leader has a follower of each kind.
         let scene = try ClusterScene(
             of: 3, seed: 1, streaming: .allBut(node: 6), overrides: settings + roles,
-            ownSettings: rackSettings, sleepsInSyncs: sleepsInSyncs, trace: trace)
+            sleepsInSyncs: sleepsInSyncs, trace: trace, ownSettings: rackSettings)
         scene.fabric.weather = .calm
         var added: [SimulatedNode] = []
         for id in 4...6 where layout == .dedicated {

@@ -33,15 +33,15 @@ final class ClusterScene: ClientScene {
 
     /// - Parameters:
     ///   - overrides: settings of all nodes, `key=value`.
-    ///   - ownSettings: gives the settings that only the node with this id has.
     ///   - isInterleaved: threads may stop at locks and disk calls. Half of such scenes have two log directories.
     ///   - sleepsInSyncs: threads stop for slow syncs, and nowhere else. Otherwise a job takes effect when it begins.
     ///   - trace: gets a line for each thing that happens, with its time.
+    ///   - ownSettings: gives the settings that only the node with this id has.
     init(
         of count: Int, seed: UInt64, streaming: StreamingMix = .all, overrides: [String],
-        ownSettings: (Int) -> [String] = { _ in [] }, sabotage: Sabotage = .none,
+        sabotage: Sabotage = .none,
         isInterleaved: Bool = false, sleepsInSyncs: Bool = false,
-        trace: (@Sendable (String) -> Void)? = nil
+        trace: (@Sendable (String) -> Void)? = nil, ownSettings: (Int) -> [String] = { _ in [] }
     ) throws(Violation) {
         var random = SeededRandom(seed: seed)
         // The server asks the scheduler of its thread for a sabotage.
