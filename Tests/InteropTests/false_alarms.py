@@ -27,6 +27,7 @@ ALARMS = {
     "stalled threads": "stands still: its replicas leave",
     "slow disks": "is much slower than its peers",
     "pausing brokers": "this broker keeps pausing",
+    "narrow links": "network link is narrow: its replicas leave",
     "silent followers": "do not fetch",
     "handovers": "no follower fetches",
     "unreachable brokers": "cannot reach broker",
