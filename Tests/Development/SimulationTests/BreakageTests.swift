@@ -84,7 +84,7 @@ struct BreakageTests {
 
     /// Runs one case of a combined cluster.
     private func run(
-        _ name: String, of family: any Breakage.Type, on role: BreakageTarget.Role
+        _ name: String, of family: any ApusSimulation.Breakage.Type, on role: BreakageTarget.Role
     ) throws {
         let target = BreakageTarget(layout: .combined, role: role)
         let cases = try BreakageCase.all(for: target, of: [family])
