@@ -102,6 +102,10 @@ struct RackConsumerTests {
         waiting.sessionEpoch = 1
         waiting.maxWaitMs = 18_000
         field.stopReplication()
+        // The follower is evicted only if a commit waits for it.
+        var write = field.topic.nextRequest().request
+        write.acks = 1
+        _ = try field.cluster.call(field.leader, write, version: 9)
         let start = field.cluster.scene.agenda.now
         #expect(try field.fetch(waiting)?.preferredReadReplica == Int32(field.leader.id))
         #expect(field.cluster.scene.agenda.now.milliseconds(since: start) < WatchedCluster.promise)
