@@ -20,12 +20,13 @@ struct SequenceErrorTests {
     func fullDisk(written: Int32) throws {
         let field = try ClusterField()
         let leader = try field.leader()
+        // It has to be committed, because the handover after the repair may lose what only the leader has.
+        if written > 0 { try field.insist(batch(0..<written, in: field)) }
         // Without a majority of the controllers, the leader cannot hand over.
         for id in field.replicas where id != leader { field.node(id).pause(milliseconds: 500) }
         let produce = { (sequences: Range<Int32>) in
             try field.produce(batch(sequences, in: field), to: leader, acks: 1)?.code
         }
-        if written > 0 { #expect(try produce(0..<written) == .noError) }
         field.node(leader).trouble(spare: 1000, slowSyncs: nil)
         #expect(try produce(written..<200) == .kafkaStorageError)
         #expect(try produce(200..<201) == .kafkaStorageError)
