@@ -54,6 +54,11 @@ final class LinkWatch: Sendable {
             .contactTick(hasPeers: healer.view.now.image.brokers.count > 1))
         askQuorum()
         guard verdict.needsContactSurvey else { return }
+        // The back-off of writers grows with each disconnection, so the fence should end soon.
+        if verdict.isSelfFenced {
+            contactScope.schedule(after: HealingLimits.tickMilliseconds / 2) { [self] in askQuorum()
+            }
+        }
         survey.value.run(contactScope.whileOpen { [self] in healer.observe(.contactSurvey($0)) })
     }
 
