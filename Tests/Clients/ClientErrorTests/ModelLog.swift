@@ -16,6 +16,8 @@ final class ModelLog {
     let agenda: Agenda
     /// Keeps a program at work until the fault is over.
     var holdsLastRecord = false
+    /// It follows the offset in each value that is read.
+    var padding = ""
     /// Set by a fetch that has found nothing, whose response has to wait.
     var isIdle = false
     /// Whether a record has been read or written.
@@ -152,7 +154,7 @@ final class ModelLog {
 
     func batch(at offset: Int64) throws -> Bytes {
         var builder = RecordBatchBuilder()
-        builder.append(timestamp: Timestamp(1), key: nil, value: Bytes("\(offset)"))
+        builder.append(timestamp: Timestamp(1), key: nil, value: Bytes("\(offset)" + padding))
         var batch = try RecordBatch(atFrontOf: try builder.build())
         batch.stamp(baseOffset: Offset(offset), leaderEpoch: LeaderEpoch(1))
         hasMoved = true

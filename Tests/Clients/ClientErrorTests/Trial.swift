@@ -22,7 +22,7 @@ final class Trial: @unchecked Sendable {
     private(set) var events: [KafkaEvent] = []
     /// What ended the program, unless it was stopped.
     private(set) var thrown: (any Error)?
-    private let fabric: Fabric
+    let fabric: Fabric
     private let network: SimulatedNetwork
 
     init(_ plan: ModelBroker.Plan?, _ release: Release = .newest) throws {

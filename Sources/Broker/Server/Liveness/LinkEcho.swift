@@ -39,6 +39,7 @@ final class LinkEcho {
     /// The links on which the echo has not failed.
     private var open: [PeerLink] = []
     private var hasConnected = false
+    private var isThorough = false
     private(set) var roundTripMilliseconds: Int64?
     var wait = ProbeWait()
 
@@ -58,7 +59,9 @@ final class LinkEcho {
         return exchange(&slowFrameCount, with: count) != count
     }
 
-    func start() {
+    /// - Parameter isThorough: the sample does not count, because a link may allow short bursts.
+    func start(isThorough: Bool) {
+        self.isThorough = isThorough
         open = view.now.otherBrokers.prefix(2).compactMap(peers.link(to:))
         if open.isEmpty { return }
         round += 1
@@ -87,7 +90,7 @@ final class LinkEcho {
             case .roundTrip:
                 roundTripMilliseconds = roundTripMilliseconds ?? elapsed
                 return send(.sample, on: link)
-            case .sample where elapsed >= HealingLimits.echoSampleMilliseconds:
+            case .sample where isThorough || elapsed >= HealingLimits.echoSampleMilliseconds:
                 return send(.rest, on: link)
             case .sample, .rest: break
             }

@@ -140,7 +140,9 @@ final class WorkWatch: Sendable {
         for index in online where !state.probes[index].isRunning {
             probe(index, checksRoom: fitness.directories[index].isDueForRoomCheck)
         }
-        if fitness.link.needsEcho { state.echo.start() }
+        if fitness.link.needsEcho {
+            state.echo.start(isThorough: fitness.link.narrowMilliseconds != nil)
+        }
         if waits.echo.ticks > 0 { state.survey.connect() }
         if fitness.needsSurvey {
             survey(atTicks: fitness.longestTicks, wantsEchoes: fitness.link.wantsEchoes)

@@ -9,7 +9,8 @@ public struct KafkaSettings: Sendable {
     public var servers: String
     /// The client's name in the brokers' logs and quotas (`client.id`).
     public var clientID = "apus"
-    /// How long one response may take before the connection is given up (`request.timeout.ms`).
+    /// How long one response may take before the connection is given up (`request.timeout.ms`). A fetch may take
+    /// longer while its records keep arriving.
     public var requestTimeout = Duration.seconds(30)
     /// How long an operation may take with its retries, unless it has a limit of its own
     /// (`default.api.timeout.ms`).

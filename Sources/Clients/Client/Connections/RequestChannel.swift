@@ -13,7 +13,7 @@ internal import Synchronization
 /// Effects: requests are sent in the order of the calls, from whichever threads, without waiting for
 /// responses. Each completes exactly once, on the loop, unless it is withdrawn. Those that were sent
 /// complete in order. A request that times out ends the connection, because the responses after it
-/// would wait too.
+/// would wait too. But a fetch does not time out while a large response keeps arriving.
 ///
 /// `@unchecked Sendable`: the `var`s are touched on the loop's thread only.
 final class RequestChannel: ConnectionHandler, @unchecked Sendable {
@@ -67,6 +67,9 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         var wasIdle = false
     }
 
+    /// A large response that pauses for longer is no longer arriving.
+    private static let pauseMilliseconds: Int64 = 5000
+
     let address: String
     private let clientID: String
     private let connection: any Connection
@@ -90,6 +93,8 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
     private var waiting = InFlightRequests<Sent>()
     /// These have no response, and wait until the system has taken them.
     private var posted: [Sent] = []
+    /// The timers of fetches whose time is over while a large response is arriving, by their correlation ids.
+    private var overtime: [Int32: TimerToken] = [:]
 
     private init(
         _ connection: any Connection, address: String, clientID: String, usesTLS: Bool,
@@ -280,10 +285,11 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         }
         let (correlation, hasResponse) = (request.correlation, request.hasResponse)
         let timer = loop.schedule(at: now.adding(milliseconds: time)) {
-            let problem = hasResponse ? "was not answered" : "could not be sent"
-            self.end(
-                "\(name) \(problem) within \(time) ms",
-                timedOut: hasResponse ? (correlation, time) : nil)
+            [key = request.apiKey] in
+            guard hasResponse else {
+                return self.end("\(name) could not be sent within \(time) ms")
+            }
+            self.timeOut(key, correlation, after: time)
         }
         let sent = Sent(
             correlation: correlation, apiKey: request.apiKey, version: request.version,
@@ -298,6 +304,19 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         if hasResponse { return }
         // For all that are queued: there is one notice a connection.
         connection.whenSent { self.endPosts(.success(ByteReader(.empty))) }
+    }
+
+    private func timeOut(_ key: APIKey, _ correlation: Int32, after time: Int64) {
+        guard key == .fetch || key == .shareFetch,
+            let due = connection.lastSlowProgress?.adding(milliseconds: Self.pauseMilliseconds),
+            loop.now < due
+        else {
+            return end(
+                "\(key.name) was not answered within \(time) ms", timedOut: (correlation, time))
+        }
+        overtime[correlation] = loop.schedule(at: due) {
+            self.timeOut(key, correlation, after: time)
+        }
     }
 
     private func endPosts(_ result: Result<ByteReader, ClientError>) {
@@ -315,6 +334,7 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
             return end("it sent an unexpected response")
         }
         loop.cancel(request.timer)
+        if !overtime.isEmpty { overtime.removeValue(forKey: request.correlation).map(loop.cancel) }
         lastUse = loop.now
         defer { if case .draining = session { flush() } }
         if request.apiKey != .apiVersions { served.store(true, ordering: .relaxed) }
@@ -348,6 +368,7 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         guard let unsent else { return }
         connection.close(cause)
         for timer in [queueTimer, idleTimer] { timer.map(loop.cancel) }
+        for timer in Swift.exchange(&overtime, with: [:]).values { loop.cancel(timer) }
         // The session's closure refers to this channel.
         session = .lasting
         let lost = ClientError.connectionLost(address: address, reason: reason)
