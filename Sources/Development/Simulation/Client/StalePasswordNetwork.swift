@@ -66,6 +66,7 @@ private final class SpoilingConnection: Connection {
     var peerAddress: String { real.peerAddress }
     var listenerName: String { real.listenerName }
     var isClosed: Bool { real.isClosed }
+    var lastSlowProgress: MonotonicTime? { real.lastSlowProgress }
     func mute() { real.mute() }
     func unmute() { real.unmute() }
     func whenSent(_ body: @escaping @Sendable () -> Void) { real.whenSent(body) }

@@ -154,6 +154,7 @@ private final class ProxiedConnection: Connection, @unchecked Sendable {
     var peerAddress: String { inner.peerAddress }
     var listenerName: String { inner.listenerName }
     var isClosed: Bool { inner.isClosed }
+    var lastSlowProgress: MonotonicTime? { inner.lastSlowProgress }
 
     func reserveReply() -> ReplySlot {
         let slot = inner.reserveReply()
