@@ -95,6 +95,16 @@ import Testing
         #expect(log.gaps == (base.flatMap { $0 < 2 ? [Offset($0)..<Offset($0 + 1)] : nil } ?? []))
     }
 
+    @Test("is not missed after a crash if it was deleted, so its name can be used again")
+    func deleted() throws {
+        let directory = try open(scene.path)
+        _ = try createLog(in: directory)
+        try directory.writeCheckpoints()
+        try directory.deleteLog(scene.partition)
+        directory.abandon()
+        #expect(try !open(scene.path).missesRecords(of: scene.partition))
+    }
+
     @Test("is told from one that was created after the last checkpoint")
     func created() throws {
         try open(scene.path).close()

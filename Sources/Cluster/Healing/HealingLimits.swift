@@ -28,6 +28,8 @@ package enum HealingLimits {
     package static let (echoSampleBytes, echoSampleMilliseconds): (Int, Int64) = (32 << 10, 300)
     /// TCP starts slowly, so an echo takes so many round trips even on a wide link.
     static let echoRoundTrips: Int64 = 10
+    /// A narrow link is cleared by a whole echo that takes less than this, without those round trips.
+    static let clearingEchoMilliseconds: Int64 = 2000
     /// An echo that takes less time shows that a link is well, and does so for so many ticks.
     static let (quickEchoMilliseconds, freshEchoTicks): (Int64, Int) = (1000, 3)
 

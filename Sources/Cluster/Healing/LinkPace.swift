@@ -39,7 +39,8 @@ package struct LinkPace: Sendable {
         if echo.isRunning || seen.roundTripMilliseconds == nil { freshTicks = 0 }
         if isOverdue { suspicion.prolong(by: HealingLimits.slowPoints) } else { suspicion.relax() }
         let distance = HealingLimits.echoRoundTrips * (seen.roundTripMilliseconds ?? 0)
-        let isQuick = !isLong && echo.milliseconds - distance < HealingLimits.quickEchoMilliseconds
+        let isQuick =
+            !isLong && echo.milliseconds - distance < HealingLimits.clearingEchoMilliseconds
         let isWell = !suspicion.isRaised && freshTicks > 0 && isQuick
         narrowMilliseconds = isWell ? nil : narrowMilliseconds.map { max($0, echo.milliseconds) }
         let hasReason =

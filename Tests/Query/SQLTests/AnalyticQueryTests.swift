@@ -84,6 +84,8 @@ import Testing
             "SUM(id) OVER (ORDER BY day RANGE '1 day' PRECEDING)": "1|3|3|7|5",
             "COUNT(*) OVER (ORDER BY (id - 2.5) * 'Infinity'::double RANGE 'Infinity'::double PRECEDING)":
                 "2|2|5|5|5",
+            "COUNT(*) OVER (ORDER BY (id - 2.5) * 'Infinity'::double RANGE BETWEEN 'Infinity'::double PRECEDING AND 'Infinity'::double PRECEDING)":
+                "2|2|5|5|5",
             "SUM(id) OVER (ORDER BY n GROUPS 1 PRECEDING)": "9|2|9|8|7",
             "STRING_AGG(g, '') OVER (ORDER BY id ROWS 1 PRECEDING)": "x|xy|yx|xx|x",
         ])

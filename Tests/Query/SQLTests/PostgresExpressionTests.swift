@@ -68,6 +68,7 @@ struct PostgresExpressionTests {
                 "true,true,true,true,true,false,1x",
             #"'a_' SIMILAR TO '[[:alpha:]_]+', 'a.' SIMILAR TO '[[:alpha:]_]+', '_x' SIMILAR TO '[]_]_', 'a]' SIMILAR TO '[^]%]]'"#:
                 "true,false,true,true",
+            #"':x' SIMILAR TO '[\[:]_'"#: "true",
             #"to_char(date '2024-03-05', 'YYYYMM01')"#: "20240301",
         ]
         for (text, expected) in cases {

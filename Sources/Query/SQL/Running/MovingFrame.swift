@@ -47,9 +47,9 @@ struct MovingFrame {
         let sign: Expression.Arithmetic =
             (edge == .following) == direction.isDescending ? .subtract : .add
         var bound = try? sign.apply(own, offset)
-        // An infinite offset reaches all numbers, also from the opposite infinity.
-        if offset.double == .infinity, own.double?.isInfinite == true {
-            bound = .double(sign == .add ? .infinity : -.infinity)
+        // An infinite offset from the opposite infinity takes in all numbers, at either edge.
+        if offset.double == .infinity, own.double == (sign == .add ? -.infinity : .infinity) {
+            bound = .double(isEnd != direction.isDescending ? .infinity : -.infinity)
         }
         var found = isEnd ? end : start
         while found < partition.count {

@@ -96,7 +96,7 @@ extension Parser {
                 members = nil
             case _ where members != nil:
                 isInName = isInName ? scalar != "]" : scalar == ":" && members?.last == "["
-                members?.append(scalar)
+                members?.append(isEscaped ? "x" : scalar)
             case _ where isEscaped: break
             case "[": members = []
             case "%", "_":

@@ -174,6 +174,12 @@ extension LogDirectory {
                     context.removals.add(
                         .directory(path + "/" + name), due: now.adding(milliseconds: delay))
                 }
+                // A broker that starts would take a new topic of this name for one that has lost its records.
+                for file in [checkpoints.recoveryPoint, checkpoints.highWatermark]
+                where context.inventory != nil {
+                    // A full disk must not fail a deletion, and the next checkpoint drops the entries too.
+                    try? file.forget(renamed.map(\.partition), context)
+                }
                 // Do this last. If it fails, creating a log with the same name drops the entry.
                 try checkpoints.cleaner.forget(renamed.map(\.partition), context)
             } catch {
