@@ -112,6 +112,7 @@ extension Partition {
                         slice: read.slice, highWatermark: committed, aborted: read.aborted)
                 }
             } catch {
+                try requireRecovered(toRead: offset, &state)
                 throw Refusal(error)
             }
         }

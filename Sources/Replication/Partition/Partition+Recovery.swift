@@ -49,6 +49,15 @@ extension Partition {
                 + "begin at offset \(try state.log.logEndOffset), so that no group skips them")
     }
 
+    /// A consumer that has read lost records is beyond the log's end. It has to wait for the gap, because OFFSET_OUT_OF_RANGE
+    /// would reset its position.
+    func requireRecovered(toRead offset: Offset, _ state: inout State) throws(Refusal) {
+        guard state.machine.isLeading, state.machine.role?.mustRecover == true,
+            let end = state.log.knownEndOffset, offset > end
+        else { return }
+        throw Refusal(.kafkaStorageError, "\(id) has yet to skip the offsets of lost records")
+    }
+
     /// Whether a coordinator has to wait for the recovery. Groups replay its markers, and transactions its gap.
     func mustReplayRecovery(_ state: inout State) -> Bool {
         id.topic == CoordinatorTopic.transactions

@@ -16,7 +16,7 @@ final class LonePartition {
     let proposed = CollectedLog()
     private let directory: LogDirectory
 
-    init() throws {
+    init(files: any FileSystem = PosixFileSystem()) throws {
         let image = try Self.image(leader: 1, epoch: 5)
         let topic = try #require(image.topic(named: "t"))
         let id = TopicPartition(topic: "t", partition: PartitionIndex(0))
@@ -24,7 +24,9 @@ final class LonePartition {
         settings = try BrokerConfiguration()
         directory = try LogDirectory.open(
             "/tmp/apus-partition-\(UUID128.random(PosixRandom()))",
-            world: .posix(log: CollectedLog()))
+            world: World(
+                clock: PosixClock(), random: PosixRandom(), files: files,
+                background: World.posix(log: CollectedLog()).background, log: CollectedLog()))
         partition = Partition(
             id: id, topicID: topic.id,
             log: try directory.createLog(id, topicID: topic.id, configuration: LogConfiguration()),

@@ -1,8 +1,10 @@
 import ApusLogEngine
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestDoubles
 import ApusTestSupport
 import ApusWireProtocol
+import Glibc
 import Testing
 
 @testable import ApusMetadata
@@ -57,6 +59,26 @@ struct LeaderRecoveryTests {
         #expect(try append().firstOffset == Offset(1 + OffsetGap.size))
         #expect(try append().firstOffset == Offset(2 + OffsetGap.size))
         #expect(partition.openProposal?.gapEnd == Offset(1 + OffsetGap.size))
+    }
+
+    private struct FullDisk: FileFaults {
+        func write(_ chunks: [Bytes], at position: Int, to file: any File) throws(FileError) {
+            if file.path.hasSuffix(".log") {
+                throw FileError(operation: "write", path: file.path, code: ENOSPC)
+            }
+            try file.write(chunks, at: position)
+        }
+    }
+
+    @Test("a consumer that has read lost records is not reset while the gap cannot be written")
+    func noRoomForGap() throws {
+        let lone = try LonePartition(files: FaultyFileSystem(FullDisk()))
+        try lone.electAfterLoss()
+        let refusal = #expect(throws: Refusal.self) {
+            try lone.partition.read(
+                from: Offset(7), isolation: .uncommitted, maxBytes: 1000, minOneBatch: true)
+        }
+        #expect(refusal?.code == .kafkaStorageError)
     }
 
     @Test("it tells the controller again if another change has come first")
