@@ -95,14 +95,16 @@ import Testing
         #expect(log.gaps == (base.flatMap { $0 < 2 ? [Offset($0)..<Offset($0 + 1)] : nil } ?? []))
     }
 
-    @Test("is not missed after a crash if it was deleted, so its name can be used again")
-    func deleted() throws {
+    @Test(
+        "is missed after a crash if it has moved, but not if it was deleted",
+        arguments: [false, true])
+    func deleted(hasMoved: Bool) throws {
         let directory = try open(scene.path)
         _ = try createLog(in: directory)
         try directory.writeCheckpoints()
-        try directory.deleteLog(scene.partition)
+        #expect(directory.deleteLogs([scene.partition], haveMoved: hasMoved).isEmpty)
         directory.abandon()
-        #expect(try !open(scene.path).missesRecords(of: scene.partition))
+        #expect(try open(scene.path).missesRecords(of: scene.partition) == hasMoved)
     }
 
     @Test("is told from one that was created after the last checkpoint")

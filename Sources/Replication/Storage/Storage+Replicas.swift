@@ -255,7 +255,7 @@ extension Storage {
     func deleteLogs(_ names: [LogName], except home: LogDirectory? = nil) {
         for directory in directories where directory !== home {
             let ids = names.filter { directory.log($0.partition)?.topicID == $0.topicID }
-            for (id, error) in directory.deleteLogs(ids.map(\.partition)) {
+            for (id, error) in directory.deleteLogs(ids.map(\.partition), haveMoved: home != nil) {
                 world.log(.error, "removing \(id): \(error)")
             }
         }

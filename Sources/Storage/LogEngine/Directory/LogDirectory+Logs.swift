@@ -142,8 +142,11 @@ extension LogDirectory {
     }
 
     /// As `deleteLog`, with syncs that the logs share. Returns the errors. One log's error does not keep the others.
+    ///
+    /// - Parameter haveMoved: the logs live on in another directory. They stay in the checkpoints for now, so that a broker
+    ///   which starts without that directory misses them.
     package func deleteLogs(
-        _ partitions: [TopicPartition]
+        _ partitions: [TopicPartition], haveMoved: Bool = false
     ) -> [(partition: TopicPartition, error: LogError)] {
         if partitions.isEmpty { return [] }
         // An offline directory may hang, and `changes` with it.
@@ -176,7 +179,7 @@ extension LogDirectory {
                 }
                 // A broker that starts would take a new topic of this name for one that has lost its records.
                 for file in [checkpoints.recoveryPoint, checkpoints.highWatermark]
-                where context.inventory != nil {
+                where context.inventory != nil && !haveMoved {
                     // A full disk must not fail a deletion, and the next checkpoint drops the entries too.
                     try? file.forget(renamed.map(\.partition), context)
                 }
