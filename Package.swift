@@ -107,6 +107,7 @@ let sources: [Target] = [
     module("Base/Primitives", ["CPlatform"]),
     module("Base/JSONText", ["Primitives"]),
     module("Base/Patterns", []),
+    module("Base/Revisions", []),
     module("Base/Arguments", ["Primitives"]),
     module("Base/Codecs", ["Primitives"]),
     module("Base/JSON", ["Codecs"]),
@@ -215,7 +216,9 @@ let sources: [Target] = [
             "WireProtocol",
         ]),
 
-    module("Events/Events", ["Codecs", "LogCore", "Primitives", "RecordFormat"]),
+    module("Events/Events", ["Codecs", "JSONText", "LogCore", "Primitives", "RecordFormat"]),
+    module(
+        "Events/Catalogs", ["Codecs", "Events", "JSONText", "LogCore", "Primitives", "Revisions"]),
     module(
         "Events/EventsClient",
         ["Client", "Events", "LogCore", "Primitives", "RecordFormat", "WireProtocol"]),
@@ -224,10 +227,13 @@ let sources: [Target] = [
         ["Client", "Events", "EventsClient", "Metrics", "Primitives", "Server"]),
 
     cModule("Query/CJSONMembers"),
-    module("Query/SQL", ["CJSONMembers", "JSONText", "Primitives"]),
+    module("Query/SQL", ["CJSONMembers", "JSONText", "Primitives", "Revisions"]),
     module(
         "Query/EventsSQL",
-        ["Codecs", "Events", "JSONText", "LogCore", "Primitives", "RecordFormat", "SQL"]),
+        [
+            "Catalogs", "Codecs", "Events", "JSONText", "LogCore", "Primitives", "RecordFormat",
+            "Revisions", "SQL",
+        ]),
 
     module("Registry/Schemas", ["JSONText", "Patterns", "Primitives"]),
     module(
@@ -237,10 +243,38 @@ let sources: [Target] = [
     module(
         "Registry/SchemaSQL",
         ["EventsSQL", "JSONText", "Primitives", "SQL", "SchemaClient", "Schemas"]),
+
+    cModule("Connect/CPostgres", ["CPlatform"]),
+    module("Connect/ConnectData", ["Events", "JSONText", "LogCore", "Patterns", "Primitives"]),
     module(
-        "Registry/Gateway",
+        "Connect/ConnectTransforms",
+        ["ConnectData", "Events", "JSONText", "LogCore", "Patterns", "Primitives", "SQL"]),
+    module("Connect/ConnectFiles", ["ConnectData", "Events", "JSONText", "LogCore", "Primitives"]),
+    module(
+        "Connect/ConnectAvro",
+        ["ConnectData", "Events", "JSONText", "LogCore", "Primitives", "SchemaClient", "Schemas"]),
+    module(
+        "Connect/ConnectPostgres",
+        ["CPostgres", "ConnectData", "Events", "JSONText", "LogCore", "Primitives"]),
+    module(
+        "Connect/ConnectSinks",
         [
-            "AccessControl", "Arguments", "Client", "Events", "EventsClient", "EventsSQL", "HTTP",
+            "ConnectData", "Events", "HTTP", "JSONText", "LogCore", "Networking", "ObjectStorage",
+            "Primitives", "RecordFormat", "S3", "SQL",
+        ]),
+    module(
+        "Connect/Connectors",
+        [
+            "Catalogs", "Codecs", "ConnectAvro", "ConnectData", "ConnectFiles", "ConnectPostgres",
+            "ConnectSinks", "ConnectTransforms", "Events", "JSONText", "LogCore", "Primitives",
+            "Revisions",
+        ]),
+
+    module(
+        "Gateway",
+        [
+            "AccessControl", "Arguments", "Catalogs", "Client", "ConnectData", "Connectors",
+            "Events", "EventsClient", "EventsSQL", "HTTP",
             "JSONText", "LogCore", "Networking", "Primitives", "RecordFormat", "SQL",
             "SchemaClient", "SchemaSQL", "Schemas", "Security", "WireProtocol",
         ]),
@@ -251,7 +285,8 @@ let sources: [Target] = [
     program(
         "apus",
         [
-            "Administration", "Arguments", "Balancing", "Client", "ClusterBackup", "EventsClient",
+            "Administration", "Arguments", "Balancing", "Catalogs", "Client", "ClusterBackup",
+            "ConnectData", "Connectors", "EventsClient",
             "EventsSQL", "Health",
             "JSONText", "LogCore", "LogEngine", "LogInspection", "Metadata", "Networking",
             "ObjectStorage",
@@ -285,6 +320,7 @@ let testTargets: [Target] = [
     testSupport("Support/TestDoubles", ["ObjectStorage"]),
     testSupport("Support/LogShapes", ["LogCore", "TestDoubles"]),
     testSupport("Support/BrokerHarness", ["Client", "Server", "TestSupport"]),
+    testSupport("Support/ConnectHarness", ["Connectors", "TestSupport"]),
 
     tests("Base/PrimitivesTests", ["Primitives"]),
     tests("Base/ArgumentsTests", ["Arguments"]),
@@ -320,6 +356,8 @@ let testTargets: [Target] = [
     tests("Registry/GatewayTests", ["BrokerHarness", "Gateway"]),
     tests("Events/EventsTests", ["EventsNode", "EventsSQL", "LogShapes"]),
     tests("Query/SQLTests", ["EventsSQL"]),
+    tests("Connect/ConnectorsTests", ["ConnectHarness"]),
+    tests("Connect/ConnectPluginTests", ["ConnectHarness"]),
     tests("ApusTests", ["BrokerHarness", "LogShapes", "apus"]),
     tests(
         "Development/SimulationTests", ["LogInspection", "Simulation"],
@@ -376,6 +414,7 @@ let package = Package(
         .library(name: "ApusEventsNode", targets: ["ApusEventsNode"]),
         .library(name: "ApusEventsSQL", targets: ["ApusEventsSQL"]),
         .library(name: "ApusSchemaSQL", targets: ["ApusSchemaSQL"]),
+        .library(name: "ApusConnectors", targets: ["ApusConnectors"]),
         .executable(name: "brokerd", targets: ["brokerd"]),
         .executable(name: "controllerd", targets: ["controllerd"]),
         .executable(name: "gatewayd", targets: ["gatewayd"]),

@@ -20,6 +20,7 @@ enum Apus {
         let endsInOrder =
             ConsumeCommand.joinsGroup(arguments) || KafkaScripts.joinsGroup(arguments)
             || arguments.starts(with: ["broker", "decommission"])
+            || Habits.command(in: arguments[...]).0 == "connect"
             || SQLCommand.endsInOrder(arguments, hasTerminal: PosixProcess.readsFromTerminal)
         let stop = endsInOrder ? StopRequest.bySignal() : StopRequest()
         Task.detached {
@@ -38,7 +39,7 @@ enum Apus {
             ArchiveCommands.family,
             ConfigCommands.family, FeatureCommands.family, ACLCommands.family, UserCommands.family,
             QuotaCommands.family, PerfCommands.family, MigrateCheck.family,
-            SchemaCommands.family,
+            SchemaCommands.family, ConnectRun.family,
         ]
     }
 
@@ -125,6 +126,7 @@ enum Apus {
           consume TOPIC...                 prints records, alone or in a group
           sql [QUERY]                      asks topics a question, also of a store
           copy TOPIC [TARGET]              copies records, also to another cluster
+          connect run FILE...              runs connectors, as for PostgreSQL
           perf produce|consume TOPIC       measures rate and latency
         Topics and their clients
           topic list|create|describe|alter|delete|delete-records

@@ -15,7 +15,7 @@ extension GroupFeed {
         let file = try await replaceKilledInstances(of: request, as: state.value.id, session)
         defer { file?.remove() }
         state.update { $0.id.file = file }
-        var hooks = Self.hooks(state, session.runtime)
+        var hooks = Self.hooks(state, isLease: request.isLease, session.runtime)
         hooks.willJoin = { member in file?.update { $0.memberID = member } }
         // Aborts what a predecessor has left open. Until then the group's offsets cannot be read.
         try await translating {
@@ -28,6 +28,7 @@ extension GroupFeed {
         settings.commitMode = .manual
         settings.instanceID = instance.map { GroupMember.id(ofInstance: $0, reading: topics) }
         settings.takesWholeBatches = true
+        settings.resetsOutOfRange = request.isLease
         settings.userData = gate?.userData
         // A partition that is resumed waits for the fetch that is under way.
         settings.fetchMaxWait = min(settings.fetchMaxWait, .milliseconds(100))

@@ -49,7 +49,9 @@ struct GroupFeed: WorkFeed {
         if !(last.isCleared && Task.isCancelled) { records.consumer.withdraw() }
     }
 
-    static func hooks(_ state: Watched<State>, _ runtime: EventRuntime) -> ConsumerHooks {
+    static func hooks(_ state: Watched<State>, isLease: Bool, _ runtime: EventRuntime)
+        -> ConsumerHooks
+    {
         let giveUp: ConsumerHooks.Rebalance = { _ in
             state.update { ($0.assignment, $0.isAssigned) = ($0.assignment + 1, false) }
             // The member must not join again before its round has ended: the round would commit in the
@@ -65,7 +67,11 @@ struct GroupFeed: WorkFeed {
                     (state.isCleared, state.nextCheck) = (false, nil)
                 }
             }, revoked: giveUp, lost: giveUp,
-            dataLost: { loss in state.update { $0.failure = EventLogError(loss) } })
+            dataLost: { loss in
+                state.update {
+                    if isLease { $0.assignment += 1 } else { $0.failure = EventLogError(loss) }
+                }
+            })
     }
 
     nonisolated(nonsending) func next(within milliseconds: Int64?) async throws -> Arrival {
@@ -196,10 +202,9 @@ struct GroupFeed: WorkFeed {
                     throw KafkaError(.notAssigned, "the member has lost its partitions")
                 }
                 var offsets = state.value.delivered.moved(to: positions)
-                if let mark = gate?.mark {
-                    for (place, stamp) in stamps {
-                        offsets[KafkaPartition(place)]?.metadata = "\(mark) \(stamp)"
-                    }
+                for (place, stamp) in stamps {
+                    offsets[KafkaPartition(place)]?.metadata =
+                        gate.map { "\($0.mark) \(stamp)" } ?? stamp
                 }
                 try await transaction.commit(offsets, as: member)
             }

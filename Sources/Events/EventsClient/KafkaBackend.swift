@@ -67,6 +67,9 @@ package struct KafkaBackend: EventBackend {
             replicas = replicas ?? info.partitions.map(\.replicas.count).min()
         }
         if request.usesAppendTime { own["message.timestamp.type"] = "LogAppendTime" }
+        own["segment.bytes"] = request.segmentBytes.map { "\($0)" }
+        if request.keepsDefaults { own["cleanup.policy"] = nil }
+        own.merge(request.settings) { $1 }
         if let retention = request.retention { own["retention.ms"] = "\(retention)" }
         try await translating {
             try await create(request.name, request.partitions, replicas: replicas, settings: own)
@@ -108,7 +111,7 @@ package struct KafkaBackend: EventBackend {
         while true {
             do {
                 try await session.kafka.admin.createTopic(
-                    topic, partitions: Int32(partitions),
+                    topic, partitions: partitions < 0 ? nil : Int32(partitions),
                     replicationFactor: replicas.map(Int16.init(clamping:)), settings: settings)
                 break
             } catch let error as KafkaError {
@@ -235,7 +238,8 @@ package struct KafkaBackend: EventBackend {
         let marks = try await translating { try await session.kafka.offsetMetadata(of: name) }
         return offsets.reduce(into: [:]) { positions, next in
             let mark = marks[KafkaPartition(Place(topic, next.key))] ?? ""
-            positions[next.key] = CommittedPosition(next.value, by: StateMark.author(of: mark))
+            positions[next.key] = CommittedPosition(
+                next.value, by: StateMark.author(of: mark), metadata: mark)
         }
     }
 

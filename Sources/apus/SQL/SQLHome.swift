@@ -1,3 +1,4 @@
+internal import ApusCatalogs
 internal import ApusClient
 internal import ApusEventsClient
 internal import ApusEventsSQL

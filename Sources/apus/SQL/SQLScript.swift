@@ -1,4 +1,5 @@
 internal import ApusArguments
+internal import ApusCatalogs
 internal import ApusClient
 internal import ApusEventsSQL
 internal import ApusPrimitives

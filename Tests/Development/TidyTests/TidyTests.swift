@@ -76,6 +76,8 @@ struct TidyTests {
     func concurrency() {
         let below = written.filter { file in
             !["Client", "apus", "LogCore"].contains(file.module) && !file.module.hasPrefix("Events")
+                && file.module != "Catalogs"
+                && !file.path.hasPrefix("Sources/Connect/")
                 && !["SchemaClient", "SchemaSQL", "Administration", "ClusterBackup"].contains(
                     file.module)
                 && file.path != "Sources/Base/Codecs/CodecPreparation.swift"

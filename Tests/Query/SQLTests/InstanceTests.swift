@@ -1,3 +1,4 @@
+import ApusCatalogs
 import ApusPrimitives
 import ApusTestSupport
 import Testing
@@ -28,11 +29,14 @@ import Testing
             background: real.background, log: real.log)
         let ahead = store.log(
             in: EventRuntime(world: world, executor: nil, sleep: EventRuntime.system.sleep))
-        let report = InstanceReport(instance: "a", revision: 0, isRunning: true, queries: [])
-        try await CatalogLog(.log(store.log), SQLQueryOptions()).publish(report)
+        let report = InstanceReport(instance: "a", revision: 0, isRunning: true, statuses: [])
+        try await CatalogLog(.log(store.log), SQLQueryOptions()).topics.publish(report)
         try await store.topic("_apus-sql-status").partition(0).append(
             RecordBytes(report.stored), timestamp: 5)
-        #expect(try await CatalogLog(.log(ahead), SQLQueryOptions()).instances(before: 1) == ["a"])
+        #expect(
+            try await CatalogLog(.log(ahead), SQLQueryOptions()).topics.instances(before: 1) == [
+                "a"
+            ])
     }
 
     @Test(

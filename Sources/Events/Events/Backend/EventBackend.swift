@@ -108,10 +108,13 @@ package struct CommittedPosition: Sendable {
         case unknown
     }
 
-    let offset: Int64
+    package let offset: Int64
     let author: Author
+    /// What a group keeps beside the offset; nil on a store.
+    package let metadata: String?
 
-    package init(_ offset: Int64, by author: Author) {
+    package init(_ offset: Int64, by author: Author, metadata: String? = nil) {
+        self.metadata = metadata
         self.offset = offset
         self.author = author
     }
@@ -120,6 +123,7 @@ package struct CommittedPosition: Sendable {
 /// A topic whose settings are those of its model, or else the defaults, where it states none.
 package struct TopicRequest: Sendable {
     package let name: String
+    /// -1 for the default of the cluster, or one partition in a store.
     package let partitions: Int
     /// A store ignores it.
     package var replicas: Int?
@@ -129,6 +133,12 @@ package struct TopicRequest: Sendable {
     package var model: String?
     /// Whether records get the time of the broker or the store, and not that of their writer.
     package var usesAppendTime = false
+    /// A store's segments are never smaller than its batches.
+    package var segmentBytes: Int?
+    /// Whether the cluster decides on the cleanup policy, unless `settings` has one.
+    package var keepsDefaults = false
+    /// Further settings by Kafka's names, which are ASCII. A store ignores them.
+    package var settings: [String: String] = [:]
 
     package init(_ name: String, partitions: Int) {
         (self.name, self.partitions) = (name, partitions)
@@ -185,6 +195,9 @@ package struct WorkRequest: Sendable {
     package var claim: StateClaim?
     /// The records before these offsets need not be delivered.
     package var firstOffsets: [Place: Int64] = [:]
+    /// Whether only the ownership of the partitions matters. If records are lost, the assignment then ends, and the feed
+    /// goes on.
+    package var isLease = false
 }
 
 /// What `EventBackend.process` reads, and what it does with each record.

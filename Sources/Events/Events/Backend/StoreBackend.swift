@@ -36,6 +36,9 @@ struct StoreBackend: EventBackend {
             var settings = TopicSettings()
             settings.cleanup = request.cleanup
             if request.usesAppendTime { settings.timestamps = .ofAppend }
+            if let bytes = request.segmentBytes {
+                settings.segmentBytes = max(bytes, settings.maximumBatchBytes)
+            }
             if let milliseconds = request.retention {
                 settings.retention = milliseconds < 0 ? nil : .milliseconds(milliseconds)
             } else if let model = try request.model.map(base.programTopic)?.settings,
@@ -43,7 +46,8 @@ struct StoreBackend: EventBackend {
             {
                 settings.retention = model.retention
             }
-            _ = try base.openTopic(request.name, partitions: request.partitions, settings: settings)
+            _ = try base.openTopic(
+                request.name, partitions: max(request.partitions, 1), settings: settings)
         }
     }
 

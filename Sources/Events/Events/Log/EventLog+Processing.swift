@@ -85,20 +85,9 @@ private struct Handling: Sendable {
     /// are no dead letters.
     private func setAside(_ record: LogRecord, after error: any Error) async throws {
         guard let deadLetters else { throw error }
-        func write(_ letter: NewRecord) async throws {
-            var output = EventOutput()
-            output.append(letter, to: deadLetters)
-            try await backend.append(output)
-        }
         let letter = NewRecord(deadLetter: record, of: topic, group: name, error: error)
-        do { try await write(letter) } catch let refusal as EventLogError
-            where refusal.kind == .tooLarge
-        {
-            try await write(letter.withoutContents)
-            backend.reportLoss(
-                "offset \(record.offset) of \(topic)-\(record.partition) is too large for "
-                    + "\(deadLetters), so its dead letter has no value; raise that topic's size limit"
-            )
-        }
+        try await DeadLetterTopic(name: deadLetters, backend: backend).write([
+            (letter, "offset \(record.offset) of \(topic)-\(record.partition)")
+        ])
     }
 }

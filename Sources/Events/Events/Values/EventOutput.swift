@@ -13,8 +13,11 @@ public struct EventOutput: Sendable {
 
     package private(set) var parts: [Part] = []
     /// An estimate of the records' size.
-    private(set) var bytes = 0
+    package private(set) var bytes = 0
     private var arena = Arena()
+
+    /// Creates an empty one, for a `ConnectorFeed`.
+    public init() {}
 
     /// Adds a record. Records with the same key go to the same partition, and keep their order.
     ///
@@ -105,6 +108,15 @@ public struct EventOutput: Sendable {
         bytes += other.bytes
     }
 
+    /// Like `append(contentsOf:)`, but records for the same place share a part.
+    mutating func merge(_ other: EventOutput) {
+        bytes += other.bytes
+        for part in other.parts {
+            let index = parts.lastIndex { $0.partition == part.partition && $0.topic == part.topic }
+            if let index { parts[index].records += part.records } else { parts.append(part) }
+        }
+    }
+
     mutating func append(_ records: [NewRecord], to place: Place) {
         parts.append(Part(topic: place.topic, partition: place.partition, records: records))
     }
@@ -145,7 +157,9 @@ private final class Arena: @unchecked Sendable {
 }
 
 extension NewRecord {
-    var approximateSize: Int { Self.approximateSize(key: key, value: value, headers: headers) }
+    package var approximateSize: Int {
+        Self.approximateSize(key: key, value: value, headers: headers)
+    }
 
     @inline(__always) static func approximateSize(
         key: RecordBytes?, value: RecordBytes?, headers: [LogHeader]
@@ -157,7 +171,7 @@ extension NewRecord {
 
     /// The record's copy for a topic of dead letters, with the headers of Spring for Apache Kafka
     /// that the client writes too.
-    init(deadLetter record: LogRecord, of topic: String, group: String, error: any Error) {
+    package init(deadLetter record: LogRecord, of topic: String, group: String, error: any Error) {
         func number(_ value: some FixedWidthInteger & SendableMetatype) -> RecordBytes? {
             try? RecordCodec.integer.recordBytes(of: value)
         }

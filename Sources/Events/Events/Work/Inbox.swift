@@ -89,6 +89,16 @@ final class Inbox {
         for (place, offset) in arrival.positions ?? [:] { queue(of: place).arrived = offset }
     }
 
+    /// Drops all records, because the feed goes on at these offsets.
+    func restart(at offsets: [Place: Int64]) {
+        let former = exchange(&queues, with: [])
+        byPlace = [:]
+        for old in former {
+            queue(of: old.place).arrived = offsets[old.place] ?? old.position
+            queue(of: old.place).target = old.target
+        }
+    }
+
     func didCommit() {
         for queue in queues { queue.committed = queue.position }
     }

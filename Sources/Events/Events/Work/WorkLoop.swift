@@ -18,12 +18,19 @@ protocol Worker {
     func hasWork(in inbox: Inbox) -> Bool
     /// Whether it has handled all that a loop with a stop point has to.
     func isAtTargets(of inbox: Inbox) -> Bool
+
+    /// The positions that a round's commit has; nil if there is nothing to commit.
+    func positionsToCommit(in inbox: Inbox, with output: EventOutput) -> [Place: Int64]?
     nonisolated(nonsending) func didCommit(_ output: EventOutput, ends: [Place: Int64]) async throws
 }
 
 extension Worker {
     var stamps: [Place: String] { [:] }
     var waitsForTransactions: Bool { false }
+
+    func positionsToCommit(in inbox: Inbox, with output: EventOutput) -> [Place: Int64]? {
+        inbox.hasMoved || !output.parts.isEmpty ? inbox.positions : nil
+    }
 }
 
 /// Works in rounds: receive records, handle some, and commit the output with the positions.
@@ -106,11 +113,13 @@ struct WorkLoop {
         defer { feed.release() }
         let output = try await handle(inbox)
         try Task.checkCancellation()
-        guard inbox.hasMoved || !output.parts.isEmpty else { return false }
+        guard let positions = worker.positionsToCommit(in: inbox, with: output) else {
+            return false
+        }
         // Always with positions: they make a cluster refuse an instance that has been replaced.
         guard
             let ends = try await feed.commit(
-                output, positions: inbox.positions, stamps: worker.stamps)
+                output, positions: positions, stamps: worker.stamps)
         else {
             return true
         }

@@ -1,181 +1,39 @@
-internal import ApusCodecs
+package import ApusCatalogs
 package import ApusEvents
 internal import ApusPrimitives
 package import ApusSQL
-package import LogCore
 
-/// The two topics of a catalog: its entries, and the reports of the instances that run its queries. Callable from any task.
-///
-/// Only partition 0 of each is used, and reading creates nothing.
+/// The topics of a catalog of streams, tables and queries, with the options of its statements. Callable from any task.
 package final class CatalogLog: Sendable {
-    package enum Home: Sendable {
-        case log(EventLog)
-        case readOnly(ReadOnlyStore)
-    }
+    package typealias Home = CatalogHome
 
-    private struct Replica {
-        var catalog: SQLCatalog
-        var topicID = ""
-        var position: Int64 = 0
-    }
-
-    /// Enough for a report of each of a hundred instances.
-    private static let reportsToRead: Int64 = 400
-
-    package let home: Home
+    let topics: CatalogTopics<SQLCatalog, QueryStatus>
     package let options: SQLQueryOptions
-    private let replica: Watched<Replica>
-    /// When it last began a write to the reports that has succeeded.
-    private let lastWrite = Watched<MonotonicTime?>(nil)
 
     package init(_ home: Home, _ options: SQLQueryOptions) throws {
-        if let error = EventLogError(checking: options.catalog, limit: 60) { throw error }
-        (self.home, self.options) = (home, options)
-        replica = Watched(Replica(catalog: SQLCatalog(named: options.catalog)))
+        topics = try CatalogTopics(home, name: options.catalog)
+        self.options = options
     }
 
-    package var log: EventLog {
-        get throws {
-            guard case .log(let log) = home else {
-                throw EventLogError(.denied, "the store is open for reading only")
-            }
-            return log
-        }
+    package var home: Home { topics.home }
+
+    package var log: EventLog { get throws { try topics.log } }
+
+    var runtime: EventRuntime { topics.runtime }
+
+    static func entriesTopic(of catalog: String) -> String {
+        CatalogTopics<SQLCatalog, QueryStatus>.entriesTopic(of: catalog)
     }
-
-    var runtime: EventRuntime { (try? log)?.backend.runtime ?? .system }
-    static func entriesTopic(of catalog: String) -> String { catalog + "-catalog" }
-    private var entriesTopic: String { Self.entriesTopic(of: options.catalog) }
-    private var reportsTopic: String { options.catalog + "-status" }
-
-    // MARK: Entries
 
     /// With all entries that were written before the call.
-    package func catalog() async throws -> SQLCatalog {
-        var known = replica.value
-        guard let (id, end) = try await end(of: entriesTopic) else {
-            return SQLCatalog(named: options.catalog)
-        }
-        if id != known.topicID || end < known.position {
-            known = Replica(catalog: SQLCatalog(named: options.catalog), topicID: id)
-        }
-        if end == known.position { return known.catalog }
-        try await read(entriesTopic, from: known.position) { record in
-            do { try known.catalog.replay(record.value?.bytes) } catch {
-                throw EventLogError(
-                    .decodingFailed,
-                    "the catalog stops at offset \(record.offset) of \(entriesTopic): \(error)")
-            }
-            known.position = record.offset + 1
-        }
-        known.position = max(known.position, end)
-        replica.update { [known] in $0 = known }
-        return known.catalog
-    }
+    package func catalog() async throws -> SQLCatalog { try await topics.catalog() }
 
     /// Returns false if another entry came first, so that this one does not count.
     func append(_ entry: CatalogEntry) async throws -> Bool {
-        // No instance could get past an entry that it cannot read.
-        var trial = try await catalog()
-        guard trial.revision == entry.revision else { return false }
-        try trial.replay(entry.stored)
-        try await log.backend.ensure(entriesTopic, partitions: 1, keeping: .forever, isState: false)
-        try await append(entry.stored, to: entriesTopic)
-        return try await catalog().hasAccepted(entry)
+        try await topics.append(entry.stored, revision: entry.revision, token: entry.token)
     }
 
-    // MARK: Reports
-
-    // Reports have the broker's time. So whoever has just written to their topic finds the present in its last
-    // record, and needs no clock of another machine.
-
-    func publish(_ report: InstanceReport) async throws { try await appendToReports(report.stored) }
-
-    /// The newest report of each instance that has reported lately, oldest first. It is for showing: a
-    /// process that only reads has to judge their age by its own clock.
-    package func reports() async throws -> [InstanceReport] {
-        try await reports(
-            at: hasWritten(within: 2 * InstanceReport.intervalMilliseconds) ? nil : runtime.wallTime
-        )
-    }
-
-    /// The running instances that have not come to this revision, and so may run queries that have ended.
-    func instances(before revision: Int) async throws -> [String] {
-        func find() async throws -> [String] {
-            try await reports(at: nil).filter { $0.isRunning && $0.revision < revision }.map(
-                \.instance)
-        }
-        let found = try await find()
-        if found.isEmpty || hasWritten(within: 2000) { return found }
-        try await appendToReports(Bytes("{}"))
-        return try await find()
-    }
-
-    /// - Parameter now: nil for the time of the last record.
-    private func reports(at now: Int64?) async throws -> [InstanceReport] {
-        guard let (_, end) = try await end(of: reportsTopic) else { return [] }
-        var (newest, last) = ([(instance: String, record: LogRecord)](), Int64(0))
-        try await read(reportsTopic, from: end - Self.reportsToRead) { record in
-            last = max(record.timestamp, 0)
-            guard let instance = InstanceReport(record, now: last)?.instance else { return }
-            newest.removeAll { $0.instance == instance }
-            newest.append((instance, record))
-        }
-        return newest.compactMap { InstanceReport($0.record, now: now ?? last) }
-    }
-
-    private func hasWritten(within milliseconds: Int64) -> Bool {
-        lastWrite.value.map { runtime.now.milliseconds(since: $0) < milliseconds } ?? false
-    }
-
-    private func appendToReports(_ value: Bytes) async throws {
-        var request = TopicRequest(reportsTopic, partitions: 1)
-        (request.retention, request.usesAppendTime) = (86_400_000, true)
-        try await log.backend.ensure(request)
-        let began = runtime.now
-        try await append(value, to: reportsTopic)
-        lastWrite.update { $0 = began }
-    }
-
-    // MARK: Topics
-
-    private func append(_ value: Bytes, to topic: String) async throws {
-        try await log.append { $0.append(NewRecord(RecordBytes(value)), to: topic, partition: 0) }
-    }
-
-    /// nil if the topic does not exist.
-    private func end(of topic: String) async throws -> (id: String, offset: Int64)? {
-        switch home {
-        case .log(let log):
-            guard let facts = try await log.facts(of: topic) else { return nil }
-            return (
-                facts.id,
-                try await log.backend.ends(of: topic, partitions: 1, includingOpen: false)[0]
-            )
-        case .readOnly(let store):
-            guard let found = try await store.topics().first(where: { $0.name == topic }) else {
-                return nil
-            }
-            return ("", try await found.partition(0).offsets().upperBound)
-        }
-    }
-
-    /// From the offset, or from the earliest record if that is later.
-    private nonisolated(nonsending) func read(
-        _ topic: String, from offset: Int64, _ visit: (LogRecord) throws -> Void
-    ) async throws {
-        switch home {
-        case .log(let log):
-            let start = max(
-                offset, try await log.backend.offsets(of: topic, at: .earliest).first ?? 0)
-            try await log.readBatches(of: topic, from: [start], until: .end) { records in
-                for record in records where record.partition == 0 { try visit(record) }
-                return true
-            }
-        case .readOnly(let store):
-            let partition = try await store.topic(topic).partition(0)
-            let start = max(offset, try await partition.offsets().lowerBound)
-            for try await record in partition.records(from: .offset(start)) { try visit(record) }
-        }
-    }
+    package func reports() async throws -> [InstanceReport] { try await topics.reports() }
 }
+
+extension SQLCatalog: RevisedCatalog {}

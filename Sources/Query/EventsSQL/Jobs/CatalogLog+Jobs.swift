@@ -1,3 +1,4 @@
+internal import ApusCatalogs
 internal import ApusCodecs
 internal import ApusEvents
 internal import ApusPrimitives
@@ -94,7 +95,8 @@ extension CatalogLog {
     /// Deletes what ended queries have left, apart from dead letters. What is still in use stays for a later call.
     func removeRetired() async throws {
         let catalog = try await catalog()
-        guard !catalog.retired.isEmpty, try await instances(before: catalog.revision).isEmpty else {
+        guard !catalog.retired.isEmpty, try await topics.instances(before: catalog.revision).isEmpty
+        else {
             return
         }
         var (entry, failure): (CatalogEntry, (any Error)?) = (

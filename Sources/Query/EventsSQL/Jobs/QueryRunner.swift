@@ -1,3 +1,4 @@
+internal import ApusCatalogs
 internal import ApusCodecs
 package import ApusEvents
 internal import ApusPrimitives
@@ -6,10 +7,7 @@ internal import LogCore
 
 /// One instance: it runs each persistent query of a catalog as a stream job, and reports on them.
 ///
-/// Inputs: the catalog, which it reads twice a second. Effects: it stops the jobs of queries that have ended or changed,
-/// then starts those that are missing, and then reports the revision. A query that fails is started again after a pause,
-/// and the others go on. While the catalog cannot be read, the jobs stay as they are. `FollowedCatalog` has the rules for
-/// a catalog that has lost entries.
+/// Its `CatalogInstance` starts and stops the jobs. `FollowedCatalog` has the rules for a catalog that has lost entries.
 package final class QueryRunner: Sendable {
     private struct Slot {
         let query: PersistentQuery
@@ -34,27 +32,21 @@ package final class QueryRunner: Sendable {
         }
     }
 
-    private typealias Running = (query: PersistentQuery, task: Task<Void, any Error>)
-
-    private static let pollMilliseconds: Int64 = 500
     /// With more queries than this, they share the memory of so many.
     private static let fullSizeQueries = 4
 
     private let catalogLog: CatalogLog
     private let runtime: EventRuntime
-    private let name: String
+    private let instance: CatalogInstance<SQLCatalog, QueryStatus>
     private let warn: @Sendable (String) -> Void
     private let slots = Watched<[Slot]>([])
-    private let revision = Watched(0)
-    private let catalogProblem = Watched<String?>(nil)
+    /// The counts at the last warnings.
+    private let seen = Watched<[QueryStatus]>([])
 
     /// - Parameter warn: gets failures, dead letters and late records, in sentences.
     package init(_ catalogLog: CatalogLog, warn: @escaping @Sendable (String) -> Void) throws {
         (self.catalogLog, runtime, self.warn) = (catalogLog, catalogLog.runtime, warn)
-        let log = try catalogLog.log
-        name =
-            log.backend.store != nil
-            ? "store" : log.instance ?? "\(UUID128.random(runtime.world.random))"
+        instance = try CatalogInstance(catalogLog.topics, warn: warn)
     }
 
     /// Of the queries on this instance, by their ids.
@@ -62,40 +54,30 @@ package final class QueryRunner: Sendable {
         slots.value.map { ($0.query.id, $0.status) }
     }
     /// Why the catalog cannot be read at present, or what it has lost.
-    package var problem: String? { catalogProblem.value }
+    package var problem: String? { instance.problem }
 
     /// Throws if it cannot start. With a stop point it also throws a query's error.
     ///
     /// - Parameter started: is called once it has reported and read the catalog.
     package func run(until stop: StopPoint, started: () -> Void = {}) async throws {
-        // Before the catalog is read, so that whoever ends a query from then on waits for this instance.
-        try await catalogLog.publish(report(isRunning: true))
-        var failure: (any Error)?
-        do {
-            let catalog = try await catalogLog.catalog()
-            started()
+        // The last warnings give the final counts.
+        defer { warnOfCounts(since: []) }
+        try await instance.run(statuses: { self.statusesToReport() }, started: started) { catalog in
+            if stop.isAtEnd { return try await self.runToEnd(catalog) }
             try await withThrowingTaskGroup { group in
-                group.addTask { try await self.keepReporting() }
-                group.addTask {
-                    if stop.isAtEnd {
-                        try await self.runToEnd(catalog)
-                    } else {
-                        try await self.follow(catalog)
-                    }
-                }
-                if !stop.isAtEnd { group.addTask { try await self.keepRemoving() } }
+                group.addTask { try await self.follow(catalog) }
+                group.addTask { try await self.keepRemoving() }
                 try await group.next()
                 group.cancelAll()
             }
-        } catch { failure = error }
-        await reportStop()
-        if let failure { throw failure }
+        }
     }
 
     // MARK: Queries
 
     private func runToEnd(_ catalog: SQLCatalog) async throws {
         adopt(catalog)
+        instance.didAdopt(catalog)
         // The topics that are not at their end, because a query that leads to them has failed.
         var (unfinished, failure): (Set<String>, (any Error)?) = ([], nil)
         for round in catalog.queriesInOrder {
@@ -123,41 +105,16 @@ package final class QueryRunner: Sendable {
 
     private func follow(_ first: SQLCatalog) async throws {
         var followed = FollowedCatalog(first)
-        var running: [Running] = []
-        var isUnreadable = false
-        while !Task.isCancelled {
-            let catalog = followed.catalog
-            await stop(running.filter { !catalog.queries.contains($0.query) })
-            running.removeAll { !catalog.queries.contains($0.query) }
-            adopt(catalog)
-            for query in catalog.queries
-            where !running.contains(where: { $0.query.job == query.job }) {
-                running.append((query, runtime.task { try await self.keepRunning(query) }))
-            }
-            do {
-                try await runtime.sleep(milliseconds: Self.pollMilliseconds)
-                followed.update(to: try await catalogLog.catalog())
-                isUnreadable = false
-                let problem = followed.problem
-                if catalogProblem.update({ exchange(&$0, with: problem) }) != problem, let problem {
-                    warn(problem)
-                }
-            } catch  where !Task.isCancelled {
-                catalogProblem.update { $0 = "\(error)" }
-                if !exchange(&isUnreadable, with: true) {
-                    warn("cannot read the catalog, and keeps trying: \(error)")
-                }
-            } catch {
-                break
-            }
+        try await instance.follow(
+            first,
+            settle: { read in
+                followed.update(to: read)
+                return (followed.catalog, followed.problem)
+            }, items: \.queries, adopt: adopt
+        ) { query in
+            try? await self.attempt(query, until: .cancelled)
+            return true
         }
-        await stop(running)
-        throw CancellationError()
-    }
-
-    private func stop(_ running: [Running]) async {
-        for (_, task) in running { task.cancel() }
-        for (_, task) in running { _ = await task.result }
     }
 
     private func adopt(_ catalog: SQLCatalog) {
@@ -166,17 +123,6 @@ package final class QueryRunner: Sendable {
                 slots.first { $0.query == query }
                     ?? Slot(query: query, past: QueryStatus(job: query.job, state: .starting))
             }
-        }
-        revision.update { $0 = catalog.revision }
-    }
-
-    private func keepRunning(_ query: PersistentQuery) async throws {
-        var backoff = Backoff(1000...30_000)
-        while true {
-            let start = runtime.now
-            try? await attempt(query, until: .cancelled)
-            if runtime.now.milliseconds(since: start) > 300_000 { backoff.reset() }
-            try await runtime.sleep(milliseconds: backoff.next())
         }
     }
 
@@ -235,35 +181,10 @@ package final class QueryRunner: Sendable {
 
     // MARK: Reports
 
-    private func report(isRunning: Bool) -> InstanceReport {
-        InstanceReport(
-            instance: name, revision: revision.value, isRunning: isRunning,
-            queries: slots.value.map(\.status))
-    }
-
-    private func keepReporting() async throws {
-        var (last, lastTime): (InstanceReport?, MonotonicTime) = (nil, runtime.now)
-        var seen: [QueryStatus] = []
-        var hasWarned = false
-        // The last warnings give the final counts.
-        defer { warnOfCounts(since: []) }
-        while true {
-            try await runtime.sleep(milliseconds: Self.pollMilliseconds)
-            seen = warnOfCounts(since: seen)
-            let (report, age) = (report(isRunning: true), runtime.now.milliseconds(since: lastTime))
-            let isUrgent =
-                report.revision != last?.revision
-                || report.queries.map(\.state) != last?.queries.map(\.state)
-            guard isUrgent || age >= (report == last ? InstanceReport.intervalMilliseconds : 3000)
-            else { continue }
-            do {
-                try await catalogLog.publish(report)
-                (last, lastTime, hasWarned) = (report, runtime.now, false)
-            } catch {
-                if Task.isCancelled || exchange(&hasWarned, with: true) { continue }
-                warn("cannot report, so others take this instance for stopped: \(error)")
-            }
-        }
+    private func statusesToReport() -> [QueryStatus] {
+        let now = warnOfCounts(since: seen.value)
+        seen.update { $0 = now }
+        return now
     }
 
     /// Warns of each count when it has gained a digit. Returns the counts for the next call.
@@ -278,19 +199,6 @@ package final class QueryRunner: Sendable {
             }
             return status
         }
-    }
-
-    /// In a task of its own, because the caller's has been cancelled.
-    private func reportStop() async {
-        let writing = runtime.task { [self] in
-            try await catalogLog.publish(report(isRunning: false))
-        }
-        let limit = runtime.task { [runtime] in
-            try await runtime.sleep(milliseconds: 2000)
-            writing.cancel()
-        }
-        _ = await writing.result
-        limit.cancel()
     }
 }
 

@@ -1,4 +1,5 @@
 // Whoever imports this module sees the log and the values of rows too.
+internal import ApusCatalogs
 internal import ApusCodecs
 @_exported public import ApusEvents
 internal import ApusPrimitives

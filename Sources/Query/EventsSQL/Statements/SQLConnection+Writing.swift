@@ -1,6 +1,8 @@
+internal import ApusCatalogs
 internal import ApusCodecs
 internal import ApusEvents
 internal import ApusPrimitives
+internal import ApusRevisions
 package import ApusSQL
 internal import LogCore
 
@@ -42,7 +44,7 @@ extension SQLConnection {
             }
         } catch let problem as SQLSchemaProblem {
             throw statement.error("\(problem)")
-        } catch let damage as SQLCatalog.Damage {
+        } catch let damage as CatalogDamage {
             throw statement.error(
                 "the catalog cannot hold this definition: \(damage)", .unsupported)
         }
@@ -287,7 +289,7 @@ extension SQLConnection {
     {
         let runtime = catalogLog.runtime
         let deadline = runtime.now.adding(milliseconds: Self.stopMilliseconds)
-        while let late = try await catalogLog.instances(before: revision).first {
+        while let late = try await catalogLog.topics.instances(before: revision).first {
             if session.isStopped() { throw CancellationError() }
             if runtime.now > deadline {
                 return [

@@ -1,5 +1,6 @@
 internal import ApusJSONText
 package import ApusPrimitives
+internal import ApusRevisions
 
 /// One change of the catalog. It is stored as JSON.
 package struct CatalogEntry: Sendable {
@@ -8,7 +9,7 @@ package struct CatalogEntry: Sendable {
     /// That of the catalog on which it was decided.
     package let revision: Int
     /// Random, so that its writer can recognise it.
-    let token: String
+    package let token: String
     /// These two are new, or replace the one of the same name.
     package var source: DeclaredSource?
     package var query: PersistentQuery?
@@ -34,13 +35,12 @@ package struct CatalogEntry: Sendable {
     }
 
     /// nil for a record that somebody has sent to the wrong topic.
-    init?(stored: Bytes) throws(SQLCatalog.Damage) {
+    init?(stored: Bytes) throws(CatalogDamage) {
         guard let json = try? JSONValue(stored, limits: JSONLimits(bytes: .max, values: .max)),
             let version = json["catalogVersion"]?.int
         else { return nil }
         guard version == Self.version else {
-            throw SQLCatalog.Damage(
-                description: "a later release has written to it; upgrade this program")
+            throw CatalogDamage.laterRelease
         }
         do {
             (revision, token) = try (json.read("revision", \.int), json.read("token", \.text))
@@ -50,7 +50,7 @@ package struct CatalogEntry: Sendable {
             endedJobs = try json.read("endedJobs", \.elements).compactMap(\.text)
             removedJobs = try json.read("removedJobs", \.elements).compactMap(\.text)
         } catch {
-            throw SQLCatalog.Damage(description: "an entry cannot be read: \(error)")
+            throw CatalogDamage("an entry cannot be read: \(error)")
         }
     }
 }

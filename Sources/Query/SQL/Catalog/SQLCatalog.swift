@@ -1,13 +1,10 @@
 package import ApusPrimitives
+package import ApusRevisions
 
 /// The streams, tables and persistent queries, as the entries of the catalog's topic add up. Performs no I/O.
 ///
-/// Only `replay` changes it. An entry counts if it was decided on the revision that it follows. So of two writers that
-/// decide at the same time, the first in the topic wins on every instance, and the other decides again.
+/// Only `replay` changes it.
 package struct SQLCatalog: Sendable {
-    /// The topic cannot be used as it is.
-    package struct Damage: Error, CustomStringConvertible { package let description: String }
-
     private static let mostFormer = 1000
 
     /// What the names of its topics and groups begin with.
@@ -20,31 +17,19 @@ package struct SQLCatalog: Sendable {
     private var former: [(name: ExactString, text: String, isInsert: Bool)] = []
     /// By source: the revision that has created it.
     private var definedAt: [ExactString: Int] = [:]
-    /// Of the entries that have counted.
-    private var tokens: [String] = []
+    package private(set) var revisions = CatalogRevisions()
 
     package init(named name: String) { self.name = name }
 
-    package var revision: Int { tokens.count }
-
-    package func hasAccepted(_ entry: CatalogEntry) -> Bool {
-        tokens.dropFirst(entry.revision).first == entry.token
-    }
+    package var revision: Int { revisions.current }
 
     /// Whether its entries begin with all those of the other.
-    package func continues(_ other: SQLCatalog) -> Bool {
-        // Tokens are random, so one that is equal stands for all before it.
-        revision >= other.revision && tokens[..<other.revision].last == other.tokens.last
-    }
+    package func continues(_ other: SQLCatalog) -> Bool { revisions.continues(other.revisions) }
 
-    package mutating func replay(_ value: Bytes?) throws(Damage) {
-        guard let entry = try value.flatMap(CatalogEntry.init(stored:)), entry.revision >= revision
+    package mutating func replay(_ value: Bytes?) throws(CatalogDamage) {
+        guard let entry = try value.flatMap(CatalogEntry.init(stored:)),
+            try revisions.admit(revision: entry.revision, token: entry.token)
         else { return }
-        guard entry.revision == revision else {
-            throw Damage(
-                description: "entry \(revision) is missing; restore the topic from a backup")
-        }
-        tokens.append(entry.token)
         noteFormer(in: entry)
         retired.removeAll { entry.removedJobs.contains($0.job) }
         retired += queries.filter { entry.endedJobs.contains($0.job) }

@@ -24,6 +24,8 @@ struct SQLSettings: Sendable, Unprintable {
     var queriesFile: String?
     /// Whether callers may not send statements, as on a ksqlDB server that has a queries file.
     var isHeadless = false
+    /// Where Kafka Connect's routes are; nil for this gateway's own.
+    var connectURL: String?
     /// As `remoteRegistry`, but also if it names this gateway.
     var registry: [String: String] = [:]
 

@@ -1,45 +1,11 @@
-internal import ApusJSONText
-internal import ApusPrimitives
+package import ApusCatalogs
+package import ApusJSONText
 package import ApusSQL
-internal import LogCore
 
-/// What an instance says about itself and its queries. It is stored as JSON.
-package struct InstanceReport: Sendable, Equatable {
-    /// An instance reports this often at least, and counts as gone after three times as long.
-    static let intervalMilliseconds: Int64 = 10_000
-
-    package let instance: String
-    /// It runs no query that had ended or was replaced at this revision of the catalog.
-    let revision: Int
-    package let isRunning: Bool
-    package let queries: [QueryStatus]
-
-    var stored: Bytes {
-        let json: JSONValue = [
-            "instance": .string(instance), "revision": .integer(revision),
-            "isRunning": .bool(isRunning),
-            "queries": .array(queries.map(\.json)),
-        ]
-        return json.bytes()
-    }
-}
-
-extension InstanceReport {
-    init?(_ record: LogRecord, now: Int64) {
-        guard let json = try? record.value.map({ try JSONValue($0.bytes) }),
-            let instance = json["instance"]?.text,
-            let revision = json["revision"]?.int
-        else { return nil }
-        (self.instance, self.revision) = (instance, revision)
-        isRunning =
-            json["isRunning"]?.flag == true
-            && record.timestamp > now - 3 * Self.intervalMilliseconds
-        queries = (json["queries"]?.elements ?? []).map(QueryStatus.init)
-    }
-}
+package typealias InstanceReport = CatalogReport<QueryStatus>
 
 /// What a persistent query does on one instance or on all. The counts are since those started.
-package struct QueryStatus: Sendable, Equatable {
+package struct QueryStatus: ReportedStatus {
     /// The worst comes first.
     package enum State: String, Sendable, CaseIterable {
         case failed, waiting, restoring, starting, running, stopped
@@ -54,7 +20,11 @@ package struct QueryStatus: Sendable, Equatable {
     package var failedExpressions = 0
     package var lastFailure: String?
 
-    fileprivate var json: JSONValue {
+    package static let listName = "queries"
+
+    package var phase: String { state.rawValue }
+
+    package var json: JSONValue {
         [
             "job": .string(job), "state": .string(state.rawValue), "reason": .optional(reason),
             "lateRecords": .integer(lateRecords), "deadLetters": .integer(deadLetters),
@@ -64,7 +34,7 @@ package struct QueryStatus: Sendable, Equatable {
 }
 
 extension QueryStatus {
-    fileprivate init(_ json: JSONValue) {
+    package init(json: JSONValue) {
         self.init(
             job: json["job"]?.text ?? "",
             state: json["state"]?.text.flatMap(State.init) ?? .starting,
@@ -77,7 +47,7 @@ extension QueryStatus {
     /// Of all running instances together. Without one, it has the counts of the last that ran.
     package init(of query: PersistentQuery, in reports: [InstanceReport]) {
         let running = reports.filter(\.isRunning)
-        let all = (running.isEmpty ? reports.suffix(1) : running).flatMap(\.queries).filter {
+        let all = (running.isEmpty ? reports.suffix(1) : running).flatMap(\.statuses).filter {
             $0.job == query.job
         }
         let worst = State.allCases.lazy.compactMap { state in all.first { $0.state == state } }

@@ -1,0 +1,136 @@
+package import ApusPrimitives
+
+/// An exact number of any length that PostgreSQL allows: an integer, and how many of its digits follow the point.
+///
+/// Bound: converting takes time in the square of the length, so longer numbers are refused.
+package struct ConnectDecimal: Sendable, Equatable, CustomStringConvertible {
+    private static let mostDigits = 150_000
+    static let scales = -mostDigits...mostDigits
+
+    private var isNegative = false
+    /// The values 0 to 9, the most significant first, without leading zeros. Zero has none.
+    private var digits: [UInt8] = []
+    /// A negative scale stands for zeros before the point.
+    package private(set) var scale = 0
+
+    /// Reads a number such as `-12.50` or `1.5e3`.
+    package init?(_ text: some Collection<UInt8>) {
+        var rest = text[...]
+        isNegative = rest.first == UInt8(ascii: "-")
+        if isNegative || rest.first == UInt8(ascii: "+") { rest.removeFirst() }
+        var hasPoint = false
+        var hasDigit = false
+        while let byte = rest.popFirst() {
+            if byte &- 0x30 < 10 {
+                if byte != 0x30 || !digits.isEmpty { digits.append(byte - 0x30) }
+                if hasPoint { scale += 1 }
+                hasDigit = true
+            } else if byte == UInt8(ascii: "."), !hasPoint {
+                hasPoint = true
+            } else {
+                guard byte | 0x20 == UInt8(ascii: "e"),
+                    let exponent = Int32(String(decoding: rest, as: UTF8.self))
+                else { return nil }
+                scale -= Int(exponent)
+                break
+            }
+        }
+        guard hasDigit, digits.count <= Self.mostDigits, Self.scales ~= scale else { return nil }
+        if digits.isEmpty { isNegative = false }
+    }
+
+    /// - Parameter unscaled: the integer in two's complement, the most significant byte first.
+    package init?(unscaled: Bytes, scale: Int) {
+        guard (1...Self.mostDigits * 5 / 12).contains(unscaled.count), Self.scales ~= scale else {
+            return nil
+        }
+        self.scale = scale
+        isNegative = unscaled[0] >= 0x80
+        var bytes = unscaled.array
+        if isNegative { Self.negate(&bytes) }
+        let limbs = Self.convert(bytes, base: 256, width: 3, to: 1_000_000_000)
+        for var limb in limbs {
+            for _ in 0..<9 {
+                digits.append(UInt8(limb % 10))
+                limb /= 10
+            }
+        }
+        while digits.last == 0 { digits.removeLast() }
+        digits.reverse()
+    }
+
+    /// The integer in two's complement, as short as Java's `BigInteger.toByteArray` has it.
+    package var unscaled: Bytes {
+        var bytes: [UInt8] = [0]
+        for limb in Self.convert(digits, base: 10, width: 9, to: 1 << 32).reversed() {
+            for shift in stride(from: 24, through: 0, by: -8) {
+                bytes.append(UInt8(truncatingIfNeeded: limb >> UInt64(shift)))
+            }
+        }
+        if isNegative { Self.negate(&bytes) }
+        let padding: UInt8 = isNegative ? 0xff : 0
+        var first = 0
+        while first + 1 < bytes.count, bytes[first] == padding,
+            (bytes[first + 1] >= 0x80) == isNegative
+        {
+            first += 1
+        }
+        return Bytes(bytes).slice(first..<bytes.count)
+    }
+
+    /// The same number with another scale; nil if that would drop digits.
+    package func rescaled(to wanted: Int) -> ConnectDecimal? {
+        guard Self.scales ~= wanted else { return nil }
+        var result = self
+        result.scale = wanted
+        if digits.isEmpty { return result }
+        if wanted >= scale {
+            result.digits += repeatElement(0, count: wanted - scale)
+            return result.digits.count <= Self.mostDigits ? result : nil
+        }
+        guard digits.suffix(scale - wanted).allSatisfy({ $0 == 0 }) else { return nil }
+        result.digits.removeLast(scale - wanted)
+        return result
+    }
+
+    /// With all digits of its scale, and without an exponent.
+    package var description: String {
+        var text =
+            repeatElement(0x30, count: max(max(scale, 0) + 1 - digits.count, 0))
+            + digits.map { $0 + 0x30 }
+        if scale > 0 { text.insert(UInt8(ascii: "."), at: text.count - scale) }
+        if scale < 0, !digits.isEmpty { text += repeatElement(0x30, count: -scale) }
+        return (isNegative ? "-" : "") + String(decoding: text, as: UTF8.self)
+    }
+
+    /// The nearest one, which may be infinite.
+    package var double: Double { Double(description) ?? .nan }
+
+    private static func negate(_ bytes: inout [UInt8]) {
+        var carries = true
+        for index in bytes.indices.reversed() {
+            (bytes[index], carries) = (~bytes[index]).addingReportingOverflow(carries ? 1 : 0)
+        }
+    }
+
+    /// Returns limbs, the least significant first. It takes `width` digits at a time.
+    @inline(__always) private static func convert(
+        _ digits: [UInt8], base: UInt64, width: Int, to limbBase: UInt64
+    ) -> [UInt64] {
+        var limbs: [UInt64] = []
+        for start in stride(from: 0, to: digits.count, by: width) {
+            var carry: UInt64 = 0
+            var factor: UInt64 = 1
+            for digit in digits[start..<min(start + width, digits.count)] {
+                carry = carry * base + UInt64(digit)
+                factor *= base
+            }
+            for index in limbs.indices {
+                (carry, limbs[index]) = (limbs[index] * factor + carry).quotientAndRemainder(
+                    dividingBy: limbBase)
+            }
+            if carry > 0 { limbs.append(carry) }
+        }
+        return limbs
+    }
+}

@@ -1,0 +1,5 @@
+package import ApusConnectData
+
+extension ConnectPlugin<any SourceTask> {
+    package static var postgresCapture: [Self] { [] }
+}

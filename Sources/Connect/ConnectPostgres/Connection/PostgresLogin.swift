@@ -1,0 +1,90 @@
+internal import ApusConnectData
+internal import ApusPrimitives
+internal import CApusPostgres
+
+/// Where a database is, and how to log in. It holds passwords, so it does not print.
+struct PostgresLogin: Sendable, CustomReflectable {
+    /// The raw values are libpq's.
+    enum SSLMode: String, CaseIterable {
+        case disable, allow, prefer, require
+        case verifyCA = "verify-ca"
+        case verifyFull = "verify-full"
+    }
+
+    /// One name or address, or several with commas between them. The first that accepts writes is used.
+    var host = "localhost"
+    /// One, or one for each host.
+    var port = "5432"
+    var database = ""
+    var user = ""
+    var password: String?
+    var sslMode = SSLMode.prefer
+    var rootCertificateFile: String?
+    var certificateFile: String?
+    var keyFile: String?
+    var keyPassword: String?
+
+    var customMirror: Mirror { Mirror(self, children: [:]) }
+
+    /// For messages.
+    var address: String { "\(host):\(port)/\(database)" }
+
+    /// libpq's parameters.
+    func parameters(_ context: ConnectHost, isReplication: Bool) throws -> [(String, String)] {
+        // A socket lets the server take the process's own user for the login.
+        let isSocket = ConfigurationText.list(host).contains {
+            $0.isEmpty || "/@".utf8.contains($0.utf8.first ?? 0)
+        }
+        guard context.lendsCredentials || !isSocket && !host.isEmpty && !user.isEmpty else {
+            throw ConnectError(
+                .settings, "name a user and a host; a Unix socket would use the gateway's own login"
+            )
+        }
+        // Without a path libpq would look in the home directory.
+        let absent = context.lendsCredentials ? nil : "/nonexistent/apus"
+        func file(_ path: String?) throws -> String? {
+            try path.map { try context.allowedPath($0) } ?? absent
+        }
+        let all: [(String, String?)] = [
+            ("host", host), ("port", port), ("dbname", database), ("user", user),
+            ("password", password),
+            ("passfile", absent), ("sslmode", sslMode.rawValue),
+            ("sslrootcert", try file(rootCertificateFile)),
+            ("sslcert", try file(certificateFile)), ("sslkey", try file(keyFile)),
+            ("sslcrl", absent),
+            // Without a password for the key, OpenSSL would ask on the terminal.
+            ("sslpassword", keyPassword ?? "-"), ("gssencmode", "disable"),
+            ("replication", isReplication ? "database" : nil), ("client_encoding", "UTF8"),
+            ("application_name", "Apus"),
+            ("target_session_attrs", host.contains(",") ? "primary" : nil),
+            ("keepalives_idle", "15"), ("keepalives_interval", "5"), ("keepalives_count", "3"),
+        ]
+        return all.compactMap { name, value in value.map { (name, $0) } }
+    }
+}
+
+/// The variables from which libpq takes what a connector has not set.
+package enum PostgresVariables {
+    /// Removes them from the process. Call it before there are other threads.
+    package static func remove() {
+        // The C function only reads the name.
+        for name in PosixProcess.variables().keys where name.hasPrefix("PG") {
+            unsafe apus_pg_unset(name)
+        }
+    }
+}
+
+/// Names and text in statements.
+enum PostgresName {
+    static func quoted(_ name: String) -> String { enclosed(name, in: UInt8(ascii: "\"")) }
+
+    /// For the commands of replication, which take no parameters and know no backslashes.
+    static func replicationLiteral(_ text: String) -> String {
+        enclosed(text, in: UInt8(ascii: "'"))
+    }
+
+    private static func enclosed(_ text: String, in quote: UInt8) -> String {
+        let doubled = text.utf8.flatMap { $0 == quote ? [quote, quote] : [$0] }
+        return String(decoding: [quote] + doubled + [quote], as: UTF8.self)
+    }
+}

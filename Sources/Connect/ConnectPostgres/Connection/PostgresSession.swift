@@ -1,0 +1,255 @@
+internal import ApusConnectData
+internal import ApusPrimitives
+internal import CApusPostgres
+
+/// One connection of libpq. Only its `PostgresConnection`'s thread uses it, and its methods block.
+///
+/// They throw `PostgresError`, and `CancellationError` once the connection has been interrupted.
+///
+/// It is safe: the handle lives as long as the object, and libpq keeps none of the pointers that it is given.
+@safe final class PostgresSession {
+    /// What a `COPY` or a stream of replication has sent.
+    struct Copied: Sendable {
+        /// Each is one row, or one message of replication.
+        var messages: [Bytes] = []
+        /// Whether the copy has ended without an error.
+        var hasEnded = false
+    }
+
+    private static let connectMilliseconds: Int64 = 15_000
+
+    private let handle: OpaquePointer
+    private let interrupter: Int32
+    private let clock: any Clock
+
+    init(_ parameters: [(String, String)], interrupter: Int32, clock: any Clock) throws {
+        let started = try unsafe Self.lending(parameters.map(\.0) + [nil]) { keys in
+            try unsafe Self.lending(parameters.map(\.1) + [nil]) {
+                unsafe apus_pg_connect_start(keys, $0, 0)
+            }
+        }
+        guard let started = unsafe started else {
+            throw PostgresError(message: "libpq is out of memory")
+        }
+        unsafe handle = started
+        self.interrupter = interrupter
+        self.clock = clock
+        unsafe apus_pg_ignore_notices(handle)
+        try finishConnecting()
+    }
+
+    deinit { unsafe apus_pg_finish(handle) }
+
+    /// Such as 150004.
+    var serverVersion: Int { Int(unsafe apus_pg_server_version(handle)) }
+
+    private func finishConnecting() throws {
+        let deadline = clock.monotonic().adding(milliseconds: Self.connectMilliseconds)
+        // libpq's states are 0 for failed, 1 for reading, 2 for writing and 3 for done. Its status 1 is bad.
+        var state: Int32 = unsafe apus_pg_status(handle) == 1 ? 0 : 2
+        while state != 3 {
+            if state == 0 { throw lost }
+            let left = deadline.milliseconds(since: clock.monotonic())
+            if left <= 0 {
+                throw PostgresError(message: "no response in \(Self.connectMilliseconds / 1000) s")
+            }
+            if try wait(reads: state == 1, writes: state == 2, milliseconds: left) {
+                state = unsafe apus_pg_connect_poll(handle)
+            }
+        }
+        try require(unsafe apus_pg_set_nonblocking(handle, 1) == 0)
+    }
+
+    // MARK: Statements
+
+    /// Runs statements, or a command of replication, and returns the last result. After `COPY` or `START_REPLICATION` it
+    /// returns when the copy begins.
+    @discardableResult func run(_ text: String) throws -> PostgresResult {
+        try Self.requireNoNUL(text)
+        try require(unsafe apus_pg_send_query(handle, text) == 1)
+        return try lastResult()
+    }
+
+    /// Runs one statement with values for `$1` and so on. A connection for replication cannot.
+    @discardableResult func run(_ text: String, _ values: [String?]) throws -> PostgresResult {
+        try send(text, values)
+        return try lastResult()
+    }
+
+    /// The server infers the types of the parameters.
+    func prepare(_ text: String, as name: String) throws {
+        try Self.requireNoNUL(text)
+        try require(unsafe apus_pg_send_prepare(handle, name, text, 0, nil) == 1)
+        _ = try lastResult()
+    }
+
+    /// Sends the statements that `body` queues without waiting between them, and returns a result for each. After one that
+    /// has an error, the rest are skipped. If it throws, the connection is of no further use.
+    func pipeline(_ body: () throws -> Void) throws -> [PostgresResult] {
+        try require(unsafe apus_pg_enter_pipeline(handle) == 1)
+        try body()
+        try require(unsafe apus_pg_sync_pipeline(handle) == 1)
+        try flush()
+        var results: [PostgresResult] = []
+        while true {
+            guard let result = try nextResult() else {
+                try require(unsafe apus_pg_status(handle) == 0)
+                continue
+            }
+            if result.status == .pipelineEnd { break }
+            results.append(result)
+        }
+        try require(unsafe apus_pg_exit_pipeline(handle) == 1)
+        return results
+    }
+
+    /// Queues a statement, within `pipeline`.
+    func send(_ text: String, _ values: [String?]) throws {
+        try Self.requireNoNUL(text)
+        let sent = try unsafe Self.lending(values) {
+            unsafe apus_pg_send_query_parameters(
+                handle, text, Int32(clamping: values.count), nil, $0, nil, nil, 0)
+        }
+        try require(sent == 1)
+    }
+
+    /// Queues a prepared statement, within `pipeline`.
+    func send(prepared name: String, _ values: [String?]) throws {
+        let sent = try unsafe Self.lending(values) {
+            unsafe apus_pg_send_prepared(
+                handle, name, Int32(clamping: values.count), $0, nil, nil, 0)
+        }
+        try require(sent == 1)
+    }
+
+    private func lastResult() throws -> PostgresResult {
+        try flush()
+        var last: PostgresResult?
+        var failure: PostgresError?
+        while true {
+            let next: PostgresResult?
+            // A server that ends the connection says why first.
+            do { next = try nextResult() } catch let error as PostgresError {
+                throw failure ?? error
+            }
+            guard let next else { break }
+            if [.copyOut, .copyIn, .copyBoth].contains(next.status) { return next }
+            failure = failure ?? next.error
+            last = next
+        }
+        guard let last, failure == nil else { throw failure ?? lost }
+        return last
+    }
+
+    private func nextResult() throws -> PostgresResult? {
+        while unsafe apus_pg_is_busy(handle) == 1 {
+            if try wait(milliseconds: -1) { try consumeInput() }
+        }
+        guard let result = unsafe apus_pg_next_result(handle) else { return nil }
+        defer { unsafe apus_pg_clear(result) }
+        return unsafe PostgresResult(copying: result)
+    }
+
+    // MARK: Copying
+
+    /// Returns what has arrived, up to about so many bytes. It waits only for the first message.
+    func readCopy(upTo limit: Int, withinMilliseconds patience: Int64) throws -> Copied {
+        let deadline = clock.monotonic().adding(milliseconds: patience)
+        var writer = ByteWriter(capacity: 4096)
+        var ends: [Int] = []
+        var copied = Copied()
+        while writer.count < limit {
+            var data: UnsafeMutablePointer<CChar>?
+            let count = Int(unsafe apus_pg_get_copy_data(handle, &data, 1))
+            if count > 0 {
+                unsafe writer.write(raw: UnsafeRawBufferPointer(start: data, count: count))
+                unsafe apus_pg_free(data)
+                ends.append(writer.count)
+            } else if count < 0 {
+                try require(count == -1)
+                _ = try lastResult()
+                copied.hasEnded = true
+                break
+            } else {
+                let left =
+                    ends.isEmpty ? max(deadline.milliseconds(since: clock.monotonic()), 0) : 0
+                guard try wait(milliseconds: left) else { break }
+                try consumeInput()
+            }
+        }
+        let all = writer.finish()
+        copied.messages = zip([0] + ends, ends).map { all.slice($0..<$1) }
+        return copied
+    }
+
+    /// Sends a message on a stream of replication.
+    func writeCopy(_ message: Bytes) throws {
+        let queued = unsafe message.withUnsafeBytes {
+            unsafe apus_pg_put_copy_data(
+                handle, $0.baseAddress?.assumingMemoryBound(to: CChar.self), Int32($0.count))
+        }
+        try require(queued == 1)
+        try flush()
+    }
+
+    // MARK: The socket
+
+    private func flush() throws {
+        while case let state = unsafe apus_pg_flush(handle), state != 0 {
+            try require(state == 1)
+            // The server may not read before its own output has been taken.
+            if try wait(writes: true, milliseconds: -1) { try consumeInput() }
+        }
+    }
+
+    private func consumeInput() throws { try require(unsafe apus_pg_consume_input(handle) == 1) }
+
+    private func wait(reads: Bool = true, writes: Bool = false, milliseconds: Int64) throws -> Bool
+    {
+        let socket = unsafe apus_pg_socket(handle)
+        try require(socket >= 0)
+        let outcome = apus_pg_wait(
+            socket, reads, writes, interrupter, Int32(clamping: milliseconds))
+        if outcome < 0 { throw CancellationError() }
+        return outcome > 0
+    }
+
+    private func require(_ hasSucceeded: Bool) throws { if !hasSucceeded { throw lost } }
+
+    /// libpq's last message, on one line.
+    private var lost: PostgresError {
+        let words = unsafe String(cString: apus_pg_error_message(handle)).split(
+            whereSeparator: \.isWhitespace)
+        return PostgresError(
+            message: words.isEmpty ? "the connection is lost" : words.joined(separator: " "))
+    }
+
+    /// libpq would take the text up to a NUL for all of it.
+    private static func requireNoNUL(_ text: String) throws {
+        guard text.utf8.contains(0) else { return }
+        throw PostgresError(
+            code: "22021", message: "PostgreSQL takes no NUL character in a name or a value")
+    }
+
+    /// Lends the texts as an array of C strings.
+    private static func lending<Value>(
+        _ texts: [String?], _ body: (UnsafePointer<UnsafePointer<CChar>?>?) throws -> Value
+    ) throws -> Value {
+        var all: [UInt8] = []
+        var starts: [Int?] = []
+        for text in texts {
+            starts.append(text == nil ? nil : all.count)
+            guard let text else { continue }
+            try requireNoNUL(text)
+            all += text.utf8
+            all.append(0)
+        }
+        return try unsafe all.withUnsafeBytes { memory in
+            let base = unsafe memory.baseAddress?.assumingMemoryBound(to: CChar.self)
+            let pointers = unsafe starts.map { start in
+                unsafe start.flatMap { unsafe base?.advanced(by: $0) }
+            }
+            return try unsafe pointers.withUnsafeBufferPointer { try unsafe body($0.baseAddress) }
+        }
+    }
+}

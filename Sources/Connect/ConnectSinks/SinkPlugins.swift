@@ -1,0 +1,5 @@
+package import ApusConnectData
+
+extension ConnectPlugin<any SinkTask> {
+    package static var httpSinks: [Self] { [] }
+}

@@ -1,0 +1,113 @@
+internal import ApusConnectData
+internal import ApusEvents
+internal import ApusPrimitives
+internal import LogCore
+
+/// The context of one attempt's task. It decides what becomes of a bad record.
+struct AttemptContext: ConnectorContext {
+    static let advice =
+        "; to set such records aside, set errors.tolerance=all and errors.deadletterqueue.topic.name"
+
+    let run: ConnectorRun
+    let toleratesErrors: Bool
+    /// nil unless bad records become dead letters.
+    let letters: DeadLetterTopic?
+    let lettersTopic: String?
+    private let group: String
+    private let writesContextHeaders: Bool
+
+    /// - Parameter sources: the topics that a sink reads.
+    init(_ plan: ConnectorPlan, _ run: ConnectorRun, group: String, sources: [String]) async throws
+    {
+        self.run = run
+        self.group = group
+        toleratesErrors = plan.toleratesErrors
+        writesContextHeaders = plan.writesContextHeaders
+        lettersTopic = plan.toleratesErrors ? plan.deadLetters : nil
+        letters =
+            if let lettersTopic {
+                try await run.log.deadLetterTopic(lettersTopic, for: sources)
+            } else { nil }
+    }
+
+    var name: String { run.status.name }
+    var host: ConnectHost { run.host }
+
+    var hooks: ConnectorHooks {
+        var hooks = ConnectorHooks(warn: run.warn)
+        hooks.didAssign = { hasWork in
+            if !hasWork {
+                run.enter(.standby)
+            } else if run.status.state == .standby {
+                run.enter(.starting)
+            }
+        }
+        hooks.didCommit = { count in
+            run.update { $0.records += count }
+            if count > 0 { run.noteRunning(isWorking: true) }
+        }
+        return hooks
+    }
+
+    func inform(_ sentence: String) { run.inform(sentence) }
+    func warn(_ sentence: String) { run.warn(sentence) }
+    func noteConnected() { run.noteRunning(isWorking: true) }
+    func noteRetained(bytes: Int64) { run.update { $0.retainedBytes = bytes } }
+
+    func reject(_ record: ConnectRecord, because reason: String) async throws {
+        guard let origin = record.origin else { throw ConnectError(.failure, reason) }
+        guard toleratesErrors else {
+            throw ConnectError(.record, "\(Self.title(of: origin)): \(reason)\(Self.advice)")
+        }
+        try await setAside([(origin, ConnectError(.record, reason))], stage: "TASK_PUT")
+    }
+
+    /// Writes the dead letters of a sink's records, and counts them.
+    func setAside(_ bad: [(origin: ConnectRecord.Origin, error: ConnectError)], stage: String)
+        async throws
+    {
+        try await letters?.write(
+            bad.map { origin, error in
+                let cause = ConnectError(.record, run.redacted(error.description))
+                var letter = NewRecord(
+                    deadLetter: origin.raw, of: origin.partition.topic, group: group, error: cause)
+                letter.headers += contextHeaders(
+                    origin.partition.topic, origin.raw, stage: stage, reason: "\(cause)")
+                return (letter, "offset \(origin.raw.offset) of \(origin.partition)")
+            })
+        for (origin, error) in bad { count("\(Self.title(of: origin)): \(error)") }
+    }
+
+    /// Counts a record that is set aside, and warns each time that the count gains a digit.
+    func count(_ description: @autoclosure () -> String) {
+        run.update { $0.setAside += 1 }
+        let count = run.status.setAside
+        guard "\(count)".utf8.count > "\(count - 1)".utf8.count || count == 1 else { return }
+        let fate =
+            lettersTopic.map { "moved to \($0)" }
+            ?? "dropped, because no errors.deadletterqueue.topic.name is set"
+        warn(
+            "\(count.counted("bad record")) \(count == 1 ? "was" : "were") \(fate); the last is \(description())"
+        )
+    }
+
+    /// Kafka Connect's headers of a dead letter. Those of a source are always written, because it has no others.
+    func contextHeaders(_ topic: String, _ raw: LogRecord?, stage: String, reason: String)
+        -> [LogHeader]
+    {
+        guard writesContextHeaders || raw == nil else { return [] }
+        let facts: KeyValuePairs<String, String?> = [
+            "topic": topic, "partition": raw.map { "\($0.partition)" },
+            "offset": raw.map { "\($0.offset)" },
+            "connector.name": name, "task.id": "0", "stage": stage,
+            "exception.message": String(decoding: reason.utf8.prefix(1024), as: UTF8.self),
+        ]
+        return facts.compactMap { name, value in
+            value.map { LogHeader("__connect.errors." + name, RecordBytes($0)) }
+        }
+    }
+
+    private static func title(of origin: ConnectRecord.Origin) -> String {
+        "the record at offset \(origin.raw.offset) of \(origin.partition)"
+    }
+}

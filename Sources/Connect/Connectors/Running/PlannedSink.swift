@@ -1,0 +1,149 @@
+internal import ApusCodecs
+internal import ApusConnectData
+internal import ApusEvents
+internal import ApusPrimitives
+internal import LogCore
+
+/// A configured sink, as the log runs any sink: it converts and transforms records for its task.
+///
+/// It is safe to send: the log makes one call at a time, and `run` waits for the last before it closes the task.
+final class PlannedSink: ConnectorSink, @unchecked Sendable {
+    private static let watchMilliseconds: Int64 = 2000
+
+    private let plan: ConnectorPlan
+    private let task: any SinkTask
+    private let context: AttemptContext
+    private var hasPartitions = false
+    private var hasRecords = false
+    private var idleFlushes = 0
+
+    private init(_ plan: ConnectorPlan, _ task: any SinkTask, _ context: AttemptContext) {
+        self.plan = plan
+        self.task = task
+        self.context = context
+    }
+
+    /// Reads those of its topics that exist, and starts again when they change.
+    static func run(_ plan: ConnectorPlan, _ run: ConnectorRun, until stop: StopPoint) async throws
+    {
+        guard case .sink(let task, let wanted)? = plan.role, let group = plan.name?.sinkGroup else {
+            return
+        }
+        let existing: @Sendable () async throws -> [String] = {
+            try await run.log.topics().filter { wanted.includes($0) && !run.host.isOwnTopic($0) }
+        }
+        var topics = try await existing()
+        let sink = PlannedSink(
+            plan, task, try await AttemptContext(plan, run, group: group, sources: topics))
+        do {
+            if wanted.startsAtEnd { try await skipToEnd(of: topics, as: group, run.log.backend) }
+            while true {
+                let missing = wanted.names.filter { !topics.contains($0) }
+                if !missing.isEmpty || topics.isEmpty {
+                    run.inform(
+                        "waiting for \(missing.isEmpty ? "a topic that matches" : missing.joined(separator: ", "))"
+                    )
+                }
+                guard let changed = try await sink.read(topics, as: group, until: stop, existing)
+                else { break }
+                topics = changed
+            }
+        } catch {
+            await task.close()
+            throw error
+        }
+        await task.close()
+    }
+
+    private static func skipToEnd(
+        of topics: [String], as group: String, _ backend: any EventBackend
+    ) async throws {
+        for topic in topics where try await backend.positions(of: group, in: topic).isEmpty {
+            do {
+                try await backend.setPositions(
+                    of: group, in: topic, to: try await backend.offsets(of: topic, at: .latest))
+            } catch let error as EventLogError where error.kind == .invalidArgument {
+                // Another instance has come first.
+            }
+        }
+    }
+
+    /// Returns the topics once they have changed, or nil at the stop point.
+    private func read(
+        _ topics: [String], as group: String, until stop: StopPoint,
+        _ existing: @escaping @Sendable () async throws -> [String]
+    ) async throws -> [String]? {
+        if topics.isEmpty {
+            // So that a wrong address or password shows at once.
+            _ = try await task.open([], context)
+            context.noteConnected()
+            if stop == .end { return nil }
+        }
+        return try await withThrowingTaskGroup { [context] tasks in
+            tasks.addTask { () -> [String]? in
+                while true {
+                    try await context.host.runtime.sleep(milliseconds: Self.watchMilliseconds)
+                    if let now = try? await existing(), now != topics { return now }
+                }
+            }
+            if !topics.isEmpty {
+                tasks.addTask {
+                    let raw = topics.map {
+                        EventTopic<RecordBytes?, RecordBytes?>(
+                            $0, key: .recordBytes, value: .recordBytes)
+                    }
+                    try await context.run.log.run(
+                        self, from: raw, as: group, nil, until: stop, context.hooks)
+                    return nil
+                }
+            }
+            defer { tasks.cancelAll() }
+            return try await tasks.next() ?? nil
+        }
+    }
+
+    func open(_ partitions: [EventPartition]) async throws -> [EventPartition: Int64] {
+        let kept = try await task.open(partitions, context)
+        hasPartitions = !partitions.isEmpty
+        if hasPartitions { context.run.noteRunning(isWorking: false) }
+        return kept
+    }
+
+    func write(_ batch: EventBatch<RecordBytes?, RecordBytes?>, of partition: EventPartition)
+        async throws
+    {
+        var records: [ConnectRecord] = []
+        var bad: [(origin: ConnectRecord.Origin, error: ConnectError)] = []
+        var rejection: RejectedEvent?
+        var next: Int64?
+        hasRecords = true
+        for event in batch {
+            do {
+                let decoded = try await RecordConversion.fulfilling {
+                    try plan.conversion.decode(event.raw, of: partition)
+                }
+                if let record = try plan.transforms.apply(decoded) { records.append(record) }
+            } catch let error as ConnectError where error.kind == .record {
+                guard context.toleratesErrors else {
+                    rejection = RejectedEvent(event, because: error)
+                    break
+                }
+                bad.append((ConnectRecord.Origin(partition, event.raw), error))
+            }
+            next = event.offset + 1
+        }
+        if !bad.isEmpty { try await context.setAside(bad, stage: "VALUE_CONVERTER") }
+        if let next { try await task.write(records, of: partition, upTo: next) }
+        if let rejection { throw rejection }
+    }
+
+    func flush() async throws -> [EventPartition: Int64] {
+        let durable = try await task.flush()
+        // An outage may show only with the next write, so a sink that has records to repeat must get past them.
+        idleFlushes = hasRecords ? 0 : idleFlushes + 1
+        if hasPartitions, exchange(&hasRecords, with: false) || idleFlushes == 2 {
+            context.noteConnected()
+        }
+        return durable
+    }
+}

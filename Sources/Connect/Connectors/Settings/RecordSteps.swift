@@ -1,0 +1,196 @@
+internal import ApusConnectData
+internal import ApusEvents
+internal import ApusPrimitives
+internal import LogCore
+
+extension SettingsReader {
+    /// Makes the plug-in that a setting names, with the settings that begin with `prefix`.
+    fileprivate func make<Product>(
+        _ noun: String, named stated: String, by setting: String,
+        among plugins: [ConnectPlugin<Product>],
+        prefix: String
+    ) -> Product? {
+        if let plugin = plugins.first(where: { $0.isNamed(stated) }) {
+            return plugin.make(scoped(prefix))
+        }
+        refuse(
+            setting,
+            "Apus has no \(noun) \(stated.prefix(200)); Kafka Connect runs on Apus, and can load that class"
+        )
+        // Its other settings cannot be judged.
+        _ = all(beginningWith: prefix)
+        return nil
+    }
+}
+
+/// A connector's transforms, in order. Used by one task.
+struct TransformChain {
+    private struct Step {
+        let alias: String
+        let transform: any RecordTransform
+        let applies: RecordPredicate?
+    }
+
+    private var steps: [Step] = []
+
+    init(_ settings: SettingsReader) {
+        var predicates: [ExactString: RecordPredicate] = [:]
+        let known = settings.list("predicates", "The aliases of the predicates.").prefix(100)
+        for alias in known {
+            let type = "predicates.\(alias).type"
+            predicates[alias] = settings.make(
+                "predicate", named: settings.requiredText(type, "The predicate's class."), by: type,
+                among: ConnectPlugins.predicates, prefix: "predicates.\(alias).")
+        }
+        let aliases = settings.list("transforms", "The aliases of the transforms, in order.")
+        if aliases.count > 100 { settings.refuse("transforms", "a connector may have 100") }
+        for (index, alias) in aliases.prefix(100).enumerated()
+        where !aliases[..<index].contains(exactly: alias) {
+            let own = settings.scoped("transforms.\(alias).")
+            let type = own.requiredText("type", "The transform's class.")
+            let name = own.optionalText("predicate", "The predicate that chooses its records.")
+            let isNegated = own.flag("negate", default: false, "Whether it gets the other records.")
+            if name.map(known.contains(exactly:)) ?? !isNegated == false {
+                own.refuse("predicate", "it must be one of the aliases in predicates")
+            }
+            guard
+                let transform = own.make(
+                    "transform", named: type, by: "type", among: ConnectPlugins.transforms,
+                    prefix: "")
+            else { continue }
+            let test = name.flatMap { predicates[$0] }
+            steps.append(
+                Step(
+                    alias: alias, transform: transform,
+                    applies: test.map { test in { test($0) != isNegated } }))
+        }
+        // Kafka Connect does not look at an alias that its list lacks.
+        let listed = aliases.map { "transforms.\($0)." } + known.map { "predicates.\($0)." }
+        let unlisted = settings.unread.filter { name in
+            (name.hasPrefix("transforms.") || name.hasPrefix("predicates."))
+                && !listed.contains(where: name.hasPrefix)
+        }
+        for name in unlisted { settings.ignore(name) }
+    }
+
+    /// Returns nil if the record is dropped.
+    func apply(_ record: ConnectRecord) throws(ConnectError) -> ConnectRecord? {
+        var record = record
+        for step in steps where step.applies?(record) != false {
+            do {
+                guard let changed = try step.transform.apply(record) else { return nil }
+                record = changed
+            } catch {
+                throw ConnectError(.record, "the transform \(step.alias): \(error)")
+            }
+        }
+        return record
+    }
+}
+
+/// A connector's three converters. Used by one task.
+///
+/// Its methods throw `ConverterNeed`, or a `ConnectError`.
+struct RecordConversion {
+    private static let parts = ["key", "value", "header"]
+
+    private let key: any RecordConverter
+    private let value: any RecordConverter
+    private let header: any RecordConverter
+
+    /// As in Kafka Connect, a connector that names no converter gets the worker's, with the worker's settings only.
+    ///
+    /// - Returns: a sentence for each converter whose settings are dropped.
+    static func addDefaults(_ defaults: ConnectSettings, to settings: inout ConnectSettings)
+        -> [String]
+    {
+        var notices: [String] = []
+        for name in parts.map({ $0 + ".converter" }) where settings[name]?.isEmpty != false {
+            let dropped = settings.pairs.map(\.name).filter { $0.hasPrefix(name + ".") }
+            for own in dropped { settings[own] = nil }
+            for (key, value) in defaults.pairs where key == name || key.hasPrefix(name + ".") {
+                settings[key] = value
+            }
+            if dropped.isEmpty { continue }
+            notices.append(
+                "\(dropped.joined(separator: ", ")) has no effect unless the connector sets \(name) too"
+            )
+        }
+        return notices
+    }
+
+    init(_ settings: SettingsReader) {
+        let all = Self.parts.map { part -> any RecordConverter in
+            let name = part + ".converter"
+            let plugins =
+                part == "header" ? ConnectPlugins.headerConverters : ConnectPlugins.converters
+            let stated =
+                settings.optionalText(name, "The class that converts each \(part).")
+                ?? plugins[0].classNames[0]
+            return settings.make(
+                "converter", named: stated, by: name, among: plugins, prefix: name + ".")
+                ?? plugins[0].make(SettingsReader(ConnectSettings(), host: settings.host))
+        }
+        (key, value, header) = (all[0], all[1], all[2])
+    }
+
+    func encode(_ record: ConnectRecord) throws -> NewRecord {
+        func bytes(
+            _ part: @autoclosure () -> String, _ datum: ConnectDatum,
+            _ converter: any RecordConverter
+        ) throws
+            -> RecordBytes?
+        {
+            do {
+                return try converter.encode(datum, topic: record.topic).map(RecordBytes.init)
+            } catch {
+                throw Self.naming(part(), in: error)
+            }
+        }
+        return NewRecord(
+            try bytes("value", record.value, value), key: try bytes("key", record.key, key),
+            headers: try record.headers.map {
+                LogHeader($0.name, try bytes("header \($0.name)", $0.datum, header))
+            },
+            timestamp: record.timestamp)
+    }
+
+    func decode(_ raw: LogRecord, of partition: EventPartition) throws -> ConnectRecord {
+        func datum(
+            _ part: @autoclosure () -> String, _ bytes: RecordBytes?,
+            _ converter: any RecordConverter
+        ) throws
+            -> ConnectDatum
+        {
+            do { return try converter.decode(bytes?.bytes, of: raw, topic: partition.topic) } catch
+            {
+                throw Self.naming(part(), in: error)
+            }
+        }
+        return ConnectRecord(
+            topic: partition.topic, partition: partition.partition,
+            key: try datum("key", raw.key, key),
+            value: try datum("value", raw.value, value),
+            timestamp: raw.timestamp < 0 ? nil : raw.timestamp,
+            headers: try raw.headers.map {
+                ConnectHeader($0.name, try datum("header \($0.name)", $0.value, header))
+            },
+            origin: ConnectRecord.Origin(partition, raw))
+    }
+
+    /// Calls `convert` again after each need that it has thrown.
+    static nonisolated(nonsending) func fulfilling<Value>(_ convert: () throws -> Value)
+        async throws -> Value
+    {
+        for _ in 0..<100 {
+            do { return try convert() } catch let need as ConverterNeed { try await need.fulfil() }
+        }
+        throw ConnectError(.outage, "a converter keeps asking for what it has fetched")
+    }
+
+    private static func naming(_ part: String, in error: any Error) -> any Error {
+        if error is ConverterNeed { return error }
+        return ConnectError(
+            (error as? ConnectError)?.kind ?? .record, "its \(part.prefix(100)): \(error)")
+    }
+}

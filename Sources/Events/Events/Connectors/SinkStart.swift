@@ -1,0 +1,71 @@
+internal import LogCore
+
+/// What a sink's group keeps beside each position.
+package enum SinkStamp {
+    private static let prefix = "apus-sink:"
+
+    /// - Parameter durable: the offset that the sink itself has last named.
+    static func text(for durable: Int64?) -> String { prefix + (durable.map { "\($0)" } ?? "") }
+
+    package static func isStamp(_ text: String) -> Bool { text.hasPrefix(prefix) }
+}
+
+/// Decides where a sink goes on in one partition: at its name's position, or at the offset that its target keeps.
+struct SinkStart {
+    let partition: EventPartition
+    private let position: Int64
+    /// nil on a store, and without a committed position.
+    private let stamp: String?
+
+    /// - Parameter positions: where the feed would go on.
+    static func of(_ positions: [(Place, Int64)], as name: String, _ backend: any EventBackend)
+        async throws -> [SinkStart]
+    {
+        let topics = Set(positions.map(\.0.topic)).sorted()
+        var starts: [SinkStart] = []
+        for (topic, facts) in zip(topics, topics.isEmpty ? [] : try await backend.describe(topics))
+        {
+            let committed = try await backend.committedPositions(of: name, in: topic)
+            for (place, position) in positions where place.topic == topic {
+                let stamp = committed[place.partition]?.metadata
+                let isMoved = stamp.map(SinkStamp.isStamp) == false
+                let partition = EventPartition(
+                    topic: topic, partition: place.partition, topicID: facts.id,
+                    movedTo: isMoved ? position : nil)
+                starts.append(SinkStart(partition: partition, position: position, stamp: stamp))
+            }
+        }
+        return starts
+    }
+
+    /// - Parameter kept: the next offset according to the target.
+    func offset(given kept: Int64?, _ backend: any EventBackend, warn: (String) -> Void)
+        async throws -> Int64
+    {
+        guard let kept, kept != position, stamp != SinkStamp.text(for: kept) else {
+            return position
+        }
+        let number = partition.partition
+        let end = try await backend.ends(
+            of: partition.topic, partitions: number + 1, includingOpen: true)
+        guard kept <= end[number] else {
+            throw EventLogError(
+                .offsetOutOfRange,
+                "the target has taken \(partition) up to offset \(kept), but that partition ends at \(end[number]), so "
+                    + "the log has lost records; set the sink's offsets to where it should go on")
+        }
+        let start = try await backend.offsets(of: partition.topic, at: .earliest)[number]
+        if kept >= start { return kept }
+        guard backend.store != nil else {
+            throw EventLogError(
+                .offsetOutOfRange,
+                "the target needs \(partition) from offset \(kept) on, but the records before \(start) have been "
+                    + "deleted; to go on without them, set the sink's offset to \(start)")
+        }
+        // Without a stamp, the deleted offsets may have been those of markers.
+        warn(
+            "the target ends at offset \(kept) of \(partition), and all before \(start) has been deleted"
+        )
+        return start
+    }
+}

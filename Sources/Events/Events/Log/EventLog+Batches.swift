@@ -1,0 +1,27 @@
+package import LogCore
+
+extension EventLog {
+    /// nil if the topic does not exist.
+    package func facts(of topic: String) async throws -> TopicFacts? {
+        do { return try await backend.describe(topic) } catch let error as EventLogError
+            where error.kind == .unknownTopic
+        {
+            return nil
+        }
+    }
+
+    /// Reads until the stop point, or until `take` returns false.
+    ///
+    /// - Parameter offsets: by partition. Further partitions are read from their beginning.
+    package nonisolated(nonsending) func readBatches(
+        of topic: String, from offsets: [Int64], until stop: StopPoint,
+        _ take: nonisolated(nonsending) ([LogRecord]) async throws -> Bool
+    ) async throws {
+        try await backend.read(ReadRequest(topic: topic, start: .offsets(offsets), stop: stop)) {
+            feed in
+            while let records = try await feed.next(limit: nil), try await take(records) {
+                try Task.checkCancellation()
+            }
+        }
+    }
+}

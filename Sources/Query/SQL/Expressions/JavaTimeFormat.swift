@@ -1,0 +1,28 @@
+package import ApusPrimitives
+
+/// A Java pattern for times in one zone, for code outside SQL. Times are milliseconds since 1970.
+package struct JavaTimeFormat {
+    private let pattern: TimePattern
+    private let zone: TimeZoneRules
+
+    /// Throws an error whose description is a sentence for the user.
+    ///
+    /// - Parameter isSimpleDate: whether the pattern is for `SimpleDateFormat`, and not for `DateTimeFormatter`.
+    package init(
+        _ text: String, isSimpleDate: Bool, zone name: String = "UTC", files: any FileSystem
+    ) throws {
+        do {
+            pattern = try TimePattern(text, isSimpleDate ? .simpleDate : .formatter)
+            zone = try Function.zone(name, files)
+        } catch {
+            throw SQLSchemaProblem(error.reason)
+        }
+    }
+
+    /// nil for a time that is more than a million years away.
+    package func text(of time: Int64) -> String? {
+        time.magnitude < 1 << 55 ? pattern.format(time, in: zone) : nil
+    }
+
+    package func time(of text: String) -> Int64? { pattern.parse(text, in: zone) }
+}

@@ -1,0 +1,2 @@
+import ApusConnectHarness
+import Testing
