@@ -9,7 +9,7 @@ internal import Synchronization
 
 /// Where a request came in, and from whom.
 struct Arrival: Sendable {
-    enum Part: String, Sendable, CaseIterable { case registry, records, sql }
+    enum Part: String, Sendable, CaseIterable { case registry, records, sql, connect }
 
     let part: Part
     let address: String
@@ -29,7 +29,7 @@ struct Caller: Sendable {
 /// Decides who a caller is. Callable from any thread.
 ///
 /// Invariant: no caller gets the gateway's own principal. If the gateway logs in at the brokers, callers of the
-/// records' routes and of SQL have to log in too, whatever `authentication.method` says.
+/// records' routes, of SQL and of connectors have to log in too, whatever `authentication.method` says.
 final class Admission: Sendable {
     let logins: UserLogins
     /// Nil unless everybody has to log in.
@@ -76,7 +76,8 @@ final class Admission: Sendable {
             if arrival.certificate != nil { await rights?.waitForFirstAttempt() }
             return try callerWithoutCredential(arrival)
         }
-        return try await admit(credential(in: field, for: request), from: arrival.address)
+        return try await admit(
+            credential(in: field, for: request, arrival.part), from: arrival.address)
     }
 
     /// The same caller with the rights of this moment, for a request that goes on for long. Throws if the login no
@@ -116,7 +117,9 @@ final class Admission: Sendable {
 
     // MARK: The console's tokens
 
-    private func credential(in field: String, for request: HTTPRequest) throws -> Credential {
+    private func credential(in field: String, for request: HTTPRequest, _ part: Arrival.Part) throws
+        -> Credential
+    {
         guard field.utf8.starts(with: "Bearer \(ConsoleTokens.prefix)".utf8) else {
             return try logins.credential(in: field)
         }
@@ -124,7 +127,7 @@ final class Admission: Sendable {
         guard let credential = tokens.withLock({ $0.credential(for: key, at: now) }) else {
             throw RegistryError.notLoggedIn("The token has expired. Log in again.")
         }
-        guard ConsoleSQL.tokenFits(request) else {
+        guard part == .connect ? request.method == "GET" : ConsoleSQL.tokenFits(request) else {
             throw RegistryError(40301, "This token is good for the console's routes only.")
         }
         return credential

@@ -129,6 +129,10 @@ struct UserRights: SubjectRights {
     var allowsCluster: Bool {
         policy.allows(.alter, of: principal, from: host, .cluster, by: rules)
     }
+
+    var seesCluster: Bool {
+        policy.allows(.describe, of: principal, from: host, .cluster, by: rules)
+    }
 }
 
 extension AccessRule {

@@ -54,7 +54,8 @@ final class Gateway: Sendable {
         let watch = ClusterWatch(
             cluster: kafka.cluster, registry: registry, status: status, settings: settings,
             log: world.log)
-        let loadingParts = Guarded(server.sql == nil ? 1 : 2)
+        let loadingParts = Guarded(
+            1 + (server.sql == nil ? 0 : 1) + (server.connect == nil ? 0 : 1))
         let loaded: @Sendable () -> Void = {
             if loadingParts.withLock({ exchange(&$0, with: $0 - 1) }) == 1 { ready() }
         }
@@ -67,6 +68,12 @@ final class Gateway: Sendable {
                     loaded()
                 }
                 if let sql = server.sql { tasks.addTask { await sql.run(started: loaded) } }
+                if let connect = server.connect {
+                    tasks.addTask {
+                        await connect.run(started: loaded)
+                        return nil
+                    }
+                }
                 if let reason = await tasks.next() ?? nil { failed(reason) }
                 tasks.cancelAll()
             }
@@ -76,6 +83,7 @@ final class Gateway: Sendable {
     var registryURLs: [String] { Self.urls(settings.registry, server.registryEndpoints) }
     var recordsURLs: [String] { Self.urls(settings.records, server.recordsEndpoints) }
     var sqlURLs: [String] { Self.urls(settings.sql.listeners, server.sqlEndpoints) }
+    var connectURLs: [String] { Self.urls(settings.connect.listeners, server.connectEndpoints) }
 
     private static func urls(_ listeners: [GatewayListener], _ bound: [Endpoint]) -> [String] {
         zip(listeners, bound).map { "\($0.isEncrypted ? "https" : "http")://\($1)" }
@@ -89,14 +97,17 @@ final class Gateway: Sendable {
         status.include(nil)
         following.cancel()
         wait { [following, kafka, server] in
-            // While the cluster is away, only closing their client ends the queries' last commits.
+            // While the cluster is away, only closing their clients ends the last commits of queries and connectors.
             let impatience = Task {
                 try await Task.sleep(for: .seconds(5))
-                try await server.sql?.kafka.close()
+                async let connectors: Void? = server.connect?.close()
+                try? await server.sql?.kafka.close()
+                await connectors
             }
             await following.value
             impatience.cancel()
             await server.sql?.close()
+            await server.connect?.close()
             try? await kafka.close()
         }
     }

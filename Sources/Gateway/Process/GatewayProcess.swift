@@ -1,3 +1,5 @@
+internal import ApusConnectData
+internal import ApusConnectors
 internal import ApusPrimitives
 
 /// The process `gatewayd`: a gateway from the command line until a signal.
@@ -41,6 +43,9 @@ package enum GatewayProcess {
     )
         throws -> Int32
     {
+        if settings.connect.isOn, !settings.connect.confinement.lendsCredentials {
+            ConnectPlugins.removeDatabaseVariables()
+        }
         let signals = StopSignals()
         let log = try QueuedLog(StandardErrorLog(minimum: .info))
         defer { log.flush() }
@@ -58,7 +63,7 @@ package enum GatewayProcess {
         }
         let parts = [
             ("registry", gateway.registryURLs), ("records", gateway.recordsURLs),
-            ("sql", gateway.sqlURLs),
+            ("sql", gateway.sqlURLs), ("connect", gateway.connectURLs),
         ].filter {
             !$1.isEmpty
         }

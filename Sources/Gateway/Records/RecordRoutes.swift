@@ -14,6 +14,14 @@ struct RecordRoutes: Sendable {
         case partition(topic: String, String)
         case produce(cluster: String, topic: String)
 
+        var topic: String {
+            switch self {
+            case .page(let topic), .events(let topic), .partition(let topic, _),
+                .produce(_, let topic):
+                topic
+            }
+        }
+
         /// Whether there is nothing left to do once the peer sends no more.
         var endsWithPeer: Bool { if case .produce = self { false } else { true } }
     }
@@ -24,6 +32,8 @@ struct RecordRoutes: Sendable {
     let registry: (any RecordSchemas)?
     /// No caller may write to it.
     let schemasTopic: String
+    /// No caller may write to the connectors' own topics, or read their secrets.
+    let connect: ConnectorSettings
     let bodyLimit: Int
     let bodies: Allowance
     let parsing: ParsingMemory
@@ -58,6 +68,10 @@ struct RecordRoutes: Sendable {
     func serve(_ stream: Stream, _ open: OpenRequest, for caller: Caller) async throws {
         let kafka = try kafka(of: caller)
         defer { withExtendedLifetime(caller) {} }
+        if connect.isSecrets(topic: stream.topic) {
+            throw RegistryError(
+                40301, "This topic has the secrets of connectors, and is not served.")
+        }
         let reading = ReadRoutes(kafka: kafka, meters: meters, random: random, request: open.head)
         switch stream {
         case .page(let topic): open.respond(try await reading.page(of: topic))
@@ -137,6 +151,9 @@ struct RecordRoutes: Sendable {
             throw RegistryError(40301, "Only the registry writes to \(schemasTopic).")
         }
         try TopicRoutes.check(name: topic)
+        if connect.isOwn(topic: topic) {
+            throw RegistryError(40301, "Only the gateways that run connectors write to \(topic).")
+        }
         return TopicWriter(
             kafka: try kafka(of: caller), topic: topic, registry: registry, rights: caller.rights,
             bodyLimit: bodyLimit, meters: meters, warnings: warnings)

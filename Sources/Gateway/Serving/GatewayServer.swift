@@ -17,6 +17,9 @@ final class GatewayServer: Sendable {
     let registryEndpoints: [Endpoint]
     let recordsEndpoints: [Endpoint]
     let sqlEndpoints: [Endpoint]
+    let connectEndpoints: [Endpoint]
+    /// Nil if connectors are off. The server's owner runs it.
+    let connect: ConnectWorker?
     /// Nil if SQL is off. The server's owner runs it.
     let sql: SQLInstance?
     private let listeners: [any Listener]
@@ -33,6 +36,7 @@ final class GatewayServer: Sendable {
         let wanted: [(part: Arrival.Part, listener: GatewayListener)] =
             settings.registry.map { (.registry, $0) } + settings.records.map { (.records, $0) }
             + settings.sql.listeners.map { (.sql, $0) }
+            + settings.connect.listeners.map { (.connect, $0) }
         let isEncrypted = wanted.contains { $0.listener.isEncrypted }
         let tlsSettings = isEncrypted ? try Self.tlsSettings(settings, world.files) : nil
         try Self.checkLogins(
@@ -46,6 +50,13 @@ final class GatewayServer: Sendable {
         let serving = try Self.serving(settings, kafka, registry, routes, status, named, world)
 
         var bound: [any Listener] = []
+        func endpoints(of part: Arrival.Part, plainOnly: Bool = false) -> [Endpoint] {
+            zip(wanted, bound).filter {
+                $0.0.part == part && !(plainOnly && $0.0.listener.isEncrypted)
+            }
+            .map(\.1.endpoint)
+        }
+        var forSQL = settings
         do {
             for (part, listener) in wanted {
                 var options = ListenerOptions()
@@ -56,18 +67,23 @@ final class GatewayServer: Sendable {
                 bound.append(
                     try network.bind(to: listener.endpoint, name: part.rawValue, options: options))
             }
-            let plain = zip(settings.registry, bound).first { !$0.0.isEncrypted }?.1.endpoint
+            connect = try endpoints(of: .connect).first.map {
+                try ConnectWorker(settings, endpoint: $0, world: world)
+            }
+            forSQL.sql.connectURL =
+                settings.sql.connectURL ?? endpoints(of: .connect, plainOnly: true).first?.ownURL
+            let plain = endpoints(of: .registry, plainOnly: true).first
             sql =
                 settings.sql.isOn
-                ? try SQLInstance(settings, ownRegistry: plain, world: world) : nil
+                ? try SQLInstance(forSQL, ownRegistry: plain, world: world) : nil
         } catch {
             for listener in bound { listener.close() }
             throw error
         }
-        registryEndpoints = bound.prefix(settings.registry.count).map(\.endpoint)
-        recordsEndpoints = bound.dropFirst(settings.registry.count).prefix(settings.records.count)
-            .map(\.endpoint)
-        sqlEndpoints = bound.suffix(settings.sql.listeners.count).map(\.endpoint)
+        registryEndpoints = endpoints(of: .registry)
+        recordsEndpoints = endpoints(of: .records)
+        sqlEndpoints = endpoints(of: .sql)
+        connectEndpoints = endpoints(of: .connect)
         (listeners, self.serving, cluster) = (bound, serving, kafka.cluster)
 
         if let rights = serving.admission.rights { watchers.start { await rights.follow() } }
@@ -80,14 +96,17 @@ final class GatewayServer: Sendable {
             }
         }
         status.watch(sql)
+        status.watch(connect)
         status.watch(serving.admission.rights)
         let sqlRoutes = sql.map {
-            SQLRoutes($0, settings, serving.admission, world) { status.isClusterReachable }
+            SQLRoutes($0, forSQL, serving.admission, world) { status.isClusterReachable }
         }
+        let connectRoutes = connect.map { ConnectRoutes($0, settings, serving.admission, world) }
         for (listener, part) in zip(bound, wanted.map(\.part)) {
             let sources = SourceRules(settings, needsLogin: serving.admission.needsLogin(for: part))
             let service = GatewayService(
-                part: part, sources: sources, serving: serving, sql: part == .sql ? sqlRoutes : nil)
+                part: part, sources: sources, serving: serving, sql: part == .sql ? sqlRoutes : nil,
+                connect: part == .connect ? connectRoutes : nil)
             listener.accept { HTTPConnection($0, service: service, clock: serving.clock) }
         }
     }
@@ -103,7 +122,8 @@ final class GatewayServer: Sendable {
         let parsing = ParsingMemory(limit: settings.maximumParsedBytes, clock: world.clock)
         let bodies = Allowance(settings.maximumBodyBytes * bodyCount, exhausted: .busy)
         let recordRoutes = RecordRoutes(
-            registry: schemas, schemasTopic: settings.topic, bodyLimit: settings.maximumBodyBytes,
+            registry: schemas, schemasTopic: settings.topic, connect: settings.connect,
+            bodyLimit: settings.maximumBodyBytes,
             bodies: bodies, parsing: parsing, admission: admission, meters: meters,
             random: world.random, warnings: DataWarnings(world.log))
         let full = RegistryError(
@@ -152,12 +172,15 @@ final class GatewayServer: Sendable {
             )
         }
         let (logsIn, followsRights) = (kafka.mechanism != nil, settings.authentication == .login)
-        if settings.sql.isOn, logsIn || followsRights || settings.hasClientCertificate,
+        if settings.sql.isOn || settings.connect.isOn,
+            logsIn || followsRights || settings.hasClientCertificate,
             !(logsIn && followsRights)
         {
+            let (work, callers) =
+                settings.sql.isOn ? ("persistent queries", "SQL's") : ("connectors", "their")
             throw Misconfigured(
                 description:
-                    "persistent queries run as the gateway, so it has to check the rights of SQL's callers: "
+                    "\(work) run as the gateway, so it has to check the rights of \(callers) callers: "
                     + "set authentication.method to BASIC, and name a SASL listener in bootstrap.servers"
             )
         }
@@ -167,7 +190,7 @@ final class GatewayServer: Sendable {
         let hasSchemas = !settings.registry.isEmpty || settings.recordsUseSchemas
         let open =
             settings.registry + (kafka.mechanism == nil || hasSchemas ? settings.records : [])
-            + settings.sql.listeners
+            + settings.sql.listeners + settings.connect.listeners
         for endpoint in open.map(\.endpoint)
         where endpoint.host != "localhost" && !NumericAddress.isLoopback(endpoint.host) {
             let gap =
@@ -183,7 +206,7 @@ final class GatewayServer: Sendable {
         let all =
             serving.meters.metrics(
                 logins: serving.admission.logins, streams: serving.streams.inUse)
-            + (sql?.metrics ?? [])
+            + (sql?.metrics ?? []) + (connect?.metrics ?? [])
         guard let end = tls?.certificateEnd else { return all }
         let expiry = GatewayMetric(
             name: "apus_gateway_certificate_expiry_timestamp_seconds",
@@ -206,6 +229,13 @@ final class GatewayServer: Sendable {
         await impatience.value
         await watchers.close()
         await serving.admission.close()
+    }
+}
+
+extension Endpoint {
+    /// The URL at which this process reaches a plain listener of its own.
+    fileprivate var ownURL: String {
+        "http://\(Endpoint(host: ["0.0.0.0": "127.0.0.1", "::": "::1"][host] ?? host, port: port))"
     }
 }
 

@@ -42,12 +42,15 @@ struct GatewayService: HTTPService {
     let serving: Serving
     /// Nil on the listeners of the other parts.
     let sql: SQLRoutes?
+    let connect: ConnectRoutes?
 
     func respond(
         to request: HTTPRequest, on connection: any Connection,
         _ completion: @escaping @Sendable (HTTPResponse) -> Void
     ) {
-        if let response = serving.status.response(to: request) { return completion(response) }
+        if let response = serving.status.response(to: request, on: part) {
+            return completion(response)
+        }
         let (origin, early) = screen(request)
         let place = Allowance.Share(of: serving.requests)
         let complete: Completion = { response in
@@ -182,6 +185,7 @@ struct GatewayService: HTTPService {
         if let sql {
             return complete(try await sql.respond(to: request, for: caller, departure: departure))
         }
+        if let connect { return complete(try await connect.respond(to: request, for: caller)) }
         guard part == .registry, let registry = serving.registry,
             let routes = serving.registryRoutes
         else { return complete(try await serving.recordRoutes.respond(to: request, for: caller)) }
@@ -205,6 +209,7 @@ struct GatewayService: HTTPService {
 
     private func response(for error: any Error) -> HTTPResponse {
         if part == .sql { return SQLRefusal(error).response }
+        if part == .connect { return ConnectRoutes.response(for: error) }
         let error = RegistryError(answering: error)
         return part == .registry
             ? error.response : HTTPResponse(error.json, status: error.httpStatus)

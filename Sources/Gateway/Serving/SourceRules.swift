@@ -45,7 +45,7 @@ struct SourceRules: Sendable {
     static var preflight: HTTPResponse {
         var response = HTTPResponse(.noContent, contentType: "")
         response.fields = [
-            "Access-Control-Allow-Methods: GET, POST, PUT, DELETE",
+            "Access-Control-Allow-Methods: GET, POST, PUT, PATCH, DELETE",
             "Access-Control-Allow-Headers: Authorization, Content-Type, Last-Event-ID, "
                 + "Confluent-Accept-Unknown-Properties",
             "Access-Control-Max-Age: 600",

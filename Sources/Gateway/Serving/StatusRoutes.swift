@@ -1,4 +1,5 @@
 internal import ApusHTTP
+internal import ApusJSONText
 internal import ApusNetworking
 internal import ApusPrimitives
 
@@ -9,6 +10,7 @@ final class StatusRoutes: Sendable {
     private let cluster = Guarded(ClusterState.reachable)
     private let registry: Registry?
     private let sql = Guarded<SQLInstance?>(nil)
+    private let connect = Guarded<ConnectWorker?>(nil)
     private let rights = Guarded<ClusterRights?>(nil)
     private let files: any FileSystem
     private let others = Guarded<(@Sendable () -> [GatewayMetric])?>(nil)
@@ -21,7 +23,9 @@ final class StatusRoutes: Sendable {
     /// Makes health depend on the instance too.
     func watch(_ instance: SQLInstance?) { sql.withLock { $0 = instance } }
 
-    /// Without the ACLs, the registry and SQL refuse every request.
+    func watch(_ worker: ConnectWorker?) { connect.withLock { $0 = worker } }
+
+    /// Without the ACLs, the registry, SQL and the connectors' routes refuse every request.
     func watch(_ followed: ClusterRights?) { rights.withLock { $0 = followed } }
 
     var isClusterReachable: Bool { cluster.withLock { $0 } == .reachable }
@@ -32,15 +36,34 @@ final class StatusRoutes: Sendable {
     }
 
     /// nil for other requests.
-    func response(to request: HTTPRequest) -> HTTPResponse? {
-        guard request.path == "/health" || request.path == "/metrics",
-            request.method == "GET" || request.method == "HEAD"
-        else { return nil }
+    func response(to request: HTTPRequest, on part: Arrival.Part) -> HTTPResponse? {
+        let isHealth = request.path == "/health" || part == .connect && request.path == "/health/"
+        guard isHealth || request.path == "/metrics", request.isReading else { return nil }
         if request.path == "/metrics" {
             return HTTPResponse(.ok, contentType: ExpositionWriter.contentType, body: metrics)
         }
+        if part == .connect { return connectHealth }
         let (status, text) = health
         return HTTPResponse(status, contentType: "text/plain", body: Bytes(text + "\n"))
+    }
+
+    /// With Kafka Connect's statuses.
+    private var connectHealth: HTTPResponse {
+        let worker = connect.withLock { $0 }
+        let (status, word, message): (HTTPStatus, JSONValue, JSONValue) =
+            if worker?.hasStarted != true {
+                (.unavailable, "starting", "The worker has not read its catalog yet.")
+            } else if !isClusterReachable || worker?.isWorking != true {
+                (
+                    .internalError, "unhealthy",
+                    "The worker cannot read its catalog. Its log says why."
+                )
+            } else if rights.withLock({ $0 })?.areUnreadable == true {
+                (.internalError, "unhealthy", "The worker cannot read the ACLs. Its log says why.")
+            } else {
+                (.ok, "healthy", "The worker takes requests.")
+            }
+        return HTTPResponse(["status": word, "message": message], status: status)
     }
 
     private var health: (HTTPStatus, String) {
@@ -49,9 +72,11 @@ final class StatusRoutes: Sendable {
         if state == .reachable, sql.withLock({ $0 })?.isWorking == false {
             return (.unavailable, "sql")
         }
+        let worker = connect.withLock { $0 }
+        if state == .reachable, worker?.isWorking == false { return (.unavailable, "connect") }
         let lacksRights = rights.withLock { $0 }?.areUnreadable == true
         guard let registry else {
-            if state == .reachable, lacksRights, sql.withLock({ $0 }) != nil {
+            if state == .reachable, lacksRights, sql.withLock({ $0 }) != nil || worker != nil {
                 return (.unavailable, "acls")
             }
             return state == .reachable ? (.ok, "ok") : (.unavailable, "unreachable")

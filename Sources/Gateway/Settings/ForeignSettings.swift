@@ -22,6 +22,16 @@ enum ForeignSettings {
             + properties(in: variables, after: [ownPrefix])
     }
 
+    /// The variables of a Kafka Connect worker, by the names in its file. None if they are also another program's.
+    static func workerProperties(in variables: [String: String]) -> [Property] {
+        let sql = KSQLVariables.translated(properties(in: variables, after: [KSQLVariables.prefix]))
+        guard sql.isEmpty,
+            properties(in: variables, after: [recordsPrefix, registryPrefix]).isEmpty
+        else { return [] }
+        return ConnectVariables.debezium(in: variables)
+            + properties(in: variables, after: [ConnectVariables.prefix])
+    }
+
     private static func properties(in variables: [String: String], after prefixes: [String])
         -> [Property]
     {
@@ -58,7 +68,7 @@ enum ForeignSettings {
         switch key {
         case "bootstrap.servers", "client.id": return clientPrefix + key
         case "avro.compatibility.level": return "schema.compatibility.level"
-        case "sql.listener": return "sql.listeners"
+        case "sql.listener", "connect.listener": return key + "s"
         default: return key
         }
     }
@@ -95,7 +105,7 @@ enum ForeignSettings {
     static func isSecret(_ key: String) -> Bool {
         [
             ".password", ".secret", ".key", ".key.pem", ".jaas.config", ".user.info", ".token",
-            ".registry.url",
+            ".registry.url", ".connect.url",
         ].contains(
             where: key.hasSuffix)
     }

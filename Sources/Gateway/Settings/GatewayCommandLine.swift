@@ -48,11 +48,17 @@ enum GatewayCommandLine {
                 problems.append("\(path) cannot be read: \(error)")
             }
         }
-        // A gateway that has its cluster from elsewhere may share its variables with ksqlDB.
+        // A gateway that has its cluster from elsewhere may share its variables with ksqlDB or Kafka Connect.
         let keys =
             (properties + ForeignSettings.properties(in: variables, takesKSQL: false)).map(\.key)
             + overrides
         let hasCluster = keys.contains { $0.contains("bootstrap.servers") }
+        let worker = isContainer ? ForeignSettings.workerProperties(in: variables) : []
+        if properties.contains(where: { $0.key == ConnectVariables.mark }) {
+            properties = ConnectVariables.translated(properties + worker, isContainer: isContainer)
+        } else if !hasCluster {
+            properties += ConnectVariables.translated(worker, isContainer: true)
+        }
         properties += ForeignSettings.properties(
             in: variables, takesKSQL: isContainer && !hasCluster)
         for text in overrides {
@@ -66,7 +72,8 @@ enum GatewayCommandLine {
                 Property(
                     key: ConfigurationText.trim(String(key)), value: value, origin: "--override"))
         }
-        let loaded = LoadedSettings(properties, isContainer: isContainer)
+        var loaded = LoadedSettings(properties, isContainer: isContainer)
+        loaded.settings.connect.environment = variables
         problems += loaded.problems
         self = problems.isEmpty ? .run(loaded.settings, warnings: loaded.warnings) : .fail(problems)
     }
@@ -90,6 +97,8 @@ enum GatewayCommandLine {
             that starts with "ready" goes to standard output; the log goes to standard error. SIGTERM
             stops it. The variables APUS_GATEWAY_*, SCHEMA_REGISTRY_* and KAFKA_REST_* are settings too.
             With sql.listeners, or in a container with ksqlDB's KSQL_* variables, it serves SQL.
+            With connect.listeners, a Kafka Connect worker's file, or in a container with a worker's
+            CONNECT_* variables, it runs connectors.
 
               gateway.properties     settings in Kafka's file syntax
               --override key=value   a setting that overrides the file and the variables

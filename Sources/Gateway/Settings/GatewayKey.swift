@@ -1,3 +1,4 @@
+internal import ApusConnectData
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSchemas
@@ -20,7 +21,7 @@ struct GatewayKey: Sendable {
         (self.name, self.help, self.read) = (name, help, read)
     }
 
-    static let all = serving + access + limits + registry + sql
+    static let all = serving + access + limits + registry + sql + connect + converters
 
     private static let serving = [
         Self("listeners", "the registry's URLs; empty for none (http://127.0.0.1:8081)") {
@@ -171,7 +172,62 @@ struct GatewayKey: Sendable {
         Self("sql.copies.bytes", "disk for the tables that pull queries read (10737418240)") {
             $1.sql.copiesBytes = try number($0, in: 1 << 20...1 << 50)
         },
+        Self("sql.connect.url", "where statements on connectors go (its own connect listener)") {
+            $1.sql.connectURL = $0.isEmpty ? nil : $0.contains("://") ? $0 : "http://\($0)"
+        },
     ]
+
+    private static let connect = [
+        Self(
+            "connect.listeners",
+            "the URLs for Kafka Connect's routes; connectors are off without one"
+        ) {
+            $1.connect.listeners = try listeners($0)
+        },
+        Self("connect.catalog", "instances with the same one share connectors (_apus-connect)") {
+            $1.connect.catalog = try shortName($0)
+        },
+        Self("connect.worker.id", "a name that no other instance has (HOST:PORT)") {
+            guard $0.utf8.count <= 300, $0.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }) else {
+                throw Expected(text: "up to 300 characters of ASCII, without blanks")
+            }
+            $1.connect.workerID = $0.isEmpty ? nil : $0
+        },
+        Self("connect.max.connectors", "connectors in the catalog (32)") {
+            $1.connect.maximumConnectors = try number($0, in: 0...1024)
+        },
+        Self("connect.file.dirs", "the directories whose files connectors may use (none)") {
+            $1.connect.confinement.fileDirectories = try directories($0)
+        },
+        Self("connect.secret.dirs", "those for ${file:...} and ${directory:...} (none)") {
+            $1.connect.confinement.secretDirectories = try directories($0)
+        },
+        Self("connect.variables", "the variables for ${env:...} (none)") {
+            $1.connect.confinement.variables = ConfigurationText.list($0).filter { !$0.isEmpty }
+        },
+        Self("connect.lend.credentials", "connectors may use its PostgreSQL and AWS logins (false)")
+        {
+            $1.connect.confinement.lendsCredentials = try flag($0)
+        },
+    ]
+
+    /// `LoadedSettings` takes the settings under these names.
+    private static let converters = ConnectorSettings.converterNames.map { name in
+        Self(
+            ConnectorSettings.prefix + name,
+            "for connectors that name none; its settings go under it"
+        ) {
+            $1.connect.converters[name] = $0.isEmpty ? nil : $0
+        }
+    }
+
+    private static func directories(_ text: String) throws -> [String] {
+        let paths = ConfigurationText.list(text).filter { !$0.isEmpty }
+        guard paths.allSatisfy({ $0.hasPrefix("/") }) else {
+            throw Expected(text: "absolute paths, with commas between them")
+        }
+        return paths
+    }
 
     private static func shortName(_ text: String, limit: Int = 60) throws -> String {
         guard text.allSatisfy(\.isLegalInTopic), (1...limit).contains(text.count) else {

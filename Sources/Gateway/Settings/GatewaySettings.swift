@@ -24,7 +24,7 @@ struct SQLSettings: Sendable, Unprintable {
     var queriesFile: String?
     /// Whether callers may not send statements, as on a ksqlDB server that has a queries file.
     var isHeadless = false
-    /// Where Kafka Connect's routes are; nil for this gateway's own.
+    /// Where Kafka Connect's routes are; nil for this gateway's own, which `GatewayServer` fills in if it has a plain listener.
     var connectURL: String?
     /// As `remoteRegistry`, but also if it names this gateway.
     var registry: [String: String] = [:]
@@ -69,6 +69,7 @@ struct GatewaySettings: Sendable, Unprintable {
         GatewayListener(endpoint: Endpoint(host: "127.0.0.1", port: 8082), isEncrypted: false)
     ]
     var sql = SQLSettings()
+    var connect = ConnectorSettings()
     /// Whether records may use schemas although the registry has no listener.
     var recordsUseSchemas = false
     /// `schema.registry.url` with its login and TLS, by the names of Confluent's serializers.

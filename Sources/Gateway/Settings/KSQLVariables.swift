@@ -10,6 +10,7 @@ enum KSQLVariables {
         "consumer.auto.offset.reset": "sql.auto.offset.reset",
         "state.dir": "sql.state.dir", "ksql.queries.file": "sql.queries.file",
         "ksql.query.persistent.active.limit": "sql.max.queries",
+        "ksql.connect.url": "sql.connect.url",
     ]
     private static let shared = [
         "bootstrap.servers", "host.name", "authentication.", "access.control.",
@@ -39,19 +40,31 @@ enum KSQLVariables {
         let tlsPrefixes =
             (has("listeners", with: "https:") ? [""] : [])
             + (clientUsesTLS ? [ForeignSettings.clientPrefix] : [])
-        return given.flatMap { key, property -> [Property] in
-            guard key == "ksql.service.id" || key == "service.id" else {
-                return keys(for: key, tlsPrefixes).map {
-                    Property(key: $0, value: property.value, origin: property.origin)
+        return embeddedWorker(properties)
+            + given.flatMap { key, property -> [Property] in
+                guard key == "ksql.service.id" || key == "service.id" else {
+                    return keys(for: key, tlsPrefixes).map {
+                        Property(key: $0, value: property.value, origin: property.origin)
+                    }
                 }
+                // The id alone could be how the names of the user's topics begin.
+                let suffix = ["", "default_"].contains(property.value) ? "" : "_" + property.value
+                return [
+                    Property(
+                        key: "sql.catalog", value: SQLSettings.defaultCatalog + suffix,
+                        origin: property.origin)
+                ]
             }
-            // The id alone could be how the names of the user's topics begin.
-            let suffix = ["", "default_"].contains(property.value) ? "" : "_" + property.value
-            return [
-                Property(
-                    key: "sql.catalog", value: SQLSettings.defaultCatalog + suffix,
-                    origin: property.origin)
-            ]
+    }
+
+    /// ksqlDB runs a Kafka Connect worker in its own process if KSQL_CONNECT_* describe one. It shares the login.
+    private static func embeddedWorker(_ properties: [Property]) -> [Property] {
+        let start = ConnectorSettings.prefix
+        let own = properties.filter { $0.key.hasPrefix(start) }.map {
+            Property(key: String($0.key.dropFirst(start.count)), value: $0.value, origin: $0.origin)
+        }
+        return ConnectVariables.translated(own, isContainer: true).filter {
+            $0.key.hasPrefix(start)
         }
     }
 

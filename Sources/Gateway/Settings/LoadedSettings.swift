@@ -1,4 +1,5 @@
 internal import ApusClient
+internal import ApusConnectData
 internal import ApusHTTP
 internal import ApusNetworking
 internal import ApusPrimitives
@@ -34,7 +35,10 @@ struct LoadedSettings {
         }
         readClient(given)
         readSQL(given)
-        if settings.registry.isEmpty, settings.records.isEmpty, !settings.sql.isOn {
+        readConnect(given)
+        if settings.registry.isEmpty, settings.records.isEmpty, !settings.sql.isOn,
+            !settings.connect.isOn
+        {
             problems.append(
                 "listeners and records.listeners are both empty: there is nothing to serve")
         }
@@ -64,6 +68,19 @@ struct LoadedSettings {
             && given["sql.queries.file"]?.origin.hasPrefix(KSQLVariables.prefix) == true
         // Otherwise schema.registry.url would start a registry that nothing uses.
         if settings.records.isEmpty { settings.recordsUseSchemas = false }
+    }
+
+    private mutating func readConnect(_ given: [String: Property]) {
+        // Any gateway uses the catalog's name, to keep its topics from callers.
+        let keys = given.keys.filter {
+            $0.hasPrefix(ConnectorSettings.prefix) && $0 != "connect.catalog"
+        }
+        if given["connect.listeners"] == nil, let key = keys.min() {
+            warnings.append("\(key) has no effect without connect.listeners")
+        }
+        if settings.connect.isOn, settings.connect.catalog == settings.sql.catalog {
+            problems.append("connect.catalog and sql.catalog must differ")
+        }
     }
 
     /// A gateway that is itself the named registry needs no login or trust store to reach it.
@@ -155,6 +172,10 @@ struct LoadedSettings {
             case "ssl.client.auth", "ssl.client.authentication":
                 let old = ["true": "required", "false": "none"]
                 settings.tls["ssl.client.auth"] = old[value.lowercased()] ?? value.lowercased()
+            case _
+            where ConnectorSettings.converterNames.contains { key.hasPrefix("connect.\($0).") }:
+                settings.connect.converters[String(key.trimmingPrefix(ConnectorSettings.prefix))] =
+                    value
             case _ where Self.tlsKeys.contains(key): settings.tls[key] = value
             case _ where ForeignSettings.isIgnored(key): break
             case _ where key.hasPrefix(ForeignSettings.clientPrefix):
@@ -187,6 +208,7 @@ struct LoadedSettings {
         let mustBeKnown =
             isOurs || isOfClient || ForeignSettings.isProtective(key)
             || guards.contains(meant ?? "") || KSQLVariables.isProtective(property)
+            || ConnectVariables.isProtective(key)
         // The proxy's files pass these to Java's serializers, which have many more settings.
         let isOfSerializer = key.hasPrefix("client.") || key.hasPrefix("producer.")
         if mustBeKnown, !isOfSerializer {

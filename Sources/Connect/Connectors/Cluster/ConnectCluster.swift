@@ -9,6 +9,10 @@ package enum ConnectRefusal: Error {
     case unknown(name: String)
     case taken(name: String)
     case full(limit: Int)
+    case notStopped(name: String)
+    /// These instances have not reported that they have stopped the connector.
+    case stillRunning(instances: [String])
+    case wrongOffsets(String)
 }
 
 /// The connectors that the instances of one catalog share. Callable from any task.
@@ -38,12 +42,29 @@ package final class ConnectCluster: Sendable {
     }
 
     /// The settings with the secrets that their masks stand for, if a connector of that name has them.
-    package func unmasked(_ settings: ConnectSettings, of former: StoredConnector?) async throws
+    private func unmasked(_ settings: ConnectSettings, of former: StoredConnector?) async throws
         -> ConnectSettings
     {
         let known =
             if let former { try await secrets.settings(of: former) } else { ConnectSettings?.none }
         return try ConnectSecrets.unmasked(settings, from: known)
+    }
+
+    /// What a configuration's settings are, and what is wrong with them. It changes nothing.
+    package func validate(_ given: ConnectSettings) async throws -> (
+        definitions: [SettingDefinition], problems: [(name: String, text: String)]
+    ) {
+        let former = try await topics.catalog()[given["name"] ?? ""]
+        var whole = given
+        var problems: [(name: String, text: String)] = []
+        do { whole = try await unmasked(given, of: former) } catch let error as ConnectError {
+            let name =
+                given.pairs.map(\.name).first { error.description.hasPrefix($0 + ": ") } ?? "name"
+            problems = [(name, String(error.description.trimmingPrefix(name + ": ")))]
+        }
+        let plan = ConnectorPlan(whole, host: host)
+        let others = plan.problems.filter { $0.name.exact != problems.first?.name.exact }
+        return (plan.definitions, problems + others)
     }
 
     /// Creates a connector or replaces its settings, and returns it with whether it is new.
@@ -95,29 +116,15 @@ package final class ConnectCluster: Sendable {
             guard catalog[name] != nil else { throw ConnectRefusal.unknown(name: name) }
             return nil
         }.old
+        if try await secrets.value(of: Self.marksKey(name)) != nil {
+            try await secrets.remove(Self.marksKey(name))
+        }
         return old.flatMap(leftover)
     }
 
     /// What stays outside once the connector is gone.
     package func leftover(of connector: StoredConnector) -> String? {
         ConnectorPlan(connector.settings, host: host).leftover
-    }
-
-    /// What each running instance says about the connector as it is now, the worst first.
-    package func statuses(
-        of connector: StoredConnector, in reports: [CatalogReport<ConnectorStatus>]
-    )
-        -> [(instance: String, status: ConnectorStatus)]
-    {
-        let all = reports.filter(\.isRunning).flatMap { report in
-            report.statuses.filter {
-                $0.name.exact == connector.name.exact && $0.generation == connector.generation
-            }
-            .map { (instance: report.instance, status: $0) }
-        }.sorted { $0.instance < $1.instance }
-        return ConnectorStatus.State.allCases.flatMap { state in
-            all.filter { $0.status.state == state }
-        }
     }
 
     private func change(_ name: String, _ decide: (ConnectCatalog) async throws -> StoredConnector?)
@@ -138,6 +145,26 @@ package final class ConnectCluster: Sendable {
             }
             new?.generation = revision + 1
             if counts { return (old, new) }
+        }
+    }
+}
+
+extension StoredConnector {
+    /// What each running instance says about the connector as it is now, the worst first.
+    ///
+    /// For a paused or stopped one, these are the instances that have not stopped it yet.
+    package func statuses(in reports: [CatalogReport<ConnectorStatus>])
+        -> [(instance: String, status: ConnectorStatus)]
+    {
+        let all = reports.filter(\.isRunning).flatMap { report in
+            let isLate = target != .running && report.revision < generation
+            return report.statuses.filter {
+                $0.name.exact == name.exact && ($0.generation == generation || isLate)
+            }
+            .map { (instance: report.instance, status: $0) }
+        }.sorted { $0.instance < $1.instance }
+        return ConnectorStatus.State.allCases.flatMap { state in
+            all.filter { $0.status.state == state }
         }
     }
 }

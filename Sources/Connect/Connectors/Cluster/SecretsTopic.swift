@@ -6,6 +6,8 @@ internal import LogCore
 
 /// The compacted topic with the secrets of a catalog's connectors. The catalog keeps every entry for ever, so it has only
 /// the key of a record here, and that record is deleted when its entry is replaced.
+///
+/// It also has what `ConnectCluster.resetActiveTopics` stores, because an entry in the catalog would restart the connector.
 struct SecretsTopic: Sendable {
     private let log: EventLog
     private let name: String
@@ -20,14 +22,18 @@ struct SecretsTopic: Sendable {
         let hidden = ConnectSettings(
             settings.pairs.filter { masked[$0.name]?.exact != $0.value.exact }.map { ($0, $1) })
         if hidden.pairs.isEmpty { return nil }
+        let key = "\(UUID128.random(log.backend.runtime.world.random))"
+        try await store(hidden.json, as: key)
+        return key
+    }
+
+    func store(_ value: JSONValue, as key: String) async throws {
         var request = TopicRequest(name, partitions: 1)
         request.isCompacted = true
         // Otherwise a quiet topic would never be compacted.
         request.settings = ["max.compaction.lag.ms": "3600000", "segment.ms": "3600000"]
         try await log.backend.ensure(request)
-        let key = "\(UUID128.random(log.backend.runtime.world.random))"
-        try await write(RecordBytes(hidden.json.bytes()), key: key)
-        return key
+        try await write(RecordBytes(value.bytes()), key: key)
     }
 
     func remove(_ key: String) async throws { try await write(nil, key: key) }
@@ -35,6 +41,13 @@ struct SecretsTopic: Sendable {
     /// The connector's settings with their secrets; nil if those are lost.
     func settings(of connector: StoredConnector) async throws -> ConnectSettings? {
         guard let key = connector.secretsKey else { return connector.settings }
+        guard let hidden = try await value(of: key)?.members else { return nil }
+        var settings = connector.settings
+        for member in hidden { settings[member.name] = member.value.text }
+        return settings
+    }
+
+    func value(of key: String) async throws -> JSONValue? {
         guard try await log.facts(of: name) != nil else { return nil }
         var found: RecordBytes?
         try await log.readBatches(of: name, from: [], until: .end) { records in
@@ -43,12 +56,7 @@ struct SecretsTopic: Sendable {
             }
             return true
         }
-        guard let hidden = try? found.flatMap({ try JSONValue($0.bytes).members }) else {
-            return nil
-        }
-        var settings = connector.settings
-        for member in hidden { settings[member.name] = member.value.text }
-        return settings
+        return found.flatMap { try? JSONValue($0.bytes) }
     }
 
     private func write(_ value: RecordBytes?, key: String) async throws {
