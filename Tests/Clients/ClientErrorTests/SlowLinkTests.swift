@@ -23,4 +23,19 @@ import Testing
         #expect(trial.handled == [200_001], "\(trial.warnings)")
         #expect(trial.thrown == nil)
     }
+
+    @Test("a request to a machine that has fallen silent times out") func silence() throws {
+        let trial = try Trial(nil)
+        trial.settings.requestTimeout = .seconds(30)
+        trial.settings.producer.deliveryTimeout = .seconds(60)
+        trial.settings.producer.isIdempotent = false
+        trial.settings.producer.retries = 0
+        trial.start { trial, kafka in
+            _ = try await kafka.send("a", to: Program.topic)
+            trial.fabric.close(from: "program", to: ModelBroker.endpoint.host)
+            _ = try await kafka.send("b", to: Program.topic)
+        }
+        trial.run(for: 40_000)
+        #expect((trial.thrown as? KafkaError)?.kind == .timedOut, "\(trial.thrown as Any)")
+    }
 }

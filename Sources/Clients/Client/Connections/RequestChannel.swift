@@ -352,10 +352,16 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         }
     }
 
-    func closed(_ connection: any Connection, reason: String) { end(reason) }
+    /// A request that a silent peer has left unanswered has timed out, although the connection has noticed it first.
+    func closed(_ connection: any Connection, reason: String) {
+        end(
+            reason,
+            isSilence: reason.contains("acknowledged nothing") || reason.hasSuffix("timed out"))
+    }
 
     private func end(
-        _ cause: String, timedOut: (correlation: Int32, time: Int64)? = nil, wasIdle: Bool = false
+        _ cause: String, timedOut: (correlation: Int32, time: Int64)? = nil,
+        isSilence: Bool = false, wasIdle: Bool = false
     ) {
         let advice =
             usesTLS ? "security.protocol asks for TLS" : "for a TLS listener, set security.protocol"
@@ -375,6 +381,11 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         while let request = waiting.removeOldest() {
             loop.cancel(request.timer)
             var error = lost
+            if isSilence {
+                error = .timedOut(
+                    request: request.apiKey.name, address: address,
+                    milliseconds: loop.now.milliseconds(since: request.sentAt))
+            }
             if let (correlation, time) = timedOut, correlation == request.correlation {
                 error = .timedOut(
                     request: request.apiKey.name, address: address, milliseconds: time)
