@@ -356,7 +356,7 @@ let testTargets: [Target] = [
     tests("Registry/GatewayTests", ["BrokerHarness", "Gateway"]),
     tests("Events/EventsTests", ["EventsNode", "EventsSQL", "LogShapes"]),
     tests("Query/SQLTests", ["EventsSQL"]),
-    tests("Connect/ConnectorsTests", ["ConnectHarness"]),
+    tests("Connect/ConnectorsTests", ["ConnectHarness", "EventsNode"]),
     tests("Connect/ConnectPluginTests", ["ConnectHarness"]),
     tests("ApusTests", ["BrokerHarness", "LogShapes", "apus"]),
     tests(

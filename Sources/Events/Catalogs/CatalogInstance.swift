@@ -40,7 +40,7 @@ package final class CatalogInstance<Catalog: RevisedCatalog, Status: ReportedSta
     ///   - statuses: is called twice a second.
     ///   - started: is called once it has reported and read the catalog.
     package func run(
-        statuses: @escaping @Sendable () -> [Status], started: () -> Void,
+        statuses: @escaping @Sendable (_ isRunning: Bool) -> [Status], started: () -> Void,
         _ work: @escaping @Sendable (Catalog) async throws -> Void
     ) async throws {
         // Before the catalog is read, so that whoever ends an item from then on waits for this instance.
@@ -120,12 +120,13 @@ package final class CatalogInstance<Catalog: RevisedCatalog, Status: ReportedSta
 
     // MARK: Reports
 
-    private func report(isRunning: Bool, _ statuses: () -> [Status]) -> CatalogReport<Status> {
+    private func report(isRunning: Bool, _ statuses: (Bool) -> [Status]) -> CatalogReport<Status> {
         CatalogReport(
-            instance: name, revision: revision.value, isRunning: isRunning, statuses: statuses())
+            instance: name, revision: revision.value, isRunning: isRunning,
+            statuses: statuses(isRunning))
     }
 
-    private func keepReporting(_ statuses: () -> [Status]) async throws {
+    private func keepReporting(_ statuses: (Bool) -> [Status]) async throws {
         var last: CatalogReport<Status>?
         var lastTime = runtime.now
         var hasWarned = false
@@ -151,7 +152,7 @@ package final class CatalogInstance<Catalog: RevisedCatalog, Status: ReportedSta
     }
 
     /// In a task of its own, because the caller's has been cancelled.
-    private func reportStop(_ statuses: @escaping @Sendable () -> [Status]) async {
+    private func reportStop(_ statuses: @escaping @Sendable (_ isRunning: Bool) -> [Status]) async {
         let writing = runtime.task { [self] in
             try await topics.publish(report(isRunning: false, statuses))
         }

@@ -89,6 +89,15 @@ package protocol SinkTask: AnyObject {
     func flush() async throws -> [EventPartition: Int64]
     /// Is called last, also in a task that has been cancelled.
     func close() async
+    /// Says that the next flush may be the last, so that it should make all records durable.
+    func expectLastFlush()
+    /// Whether `open` returns an offset for each partition that the connector has ever written to this target.
+    var keepsOffsets: Bool { get }
+}
+
+extension SinkTask {
+    package func expectLastFlush() {}
+    package var keepsOffsets: Bool { false }
 }
 
 /// What a task knows of its connector, and how it reports. Callable from any task.

@@ -5,7 +5,9 @@ package import ApusPrimitives
 /// Bound: converting takes time in the square of the length, so longer numbers are refused.
 package struct ConnectDecimal: Sendable, Equatable, CustomStringConvertible {
     private static let mostDigits = 150_000
-    static let scales = -mostDigits...mostDigits
+    private static let scales = -mostDigits...mostDigits
+    /// The scales of a column. They also bound how many digits a short text can stand for.
+    static let fixedScales = -1000...1000
 
     private var isNegative = false
     /// The values 0 to 9, the most significant first, without leading zeros. Zero has none.
@@ -78,13 +80,14 @@ package struct ConnectDecimal: Sendable, Equatable, CustomStringConvertible {
         return Bytes(bytes).slice(first..<bytes.count)
     }
 
-    /// The same number with another scale; nil if that would drop digits.
+    /// The same number with another scale; nil if that would drop digits, or add thousands.
     package func rescaled(to wanted: Int) -> ConnectDecimal? {
         guard Self.scales ~= wanted else { return nil }
         var result = self
         result.scale = wanted
         if digits.isEmpty { return result }
         if wanted >= scale {
+            guard wanted - scale <= Self.fixedScales.count else { return nil }
             result.digits += repeatElement(0, count: wanted - scale)
             return result.digits.count <= Self.mostDigits ? result : nil
         }

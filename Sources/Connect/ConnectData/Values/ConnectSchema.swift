@@ -80,7 +80,8 @@ package final class ConnectSchema: Sendable, Equatable {
         logical = parts.name.flatMap(Logical.init).flatMap { $0.kind == parts.kind ? $0 : nil }
         let stated = parts.parameters.last { $0.name == "scale" }.flatMap { Int($0.value) }
         scale =
-            logical == .decimal ? stated.flatMap { ConnectDecimal.scales ~= $0 ? $0 : nil } : nil
+            logical == .decimal
+            ? stated.flatMap { ConnectDecimal.fixedScales ~= $0 ? $0 : nil } : nil
     }
 
     package convenience init(

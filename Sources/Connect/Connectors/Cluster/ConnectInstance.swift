@@ -36,7 +36,7 @@ package final class ConnectInstance: Sendable {
     /// - Parameter started: is called once it has reported and read the catalog.
     package func run(started: () -> Void = {}) async throws {
         defer { runs.update { $0 = [] } }
-        try await instance.run(statuses: { self.statuses }, started: started) { first in
+        try await instance.run(statuses: { _ in self.statuses }, started: started) { first in
             var known = first
             try await self.instance.follow(
                 first,

@@ -5,6 +5,22 @@ internal import LogCore
 
 /// The context of one attempt's task. It decides what becomes of a bad record.
 struct AttemptContext: ConnectorContext {
+    typealias BadRecord = (origin: ConnectRecord.Origin, reason: String, stage: String)
+
+    struct RecordID: Hashable {
+        let partition: EventPartition
+        let topicID: String
+        let offset: Int64
+
+        init(_ origin: ConnectRecord.Origin) {
+            partition = origin.partition
+            topicID = origin.partition.topicID
+            offset = origin.raw.offset
+        }
+    }
+
+    private static let mostRemembered = 50_000
+
     static let advice =
         "; to set such records aside, set errors.tolerance=all and errors.deadletterqueue.topic.name"
 
@@ -42,6 +58,12 @@ struct AttemptContext: ConnectorContext {
                 run.enter(.starting)
             }
         }
+        hooks.inform = run.inform
+        hooks.didStall = { isStalled in
+            let trace =
+                "its commits keep failing; check that its topics have leaders and enough in-sync replicas"
+            run.enter(isStalled ? .retrying : .running, trace: isStalled ? trace : nil)
+        }
         hooks.didCommit = { count in
             run.update { $0.records += count }
             if count > 0 { run.noteRunning(isWorking: true) }
@@ -59,23 +81,27 @@ struct AttemptContext: ConnectorContext {
         guard toleratesErrors else {
             throw ConnectError(.record, "\(Self.title(of: origin)): \(reason)\(Self.advice)")
         }
-        try await setAside([(origin, ConnectError(.record, reason))], stage: "TASK_PUT")
+        try await setAside([(origin, reason, "TASK_PUT")])
     }
 
     /// Writes the dead letters of a sink's records, and counts them.
-    func setAside(_ bad: [(origin: ConnectRecord.Origin, error: ConnectError)], stage: String)
-        async throws
-    {
+    func setAside(_ all: [BadRecord]) async throws {
+        let bad = run.setAside.update { known in all.filter { !known.contains(RecordID($0.origin)) }
+        }
         try await letters?.write(
-            bad.map { origin, error in
-                let cause = ConnectError(.record, run.redacted(error.description))
+            bad.map { origin, reason, stage in
+                let cause = ConnectError(.record, run.redacted(reason))
                 var letter = NewRecord(
                     deadLetter: origin.raw, of: origin.partition.topic, group: group, error: cause)
                 letter.headers += contextHeaders(
                     origin.partition.topic, origin.raw, stage: stage, reason: "\(cause)")
                 return (letter, "offset \(origin.raw.offset) of \(origin.partition)")
             })
-        for (origin, error) in bad { count("\(Self.title(of: origin)): \(error)") }
+        run.setAside.update { known in
+            if known.count > Self.mostRemembered { known = [] }
+            known.formUnion(bad.map { RecordID($0.origin) })
+        }
+        for (origin, reason, _) in bad { count("\(Self.title(of: origin)): \(reason)") }
     }
 
     /// Counts a record that is set aside, and warns each time that the count gains a digit.

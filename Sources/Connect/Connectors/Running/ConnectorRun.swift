@@ -18,6 +18,8 @@ package final class ConnectorRun: Sendable {
     private let report: Report
     private let state: Watched<ConnectorStatus>
     private let redaction = Watched(Redaction())
+    /// A sink's latest bad records. After an outage it reads them again, and they must not be set aside again.
+    let setAside = Watched<Set<AttemptContext.RecordID>>([])
     private let hasGivenNotices = Watched(false)
 
     /// - Parameter report: gets sentences that name the connector, without its secrets.
@@ -56,7 +58,7 @@ package final class ConnectorRun: Sendable {
             if plan.isSource {
                 try await PlannedSource.run(given, plan, self)
             } else {
-                try await PlannedSink.run(plan, self, until: stop)
+                try await PlannedSink.run(given, self, until: stop)
             }
             return false
         } catch {
@@ -70,7 +72,9 @@ package final class ConnectorRun: Sendable {
     private static func isOutage(_ error: any Error) -> Bool {
         if let own = error as? ConnectError { return own.kind == .outage }
         guard let own = error as? EventLogError, !(own.cause is ConnectError) else { return false }
-        return [.unavailable, .fenced, .storageFull, .unknownTopic, .failed].contains(own.kind)
+        // What a cluster refuses for no known reason may pass, but a store that has failed stays so.
+        if own.kind == .failed { return !(own.cause is LogStoreError) }
+        return [.unavailable, .fenced, .storageFull, .unknownTopic].contains(own.kind)
     }
 
     /// The log's own advice is for Swift programs.

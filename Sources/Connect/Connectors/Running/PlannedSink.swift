@@ -23,67 +23,59 @@ final class PlannedSink: ConnectorSink, @unchecked Sendable {
         self.context = context
     }
 
-    /// Reads those of its topics that exist, and starts again when they change.
-    static func run(_ plan: ConnectorPlan, _ run: ConnectorRun, until stop: StopPoint) async throws
+    /// Reads those of its topics that exist. When they change, it starts again with a new task.
+    static func run(_ settings: ConnectSettings, _ run: ConnectorRun, until stop: StopPoint)
+        async throws
     {
-        guard case .sink(let task, let wanted)? = plan.role, let group = plan.name?.sinkGroup else {
-            return
-        }
-        let existing: @Sendable () async throws -> [String] = {
-            try await run.log.topics().filter { wanted.includes($0) && !run.host.isOwnTopic($0) }
-        }
-        var topics = try await existing()
-        let sink = PlannedSink(
-            plan, task, try await AttemptContext(plan, run, group: group, sources: topics))
-        do {
-            if wanted.startsAtEnd { try await skipToEnd(of: topics, as: group, run.log.backend) }
-            while true {
-                let missing = wanted.names.filter { !topics.contains($0) }
-                if !missing.isEmpty || topics.isEmpty {
-                    run.inform(
-                        "waiting for \(missing.isEmpty ? "a topic that matches" : missing.joined(separator: ", "))"
-                    )
+        var hasChanged = true
+        while hasChanged {
+            let plan = try ConnectorPlan.valid(settings, host: run.host)
+            guard case .sink(let task, let wanted)? = plan.role, let group = plan.name?.sinkGroup
+            else { return }
+            let existing: @Sendable () async throws -> [String] = {
+                try await run.log.topics().filter {
+                    wanted.includes($0) && !run.host.isOwnTopic($0)
                 }
-                guard let changed = try await sink.read(topics, as: group, until: stop, existing)
-                else { break }
-                topics = changed
             }
-        } catch {
-            await task.close()
-            throw error
-        }
-        await task.close()
-    }
-
-    private static func skipToEnd(
-        of topics: [String], as group: String, _ backend: any EventBackend
-    ) async throws {
-        for topic in topics where try await backend.positions(of: group, in: topic).isEmpty {
+            let topics = try await existing()
+            let missing = wanted.names.filter { !topics.contains($0) }
+            if !missing.isEmpty || topics.isEmpty {
+                run.inform(
+                    "waiting for \(missing.isEmpty ? "a topic that matches" : missing.joined(separator: ", "))"
+                )
+            }
+            let sink = PlannedSink(
+                plan, task, try await AttemptContext(plan, run, group: group, sources: topics))
+            var hooks = sink.context.hooks
+            hooks.startsAtEnd = wanted.startsAtEnd
+            hooks.targetKeepsOffsets = task.keepsOffsets
+            hooks.willFlushLast = { sink.task.expectLastFlush() }
             do {
-                try await backend.setPositions(
-                    of: group, in: topic, to: try await backend.offsets(of: topic, at: .latest))
-            } catch let error as EventLogError where error.kind == .invalidArgument {
-                // Another instance has come first.
+                hasChanged = try await sink.read(topics, as: group, until: stop, hooks, existing)
+            } catch {
+                await task.close()
+                throw error
             }
+            await task.close()
         }
     }
 
-    /// Returns the topics once they have changed, or nil at the stop point.
+    /// Returns true once the topics have changed, and false at the stop point.
     private func read(
-        _ topics: [String], as group: String, until stop: StopPoint,
+        _ topics: [String], as group: String, until stop: StopPoint, _ hooks: ConnectorHooks,
         _ existing: @escaping @Sendable () async throws -> [String]
-    ) async throws -> [String]? {
+    ) async throws -> Bool {
         if topics.isEmpty {
             // So that a wrong address or password shows at once.
             _ = try await task.open([], context)
             context.noteConnected()
-            if stop == .end { return nil }
+            if stop == .end { return false }
         }
         return try await withThrowingTaskGroup { [context] tasks in
-            tasks.addTask { () -> [String]? in
+            tasks.addTask { () -> Bool in
                 while true {
                     try await context.host.runtime.sleep(milliseconds: Self.watchMilliseconds)
-                    if let now = try? await existing(), now != topics { return now }
+                    if let now = try? await existing(), now != topics { return true }
                 }
             }
             if !topics.isEmpty {
@@ -93,12 +85,12 @@ final class PlannedSink: ConnectorSink, @unchecked Sendable {
                             $0, key: .recordBytes, value: .recordBytes)
                     }
                     try await context.run.log.run(
-                        self, from: raw, as: group, nil, until: stop, context.hooks)
-                    return nil
+                        self, from: raw, as: group, nil, until: stop, hooks)
+                    return false
                 }
             }
             defer { tasks.cancelAll() }
-            return try await tasks.next() ?? nil
+            return try await tasks.next() == true
         }
     }
 
@@ -113,26 +105,30 @@ final class PlannedSink: ConnectorSink, @unchecked Sendable {
         async throws
     {
         var records: [ConnectRecord] = []
-        var bad: [(origin: ConnectRecord.Origin, error: ConnectError)] = []
+        var bad: [AttemptContext.BadRecord] = []
         var rejection: RejectedEvent?
         var next: Int64?
         hasRecords = true
         for event in batch {
+            var stage = "VALUE_CONVERTER"
             do {
                 let decoded = try await RecordConversion.fulfilling {
                     try plan.conversion.decode(event.raw, of: partition)
                 }
+                stage = "TRANSFORMATION"
                 if let record = try plan.transforms.apply(decoded) { records.append(record) }
             } catch let error as ConnectError where error.kind == .record {
                 guard context.toleratesErrors else {
                     rejection = RejectedEvent(event, because: error)
                     break
                 }
-                bad.append((ConnectRecord.Origin(partition, event.raw), error))
+                if error.description.hasPrefix("its key") { stage = "KEY_CONVERTER" }
+                if error.description.hasPrefix("its header") { stage = "HEADER_CONVERTER" }
+                bad.append((ConnectRecord.Origin(partition, event.raw), error.description, stage))
             }
             next = event.offset + 1
         }
-        if !bad.isEmpty { try await context.setAside(bad, stage: "VALUE_CONVERTER") }
+        if !bad.isEmpty { try await context.setAside(bad) }
         if let next { try await task.write(records, of: partition, upTo: next) }
         if let rejection { throw rejection }
     }

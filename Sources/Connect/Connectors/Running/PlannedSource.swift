@@ -64,8 +64,11 @@ private final class SourcePipeline: SourceOutput {
     var committed: @Sendable () -> SourceOffsets? { { [feed] in feed.committed } }
 
     nonisolated(nonsending) func add(_ given: ConnectRecord) async throws {
+        // A transform may have masked what no topic should have.
+        var latest = given
         do {
             guard let record = try plan.transforms.apply(given) else { return }
+            latest = record
             let limits =
                 if let known = limits[record.topic] { known } else {
                     try await create(record.topic)
@@ -84,11 +87,11 @@ private final class SourcePipeline: SourceOutput {
             }
             pending.append(encoded, to: record.topic, partition: record.partition)
         } catch let error as ConnectError where error.kind == .record {
-            try await reject(given, because: error.description)
+            try await reject(latest, because: error.description)
         }
     }
 
-    /// A dead letter has the record as the source made it, as JSON without schemas.
+    /// A dead letter has the record as far as it has come, as JSON without schemas.
     nonisolated(nonsending) func reject(_ record: ConnectRecord, because reason: String)
         async throws
     {
@@ -130,7 +133,7 @@ private final class SourcePipeline: SourceOutput {
     {
         if size(of: encoded) > limits.recordBytes {
             return
-                "it has \(size(of: encoded)) bytes, and the max.message.bytes of \(record.topic) is \(limits.recordBytes)"
+                "it has \(size(of: encoded)) bytes, and the max.message.bytes of \(record.topic) leaves room for \(limits.recordBytes)"
         }
         if limits.needsKeys, encoded.key == nil {
             return "it has no key, and \(record.topic) is compacted"
@@ -144,10 +147,21 @@ private final class SourcePipeline: SourceOutput {
     private nonisolated(nonsending) func create(_ topic: String) async throws -> Limits {
         try context.host.requireUsable(topic: topic)
         let backend = context.run.log.backend
-        try await backend.ensure(creation.request(for: topic))
+        let request = creation.request(for: topic)
+        do { try await backend.ensure(request) } catch let error as EventLogError
+            where error.kind == .failed && request.replicas != nil
+        {
+            throw ConnectError(
+                .failure, "cannot create the topic \(topic) as topic.creation.* asks: \(error)")
+        }
         let limit = try await backend.recordLimit(of: topic)
         let found = Limits(
-            recordBytes: limit.flatMap { $0.isAfterCompression ? nil : $0.bytes } ?? .max,
+            // A store takes a send's records for one partition as one batch.
+            recordBytes: limit.flatMap {
+                $0.isAfterCompression
+                    ? nil
+                    : max($0.bytes - (backend.store == nil ? 0 : 2 * Self.sendBytes), $0.bytes / 2)
+            } ?? .max,
             needsKeys: try await backend.isCompacted(topic) == true,
             partitions: try await backend.describe(topic).partitions)
         if limits.count >= Self.topicLimit { limits = [:] }

@@ -93,7 +93,8 @@ struct TopicCreation {
         request.replicas = (group.replicas ?? fallback.replicas).flatMap { $0 < 0 ? nil : $0 }
         request.settings = Dictionary((fallback.settings + group.settings).map { ($0, $1) }) { $1 }
         request.isCompacted = request.settings["cleanup.policy"]?.contains("compact") == true
-        request.retention = request.settings["retention.ms"].flatMap { Int64($0) }
+        let deletes = request.settings["cleanup.policy"]?.contains("delete") != false
+        request.retention = !deletes ? nil : request.settings["retention.ms"].flatMap { Int64($0) }
         request.keepsDefaults = true
         return request
     }

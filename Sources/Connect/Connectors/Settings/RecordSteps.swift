@@ -127,6 +127,12 @@ struct RecordConversion {
             let stated =
                 settings.optionalText(name, "The class that converts each \(part).")
                 ?? plugins[0].classNames[0]
+            // Configurations often keep these from another converter, and Kafka Connect ignores them.
+            defer {
+                settings.scoped(name + ".").ignore(
+                    "schemas.enable", "schemas.enabled", "schema.enable", "schema.registry.*",
+                    "basic.auth.*")
+            }
             return settings.make(
                 "converter", named: stated, by: name, among: plugins, prefix: name + ".")
                 ?? plugins[0].make(SettingsReader(ConnectSettings(), host: settings.host))

@@ -28,7 +28,8 @@ public protocol ConnectorSource: Sendable {
 public struct ConnectorFeed<Position: Sendable>: Sendable {
     let buffer: SourceBuffer<Position>
 
-    /// Adds records, and the position after them. Both are committed together, a moment later.
+    /// Adds records, and the position after them. Both are committed together, a moment later. On a store, the records for
+    /// one partition must fit its largest batch.
     ///
     /// It waits while about 4 MiB are waiting for their commit. The output may be empty.
     ///
@@ -101,13 +102,13 @@ final class SourceBuffer<Position: Sendable>: Sendable {
         }
     }
 
-    /// Removes the first chunks: one, and further ones as far as they fit.
-    func take(upTo bytes: Int) -> [Chunk] {
+    /// Removes the first chunks, which together have about `capacity` bytes at most.
+    func take(atMost limit: Int) -> [Chunk] {
         state.update { state in
-            var taken = 0
-            let count = state.chunks.prefix { chunk in
-                defer { taken += chunk.output.bytes }
-                return taken == 0 || taken < bytes && chunk.output.bytes <= bytes
+            var bytes = 0
+            let count = state.chunks.prefix(limit).prefix { chunk in
+                defer { bytes += chunk.output.bytes }
+                return bytes < capacity
             }.count
             let chunks = Array(state.chunks[..<count])
             state.chunks.removeFirst(count)

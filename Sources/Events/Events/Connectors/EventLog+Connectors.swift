@@ -7,6 +7,9 @@ extension EventLog {
     /// The source's position is kept in the topic `NAME-position`. Of all instances with this name one reads, and another
     /// takes over when it stops. The topics that the source writes to must exist.
     ///
+    /// On Apus that topic is synced, so that a power cut changes no commit. The cluster then syncs all its transactions
+    /// and offset commits.
+    ///
     /// - Throws: the source's error, after what it has sent is committed, or an `EventLogError`. A later call goes on
     ///   without losing or repeating records.
     public func run(_ source: some ConnectorSource, as name: String) async throws {
@@ -17,7 +20,11 @@ extension EventLog {
         async throws
     {
         let topic = SourceTopic(of: try Self.checked(name), backend)
-        try await topic.ensure()
+        if try await topic.ensure() {
+            hooks.inform(
+                "\(topic.name) is a synced topic, so that no power cut separates records from their position; the "
+                    + "cluster's transactions and offset commits now wait for the disk")
+        }
         var request = connectorRequest(reading: [topic.name], as: name)
         request.isLease = true
         try await backend.work(request) { feed in
@@ -59,10 +66,13 @@ extension EventLog {
             topic.codecs.preparation.map { (topic: topic.name, step: $0) }
         }
         let request = connectorRequest(reading: names, as: try Self.checked(name))
-        try await backend.work(request, preparing: preparations) { feed in
-            let rounds = SinkRounds(sink, topics, name: name, letters, backend, hooks)
-            var loop = WorkLoop(feed, rounds, until: stop, backend.runtime)
-            try await loop.run(rounds.handle)
+        let round = SinkRound()
+        try await round.shield(backend.runtime) {
+            try await backend.work(request, preparing: preparations) { feed in
+                let rounds = SinkRounds(sink, topics, name: name, letters, backend, hooks, round)
+                var loop = WorkLoop(feed, rounds, until: stop, backend.runtime)
+                try await loop.run(rounds.handle)
+            }
         }
     }
 
@@ -83,15 +93,4 @@ extension EventLog {
         return WorkRequest(
             topics: topics, name: name, instance: rotated, stateDirectory: stateDirectory)
     }
-}
-
-/// What the run of a connector tells its caller, and asks of it.
-package struct ConnectorHooks: Sendable {
-    package var warn: @Sendable (String) -> Void
-    /// Is called after each rebalance, with whether this instance has anything to do.
-    package var didAssign: @Sendable (_ hasWork: Bool) -> Void = { _ in }
-    /// Gets how many records each commit has completed.
-    package var didCommit: @Sendable (_ records: Int) -> Void = { _ in }
-
-    package init(warn: @escaping @Sendable (String) -> Void) { self.warn = warn }
 }

@@ -1,7 +1,8 @@
 internal import ApusPrimitives
 internal import LogCore
 
-/// The worker of a sink's `WorkLoop`: it opens the sink for each assignment, writes batches, and flushes.
+/// The worker of a sink's `WorkLoop`. It opens the sink for each assignment. Each round writes what has arrived and
+/// flushes, and the loop commits it. A rebalance and a stop wait for the round, so neither repeats a record.
 ///
 /// Invariant: a partition's committed position never passes a record that the sink has taken and not made durable.
 ///
@@ -21,9 +22,10 @@ final class SinkRounds<Sink: ConnectorSink>: Worker {
     }
 
     private static var batchBytes: Int { 1 << 20 }
-    /// The least time between two flushes. It applies when all that has arrived is written.
-    private static var quickFlushMilliseconds: Int64 { 100 }
-    private static var flushMilliseconds: Int64 { 1000 }
+    /// The least time between two rounds, unless the inbox is full.
+    private static var shortestMilliseconds: Int64 { 100 }
+    /// The most time between two flushes.
+    private static var longestMilliseconds: Int64 { 1000 }
 
     private let sink: Sink
     private let topics: [EventTopic<Sink.Key, Sink.Value>]
@@ -31,14 +33,16 @@ final class SinkRounds<Sink: ConnectorSink>: Worker {
     private let letters: DeadLetterTopic?
     private let backend: any EventBackend
     private let hooks: ConnectorHooks
+    private let round: SinkRound
     /// nil until the sink is opened for this assignment.
     private var progress: [Place: Progress]?
     private var lastFlush: MonotonicTime
-    private var hasWritten = false
     private var hasBacklog = false
+    private var hasFlushedLast = false
     private var uncounted = 0
     /// A bad record, which its queue has passed. Its error is thrown once the records before it are committed.
     private var failure: (place: Place, offset: Int64, error: EventLogError)?
+    private var commits: CommitWatch
     private var pace = Pace(allowsFixedCost: true)
     private var turn = 0
 
@@ -46,7 +50,8 @@ final class SinkRounds<Sink: ConnectorSink>: Worker {
 
     init(
         _ sink: Sink, _ topics: [EventTopic<Sink.Key, Sink.Value>], name: String,
-        _ letters: DeadLetterTopic?, _ backend: any EventBackend, _ hooks: ConnectorHooks
+        _ letters: DeadLetterTopic?,
+        _ backend: any EventBackend, _ hooks: ConnectorHooks, _ round: SinkRound
     ) {
         self.sink = sink
         self.topics = topics
@@ -54,16 +59,21 @@ final class SinkRounds<Sink: ConnectorSink>: Worker {
         self.letters = letters
         self.backend = backend
         self.hooks = hooks
+        self.round = round
+        commits = CommitWatch(hooks)
         lastFlush = backend.runtime.now
     }
 
-    var patience: Int64? { hasBacklog || failure != nil ? 0 : max(untilFlush, 1) }
+    var patience: Int64? {
+        progress == nil ? Self.shortestMilliseconds : failure == nil ? max(untilRound, 1) : 0
+    }
 
     var stamps: [Place: String] { (progress ?? [:]).mapValues { SinkStamp.text(for: $0.durable) } }
 
-    private var untilFlush: Int64 {
-        (hasWritten && !hasBacklog ? Self.quickFlushMilliseconds : Self.flushMilliseconds)
-            - backend.runtime.now.milliseconds(since: lastFlush)
+    private var sinceFlush: Int64 { backend.runtime.now.milliseconds(since: lastFlush) }
+
+    private var untilRound: Int64 {
+        (hasBacklog ? Self.shortestMilliseconds : Self.longestMilliseconds) - sinceFlush
     }
 
     private var hasAdvanced: Bool {
@@ -72,32 +82,42 @@ final class SinkRounds<Sink: ConnectorSink>: Worker {
 
     func reset() {
         progress = nil
-        hasWritten = false
-        hasBacklog = false
         uncounted = 0
+        hasFlushedLast = false
         failure = nil
+        round.end()
     }
 
     func hasWork(in inbox: Inbox) -> Bool {
-        hasAdvanced || untilFlush <= 0 || hasRecords(in: inbox)
+        hasAdvanced || untilRound <= 0 || hasRecords(in: inbox) || owesLastFlush(inbox)
     }
 
     func isAtTargets(of inbox: Inbox) -> Bool {
-        !hasWritten && failure == nil && inbox.queues.allSatisfy(\.isAtTarget)
+        failure == nil && inbox.queues.allSatisfy(\.isAtTarget)
     }
 
     func positionsToCommit(in inbox: Inbox, with output: EventOutput) -> [Place: Int64]? {
-        hasAdvanced ? progress?.mapValues(\.position) : nil
+        guard hasAdvanced else {
+            round.end()
+            return nil
+        }
+        commits.willCommit()
+        return progress?.mapValues(\.position)
     }
 
     nonisolated(nonsending) func didCommit(_ output: EventOutput, ends: [Place: Int64]) async throws
     {
         for (place, known) in progress ?? [:] { progress?[place]?.committed = known.position }
-        hooks.didCommit(exchange(&uncounted, with: 0))
+        commits.didCommit(records: exchange(&uncounted, with: 0))
+        round.end()
     }
 
     private func hasRecords(in inbox: Inbox) -> Bool {
         inbox.queues.contains { !$0.isEmpty && !$0.isAtTarget }
+    }
+
+    private func owesLastFlush(_ inbox: Inbox) -> Bool {
+        !hasFlushedLast && !inbox.queues.isEmpty && inbox.queues.allSatisfy(\.isAtTarget)
     }
 
     // MARK: Opening
@@ -105,6 +125,7 @@ final class SinkRounds<Sink: ConnectorSink>: Worker {
     nonisolated(nonsending) func prepare(_ inbox: Inbox, _ feed: any WorkFeed) async throws -> Bool
     {
         if let failure { throw failure.error }
+        hasBacklog = hasRecords(in: inbox)
         // A store adds a partition without a new assignment.
         if progress?.count == inbox.queues.count { return true }
         let starts = try await SinkStart.of(
@@ -113,17 +134,16 @@ final class SinkRounds<Sink: ConnectorSink>: Worker {
         let kept = try await sink.open(starts.map(\.partition))
         var opened: [Place: Progress] = [:]
         for start in starts {
-            let own = start.partition.movedTo == nil ? kept[start.partition] : nil
+            let own = start.partition.movedTo ?? kept[start.partition]
             opened[start.partition.place] = Progress(
-                partition: start.partition, durable: own ?? start.partition.movedTo,
-                position: try await start.offset(given: own, backend, warn: hooks.warn))
+                partition: start.partition, durable: own,
+                position: try await start.offset(given: own, backend, hooks))
         }
         let offsets = opened.mapValues(\.position)
         if offsets != inbox.positions {
             guard try await feed.begin(inbox.assignment, at: offsets) else { return false }
             inbox.restart(at: offsets)
         }
-        reset()
         progress = opened
         hooks.didAssign(!opened.isEmpty)
         return true
@@ -132,20 +152,24 @@ final class SinkRounds<Sink: ConnectorSink>: Worker {
     // MARK: Rounds
 
     nonisolated(nonsending) func handle(_ inbox: Inbox) async throws -> EventOutput {
-        hasBacklog = hasRecords(in: inbox)
         // The stamps come before the first write, so that an operator's move is followed only once.
         if progress?.values.contains(where: { $0.committed == nil }) == true {
             return EventOutput()
         }
-        turn += 1
-        for step in inbox.queues.indices {
-            let queue = inbox.queues[(turn + step) % inbox.queues.count]
-            if queue.isEmpty || queue.isAtTarget { continue }
-            try await write(from: queue)
-            break
+        guard untilRound <= 0 || hasBacklog && !inbox.fullPlaces.isEmpty || owesLastFlush(inbox)
+        else { return EventOutput() }
+        try round.begin()
+        lastFlush = backend.runtime.now
+        while failure == nil, sinceFlush < Self.longestMilliseconds, hasRecords(in: inbox) {
+            turn += 1
+            let queue = inbox.queues[turn % inbox.queues.count]
+            if !queue.isEmpty, !queue.isAtTarget { try await write(from: queue) }
         }
-        hasBacklog = hasRecords(in: inbox)
-        if untilFlush <= 0 || failure != nil { try await flush(inbox) }
+        if failure != nil || owesLastFlush(inbox) {
+            hasFlushedLast = true
+            hooks.willFlushLast()
+        }
+        try await flush(inbox)
         return EventOutput()
     }
 
@@ -164,7 +188,6 @@ final class SinkRounds<Sink: ConnectorSink>: Worker {
         }
         let count = records.count
         pace.begin(at: backend.runtime.now)
-        hasWritten = true
         var rejected = letters == nil ? [] : try Self.removeUndecodable(from: &records, codecs)
         while !records.isEmpty {
             var end = records.count
@@ -228,8 +251,6 @@ final class SinkRounds<Sink: ConnectorSink>: Worker {
 
     private nonisolated(nonsending) func flush(_ inbox: Inbox) async throws {
         let durable = try await sink.flush()
-        lastFlush = backend.runtime.now
-        hasWritten = false
         for queue in inbox.queues {
             guard var known = progress?[queue.place] else { continue }
             let stop = failure?.place == queue.place ? failure?.offset : nil

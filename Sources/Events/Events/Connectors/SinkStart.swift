@@ -16,6 +16,8 @@ struct SinkStart {
     private let position: Int64
     /// nil on a store, and without a committed position.
     private let stamp: String?
+    /// Whether the name has no committed position.
+    private let isNew: Bool
 
     /// - Parameter positions: where the feed would go on.
     static func of(_ positions: [(Place, Int64)], as name: String, _ backend: any EventBackend)
@@ -32,40 +34,63 @@ struct SinkStart {
                 let partition = EventPartition(
                     topic: topic, partition: place.partition, topicID: facts.id,
                     movedTo: isMoved ? position : nil)
-                starts.append(SinkStart(partition: partition, position: position, stamp: stamp))
+                starts.append(
+                    SinkStart(
+                        partition: partition, position: position, stamp: stamp,
+                        isNew: committed[place.partition] == nil))
             }
         }
         return starts
     }
 
     /// - Parameter kept: the next offset according to the target.
-    func offset(given kept: Int64?, _ backend: any EventBackend, warn: (String) -> Void)
+    func offset(given kept: Int64?, _ backend: any EventBackend, _ hooks: ConnectorHooks)
         async throws -> Int64
     {
-        guard let kept, kept != position, stamp != SinkStamp.text(for: kept) else {
-            return position
+        guard let kept else {
+            if hooks.targetKeepsOffsets, let stamp, stamp != SinkStamp.text(for: nil) {
+                hooks.warn(
+                    "the target has no offset for \(partition), so it may lack what the sink has written before offset "
+                        + "\(position); to write all again, stop the sink and reset its offsets")
+            }
+            return hooks.startsAtEnd && isNew
+                ? try await end(backend, includingOpen: false) : position
         }
-        let number = partition.partition
-        let end = try await backend.ends(
-            of: partition.topic, partitions: number + 1, includingOpen: true)
-        guard kept <= end[number] else {
+        if kept == position || stamp == SinkStamp.text(for: kept) { return position }
+        let end = try await end(backend, includingOpen: true)
+        // A cursor cannot say that an operator has moved it.
+        let remedy = backend.store == nil ? "set the sink's offset" : "set the target's offset"
+        guard kept <= end else {
             throw EventLogError(
                 .offsetOutOfRange,
-                "the target has taken \(partition) up to offset \(kept), but that partition ends at \(end[number]), so "
-                    + "the log has lost records; set the sink's offsets to where it should go on")
+                "the target has taken \(partition) up to offset \(kept), but that partition ends at \(end), so the log "
+                    + "has lost records; \(remedy) to where it should go on")
         }
-        let start = try await backend.offsets(of: partition.topic, at: .earliest)[number]
-        if kept >= start { return kept }
+        let start = try await backend.offsets(of: partition.topic, at: .earliest)[
+            partition.partition]
+        if kept >= start {
+            if isNew {
+                hooks.inform(
+                    "the sink goes on at offset \(kept) of \(partition), which its target has kept")
+            }
+            return kept
+        }
         guard backend.store != nil else {
             throw EventLogError(
                 .offsetOutOfRange,
                 "the target needs \(partition) from offset \(kept) on, but the records before \(start) have been "
-                    + "deleted; to go on without them, set the sink's offset to \(start)")
+                    + "deleted; to go on without them, \(remedy) to \(start)")
         }
         // Without a stamp, the deleted offsets may have been those of markers.
-        warn(
+        hooks.warn(
             "the target ends at offset \(kept) of \(partition), and all before \(start) has been deleted"
         )
         return start
+    }
+
+    private func end(_ backend: any EventBackend, includingOpen: Bool) async throws -> Int64 {
+        let number = partition.partition
+        return try await backend.ends(
+            of: partition.topic, partitions: number + 1, includingOpen: includingOpen)[number]
     }
 }

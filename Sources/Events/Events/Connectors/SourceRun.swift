@@ -42,7 +42,9 @@ final class SourceRun<Source: ConnectorSource> {
     private var reading: Reading?
     /// The assignment that `reading` is right for.
     private var assignment: Int?
-    private var commitBytes: Int
+    /// The most chunks of a commit.
+    private var commitLimit = Int.max
+    private var commits: CommitWatch
     private var nextCommit: MonotonicTime
 
     init(_ source: Source, _ topic: SourceTopic, _ feed: any WorkFeed, _ hooks: ConnectorHooks) {
@@ -52,13 +54,23 @@ final class SourceRun<Source: ConnectorSource> {
         self.hooks = hooks
         runtime = topic.backend.runtime
         outputs = SourceOutputs(topic, warn: hooks.warn)
-        commitBytes = runtime.limits.roundBytes
+        commits = CommitWatch(hooks)
         nextCommit = runtime.now
     }
 
     nonisolated(nonsending) func run() async throws {
         do {
-            while try await step() {}
+            var goesOn = true
+            while goesOn {
+                do { goesOn = try await step() } catch let error as EventLogError
+                    where error.kind == .unavailable
+                {
+                    commits.willCommit()
+                    assignment = nil
+                    try await runtime.sleep(milliseconds: 200)
+                }
+            }
+            try reading?.buffer.end?.get()
         } catch {
             await stopReading()
             throw error
@@ -81,13 +93,10 @@ final class SourceRun<Source: ConnectorSource> {
             hooks.didAssign(isOwner)
         }
         guard let buffer = reading?.buffer else { return true }
-        if let end = buffer.end {
-            try end.get()
-            return false
-        }
+        if buffer.end != nil { return false }
         if try await waitForCommit(buffer), feed.hold(assignment: arrival.assignment) {
             defer { feed.release() }
-            try await commit(buffer.take(upTo: commitBytes), positions)
+            try await commit(buffer.take(atMost: commitLimit), positions)
         }
         return true
     }
@@ -99,6 +108,11 @@ final class SourceRun<Source: ConnectorSource> {
             reading?.inDoubt = []
             if stored.token == current.token { return current.buffer.putBack(current.inDoubt) }
             if stored.token == current.attemptToken { return didCommit(current.inDoubt) }
+            if stored.token.isEmpty {
+                hooks.warn(
+                    "\(topic.name) has lost the source's position, so the source starts from its beginning"
+                )
+            }
             await stopReading()
         }
         let position: Source.Position?
@@ -150,8 +164,11 @@ final class SourceRun<Source: ConnectorSource> {
         guard let last = chunks.last else { return }
         var output = EventOutput()
         for chunk in chunks { output.merge(chunk.output) }
-        try await outputs.note(&output)
+        // From here on, an error leaves it to the next assignment to find out what has become of the chunks.
         reading?.attempts += 1
+        reading?.inDoubt = chunks
+        try await outputs.note(&output)
+        commits.willCommit()
         do {
             topic.add(
                 position: try PositionCoding.encode(last.position),
@@ -165,15 +182,13 @@ final class SourceRun<Source: ConnectorSource> {
             if try await feed.commit(output, positions: offsets, stamps: [:]) != nil {
                 return didCommit(chunks)
             }
-            reading?.inDoubt = chunks
             assignment = nil
         } catch let error as EventLogError {
             // A store takes only one batch for each partition.
             guard case .appendTooLarge? = error.cause as? LogStoreError, chunks.count > 1 else {
                 throw error
             }
-            commitBytes = output.bytes / 2
-            reading?.buffer.putBack(chunks)
+            commitLimit = chunks.count / 2
             assignment = nil
         }
     }
@@ -181,7 +196,9 @@ final class SourceRun<Source: ConnectorSource> {
     private func didCommit(_ chunks: [Buffer.Chunk]) {
         guard let current = reading, let last = chunks.last else { return }
         reading?.token = current.attemptToken
+        reading?.inDoubt = []
         current.buffer.didCommit(last.position)
-        hooks.didCommit(chunks.flatMap(\.output.parts).reduce(0) { $0 + $1.records.count })
+        commits.didCommit(
+            records: chunks.flatMap(\.output.parts).reduce(0) { $0 + $1.records.count })
     }
 }

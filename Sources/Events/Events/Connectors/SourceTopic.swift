@@ -30,11 +30,22 @@ package struct SourceTopic: Sendable {
 
     var place: Place { Place(name, 0) }
 
-    package func ensure() async throws {
+    /// Returns whether it has created a synced topic. Only with one does a power cut leave every transaction whole.
+    @discardableResult func ensure() async throws -> Bool {
+        if try await EventLog(backend).facts(of: name) != nil { return false }
         var request = TopicRequest(name, partitions: 1)
         request.isCompacted = true
         request.segmentBytes = 4 << 20
-        try await backend.ensure(request)
+        request.settings = ["acknowledge.after.flush": "true"]
+        do {
+            try await backend.ensure(request)
+            return backend.store == nil
+        } catch let error as EventLogError where error.kind == .invalidArgument {
+            // Kafka does not have that setting.
+            request.settings = [:]
+            try await backend.ensure(request)
+            return false
+        }
     }
 
     /// Waits for the transactions that are open. It reads from the end, further back each time, until it has both keys.

@@ -62,7 +62,10 @@ package final class QueryRunner: Sendable {
     package func run(until stop: StopPoint, started: () -> Void = {}) async throws {
         // The last warnings give the final counts.
         defer { warnOfCounts(since: []) }
-        try await instance.run(statuses: { self.statusesToReport() }, started: started) { catalog in
+        try await instance.run(
+            statuses: { $0 ? self.statusesToReport() : self.statuses.map(\.status) },
+            started: started
+        ) { catalog in
             if stop.isAtEnd { return try await self.runToEnd(catalog) }
             try await withThrowingTaskGroup { group in
                 group.addTask { try await self.follow(catalog) }
