@@ -1,0 +1,72 @@
+import ApusConnectData
+import ApusConnectHarness
+import ApusConnectors
+import ApusPrimitives
+import Testing
+
+@Suite("Converters") struct ConverterTests {
+    private let record = LogRecord(partition: 0, offset: 0, timestamp: 0, key: nil, value: nil)
+
+    private func converter(_ name: String, _ lines: String = "") throws -> any RecordConverter {
+        try #require(ConnectPlugins.converters.first { $0.isNamed(name) })
+            .make(SettingsReader(ConnectSettings(lines: lines), host: ConnectHost()))
+    }
+
+    @Test(
+        "a decimal has the bytes that Java gives it",
+        arguments: [
+            ("0", "AA=="), ("0.00", "AA=="), ("1.27", "fw=="), ("1.28", "AIA="), ("-1.28", "gA=="),
+            ("-0.0129", "/38="),
+            ("-4294967296", "/wAAAAA="), ("18446744073709551616.0", "CgAAAAAAAAAA"),
+        ])
+    func decimals(text: String, base64: String) throws {
+        let number = try #require(ConnectDecimal(text.utf8))
+        #expect(Base64.encode(bytes: number.unscaled).text == base64)
+        #expect(ConnectDecimal(unscaled: number.unscaled, scale: number.scale)?.description == text)
+    }
+
+    @Test("JSON with a schema is written again as it was read, also when the schema is known")
+    func envelope() throws {
+        let text = """
+            {"schema":{"type":"struct","fields":[{"type":"int8","optional":false,"default":3,"field":"n"},\
+            {"type":"bytes","optional":true,"name":"org.apache.kafka.connect.data.Decimal","version":1,\
+            "parameters":{"scale":"2"},"field":"d"},{"type":"map","keys":{"type":"int32","optional":false},\
+            "values":{"type":"array","items":{"type":"float","optional":true},"optional":false},"optional":false,\
+            "field":"m"}],"optional":false,"name":"A"},"payload":{"n":-128,"d":"AIA=","m":[[1,[0.1,null,1.0E10,"NaN"]]]}}
+            """
+        let json = try converter("Json")
+        let data = try (0..<2).map { _ in try json.decode(Bytes(text), of: record, topic: "t") }
+        #expect(data[0].schema === data[1].schema)
+        #expect(try json.encode(data[1], topic: "t")?.text == text)
+        #expect(
+            try converter("String").encode(data[1], topic: "t")?.text
+                == "Struct{n=-128,d=1.28,m={1=[0.1, null, 1.0E10, NaN]}}")
+        let plain = try converter("Json", "schemas.enable=false\ndecimal.format=numeric")
+        #expect(
+            try plain.encode(data[1], topic: "t")?.text?.hasPrefix(#"{"n":-128,"d":1.28,"#) == true)
+    }
+
+    @Test(
+        "a value that does not fit is refused, and not changed",
+        arguments: [
+            #"{"id":1}"#, "\0\0\0\0\u{1}", #"{"schema":{"type":"int8"},"payload":128}"#,
+            #"{"schema":{"type":"int32"},"payload":"1"}"#,
+            #"{"schema":{"type":"string"},"payload":null}"#,
+            #"{"schema":{"type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"1"}},"payload":1e149999}"#,
+            #"{"schema":{"type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"1"}},"payload":0.25}"#,
+        ])
+    func refused(text: String) throws {
+        let json = try converter("Json")
+        #expect(throws: ConnectError.self) { try json.decode(Bytes(text), of: record, topic: "t") }
+    }
+
+    @Test("a number has Java's bytes") func numbers() throws {
+        let integer = try converter("IntegerConverter")
+        let bytes = try integer.encode(ConnectDatum(nil, .integer(-2)), topic: "t")
+        #expect(bytes?.array == [0xff, 0xff, 0xff, 0xfe])
+        #expect(try integer.decode(bytes, of: record, topic: "t").value == .integer(-2))
+        #expect(throws: ConnectError.self) {
+            try converter("Long").decode(bytes, of: record, topic: "t")
+        }
+    }
+}
