@@ -38,7 +38,7 @@ import Testing
             ),
             ("tasks.max=0", "tasks.max: it must be a whole number from 1"),
             ("tasks.max=${vault:a:b}", "tasks.max: only ${env:NAME}"),
-            ("name=a\\u0007", "name: a connector's name has"),
+            ("name=a\\u0007b", "name: a connector's name has"),
         ])
     func refused(lines: String, start: String) {
         let problems = ConnectSettings(lines: Self.sink + lines).problems()
