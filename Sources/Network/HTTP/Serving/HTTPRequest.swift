@@ -57,6 +57,7 @@ package struct HTTPRequest: Sendable, Equatable {
 package enum HTTPStatus: Int, Sendable {
     case ok = 200
     case created = 201
+    case accepted = 202
     case noContent = 204
     case partialContent = 206
     case badRequest = 400
@@ -86,6 +87,7 @@ package enum HTTPStatus: Int, Sendable {
         switch self {
         case .ok: "OK"
         case .created: "Created"
+        case .accepted: "Accepted"
         case .noContent: "No Content"
         case .partialContent: "Partial Content"
         case .badRequest: "Bad Request"
