@@ -139,7 +139,3 @@ extension HTTPRequest {
         }
     }
 }
-
-extension HTTPStatus {
-    static let accepted = HTTPStatus.noContent
-}
