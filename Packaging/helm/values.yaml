@@ -45,6 +45,8 @@ gateway:
   secret: ""
   # Whether it also serves SQL on port 8088, and runs the persistent queries.
   sql: false
+  # Whether it also serves Kafka Connect's routes on port 8083, and runs the connectors.
+  connect: false
   # Further settings, by name.
   settings: {}
   resources:

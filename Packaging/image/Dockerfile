@@ -1,8 +1,8 @@
 FROM debian:bookworm-slim
-COPY apus.deb setup run run-gateway health kafka-script /tmp/image/
+COPY apus.deb setup run run-gateway run-connect health kafka-script /tmp/image/
 # Health checks that were written for Kafka's and Confluent's images often call nc or curl.
 RUN apt-get update && \
-    apt-get install -y --no-install-recommends /tmp/image/apus.deb libssl3 netcat-openbsd curl && \
+    apt-get install -y --no-install-recommends /tmp/image/apus.deb libssl3 libpq5 netcat-openbsd curl && \
     sh /tmp/image/setup && rm -rf /tmp/image /var/lib/apt/lists/*
 ENV PATH=$PATH:/opt/kafka/bin
 USER 1000

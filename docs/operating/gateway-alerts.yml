@@ -52,6 +52,41 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a persistent query that cannot go on, so its results fall behind. SHOW QUERIES says which one, and what it waits for."
 
+      - alert: ApusConnectDown
+        expr: apus_connect_up == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot start its connectors, or cannot read their catalog. Its log says why."
+
+      - alert: ApusConnectorFailed
+        expr: apus_connect_connectors{state="failed"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has a connector that has failed, and waits for you. GET /connectors?expand=status says which one and why."
+
+      - alert: ApusConnectorRetrying
+        # A connector is not in that state for a moment after an attempt has reached the outside.
+        expr: max_over_time(apus_connect_connectors{state="retrying"}[2m]) > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has a connector that keeps trying, so its records fall behind. GET /connectors?expand=status says which one and why."
+
+      - alert: ApusConnectorSetsRecordsAside
+        expr: increase(apus_connect_set_aside_records_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has a connector that sets bad records aside. The warnings in its status say why, and where they went."
+
+      - alert: ApusConnectorRetainsLog
+        expr: apus_connect_retained_bytes > 10 * 1024 * 1024 * 1024
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A database keeps more than 10 GiB of its log for a connector of {{ $labels.instance }}. Get that connector going before the database's disk is full."
+
       - alert: ApusGatewayErrors
         expr: sum by (job, instance) (rate(apus_gateway_responses_total{status=~"5.."}[5m])) / sum by (job, instance) (rate(apus_gateway_responses_total[5m])) > 0.05
         for: 5m

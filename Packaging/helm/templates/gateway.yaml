@@ -27,6 +27,9 @@
 {{- $_ := set $settings "sql.listeners" (printf "%s://0.0.0.0:8088" $scheme) }}
 {{- $_ := set $settings "sql.state.dir" "/var/lib/apus-gateway" }}
 {{- end }}
+{{- if $gateway.connect }}
+{{- $_ := set $settings "connect.listeners" (printf "%s://0.0.0.0:8083" $scheme) }}
+{{- end }}
 {{- range $key, $value := $gateway.settings }}
 {{- $_ := set $settings $key (kindIs "float64" $value | ternary (toJson $value) $value) }}
 {{- end }}
@@ -42,6 +45,9 @@ spec:
     - {name: records, port: 8082}
     {{- if $gateway.sql }}
     - {name: sql, port: 8088}
+    {{- end }}
+    {{- if $gateway.connect }}
+    - {name: connect, port: 8083}
     {{- end }}
 ---
 apiVersion: apps/v1
@@ -88,6 +94,9 @@ spec:
             - {name: records, containerPort: 8082}
             {{- if $gateway.sql }}
             - {name: sql, containerPort: 8088}
+            {{- end }}
+            {{- if $gateway.connect }}
+            - {name: connect, containerPort: 8083}
             {{- end }}
           readinessProbe:
             httpGet: {path: /health, port: registry, scheme: {{ upper $scheme }}}

@@ -4,7 +4,12 @@ internal import ApusPrimitives
 /// and a directory that goes with them.
 struct DevCluster {
     /// What runs beside the broker.
-    enum Services { case none, registry, registryAndSQL }
+    struct Services {
+        /// A gateway always has a registry.
+        let hasGateway: Bool
+        let hasSQL: Bool
+        let hasConnectors: Bool
+    }
 
     /// What a test wants that Kafka does not do by itself: a new group reads at once.
     private static let settings = [
@@ -45,7 +50,7 @@ struct DevCluster {
             let all = ["log.dirs=\(directory)/data"] + own + settings
             broker = try DevDaemon(
                 "brokerd", all, in: directory, log: log ?? "\(directory)/log", signals)
-            if services != .none { registry = try startGateway(services, signals) }
+            if services.hasGateway { registry = try startGateway(services, signals) }
         } catch {
             end()
             throw error
@@ -59,12 +64,13 @@ struct DevCluster {
             "bootstrap.servers=\(address)", "records.listeners=",
             "listeners=http://127.0.0.1:\(console?.registryPort ?? 0)",
         ]
-        if services == .registryAndSQL {
+        if services.hasSQL {
             settings += [
                 "sql.listeners=http://127.0.0.1:\(console?.sqlPort ?? 0)",
                 "sql.state.dir=\(directory)/sql",
             ]
         }
+        if services.hasConnectors { settings.append("connect.listeners=http://127.0.0.1:0") }
         // These are meant for the command, and the gateway would take them for settings.
         let hidden = PosixProcess.variables().keys.filter { name in
             ["SCHEMA_REGISTRY_", "KAFKA_REST_", "KSQL_"].contains { name.hasPrefix($0) }
@@ -80,7 +86,10 @@ struct DevCluster {
         PosixProcess.setVariable(ClusterOptions.variable, to: address)
         if let consoleURL { PosixProcess.setVariable("APUS_CONSOLE_URL", to: consoleURL) }
         // registry=http://127.0.0.1:8081
-        for (label, variable) in [("registry=", "SCHEMA_REGISTRY_URL"), ("sql=", "KSQL_URL")] {
+        let variables = [
+            ("registry=", "SCHEMA_REGISTRY_URL"), ("sql=", "KSQL_URL"), ("connect=", "CONNECT_URL"),
+        ]
+        for (label, variable) in variables {
             guard let word = registry?.announced.first(where: { $0.hasPrefix(label) }) else {
                 continue
             }

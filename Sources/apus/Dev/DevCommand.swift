@@ -5,7 +5,8 @@ internal import ApusPrimitives
 struct DevCommand {
     private static let options = [
         Option("--override", "KEY=VALUE", repeats: true), Option("--log", "FILE"),
-        Option("--schemas"), Option("--sql"), Option("--console"), Option("--help"),
+        Option("--schemas"), Option("--sql"), Option("--connect"), Option("--console"),
+        Option("--help"),
     ]
 
     private let command: [String]
@@ -39,8 +40,9 @@ struct DevCommand {
         settings = try options.pairs("--override").map { "\($0.name)=\($0.value)" }
         log = options.text("--log")
         hasConsole = options.has("--console")
-        services =
-            options.has("--sql") ? .registryAndSQL : options.has("--schemas") ? .registry : .none
+        services = DevCluster.Services(
+            hasGateway: ["--schemas", "--sql", "--connect"].contains { options.has($0) },
+            hasSQL: options.has("--sql"), hasConnectors: options.has("--connect"))
     }
 
     private func run(_ shell: Shell) -> ExitCode {
@@ -95,6 +97,9 @@ struct DevCommand {
                                   in the variable SCHEMA_REGISTRY_URL
           --sql                   as --schemas, and also runs persistent queries and
                                   serves ksqlDB's HTTP API at the address in KSQL_URL
+          --connect               as --schemas, and also runs connectors and serves Kafka
+                                  Connect's API at the address in CONNECT_URL; they may use
+                                  the files under APUS_GATEWAY_CONNECT_FILE_DIRS
           --console               also opens the web console, which may make changes and
                                   uses the gateway; its address is in APUS_CONSOLE_URL
 

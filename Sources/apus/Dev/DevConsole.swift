@@ -28,10 +28,10 @@ struct DevConsole {
         sqlPort = ports[1]
         url = chosen == nil ? "http://127.0.0.1:\(ports[2])/" : nil
         var settings = isWanted ? ["\(key)127.0.0.1:\(ports[2])", "console.write=true"] : []
-        if services != .none {
+        if services.hasGateway {
             settings.append("console.schema.registry.url=http://127.0.0.1:\(registryPort)")
         }
-        if services == .registryAndSQL {
+        if services.hasSQL {
             settings.append("console.sql.url=http://127.0.0.1:\(sqlPort)")
         }
         self.settings = settings
