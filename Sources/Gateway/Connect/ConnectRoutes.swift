@@ -20,12 +20,15 @@ final class ConnectRoutes: Sendable {
     private let parsing: ParsingMemory
     /// Each request may have a thread.
     private let requests = Allowance(256, exhausted: .busy)
+    private let isClusterReachable: @Sendable () -> Bool
 
     init(
-        _ worker: ConnectWorker, _ settings: GatewaySettings, _ admission: Admission, _ world: World
+        _ worker: ConnectWorker, _ settings: GatewaySettings, _ admission: Admission,
+        _ world: World, isClusterReachable: @escaping @Sendable () -> Bool
     ) {
         self.worker = worker
         self.admission = admission
+        self.isClusterReachable = isClusterReachable
         parsing = ParsingMemory(limit: settings.maximumParsedBytes / 4, clock: world.clock)
     }
 
@@ -49,6 +52,10 @@ final class ConnectRoutes: Sendable {
             throw RegistryError(
                 503, "Connectors have not started yet. If this lasts, the gateway's log says why.")
         }
+        // Otherwise the caller would wait for a minute.
+        guard isClusterReachable() else {
+            throw RegistryError(503, "The gateway reaches no broker. Its log says why.")
+        }
         let place = Allowance.Share(of: requests)
         try place.grow(by: 1)
         let memory = try await parsing.reserve(ParsingMemory.cost(of: request.body))
@@ -67,7 +74,10 @@ final class ConnectRoutes: Sendable {
         let plugins = PluginRoutes(cluster: worker.cluster)
         if let found = path.matching("connector-plugins", nil, "config", "validate") {
             guard request.method == "PUT" else { throw RegistryError.wrongMethod }
-            let settings = try ConnectSettings(json: request.connectBody)
+            // The command line of kafka-connect-py sends the object inside a string.
+            let body = try request.connectBody
+            let inner = try body.text.map { try JSONValue(Bytes($0), limits: .guarded) }
+            let settings = try ConnectSettings(json: inner ?? body)
             return HTTPResponse(try await plugins.validate(settings, as: found[0]))
         }
         let json: JSONValue

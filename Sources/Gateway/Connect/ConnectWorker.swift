@@ -11,20 +11,12 @@ internal import Synchronization
 ///
 /// States: *starting*, until the instance has reported and read the catalog; *running*. `close` must be called.
 final class ConnectWorker: Sendable {
-    /// What connectors have counted, including those that have ended.
-    private struct Totals {
-        var seen: [ConnectorStatus] = []
-        var records = 0
-        var setAside = 0
-    }
-
     let id: String
     let kafka: Kafka
     let cluster: ConnectCluster
     private let instance: ConnectInstance
     private let log: any LogSink
     private let isRunning = Mutex(false)
-    private let totals = Mutex(Totals())
 
     /// - Parameter endpoint: that of its first listener.
     init(_ all: GatewaySettings, endpoint: Endpoint, world: World) throws {
@@ -101,21 +93,14 @@ final class ConnectWorker: Sendable {
 
     /// They need no login, so they name no connector.
     var metrics: [GatewayMetric] {
-        let now = totals.withLock { totals in
-            let before = exchange(&totals.seen, with: instance.statuses)
-            for status in totals.seen {
-                let old = before.first { $0.generation == status.generation }
-                totals.records += max(status.records - (old?.records ?? 0), 0)
-                totals.setAside += max(status.setAside - (old?.setAside ?? 0), 0)
-            }
-            return totals
-        }
+        let statuses = instance.statuses
+        let totals = instance.totals
         func metric(_ name: String, _ help: String, _ value: some BinaryInteger) -> GatewayMetric {
             GatewayMetric(
                 name: "apus_connect_\(name)", help: help, isCounter: name.hasSuffix("_total"),
                 samples: [([:], .signed(Int64(value)))])
         }
-        let retained = now.seen.filter { $0.state != .standby }.compactMap(\.retainedBytes).max()
+        let retained = statuses.filter { $0.state != .standby }.compactMap(\.retainedBytes).max()
         return [
             GatewayMetric(
                 name: "apus_connect_connectors",
@@ -124,16 +109,16 @@ final class ConnectWorker: Sendable {
                 samples: ConnectorStatus.State.allCases.map { state in
                     (
                         ["state": state.rawValue],
-                        .signed(Int64(now.seen.count { $0.state == state }))
+                        .signed(Int64(statuses.count { $0.state == state }))
                     )
                 }),
             metric(
                 "up", "0 while connectors start, and while their catalog cannot be read.",
                 isWorking ? 1 : 0),
-            metric("records_total", "Records that connectors have committed.", now.records),
+            metric("records_total", "Records that connectors have committed.", totals.records),
             metric(
                 "set_aside_records_total", "Bad records that connectors have set aside.",
-                now.setAside),
+                totals.setAside),
             metric(
                 "retained_bytes", "The most that a database keeps of its log for one connector.",
                 retained ?? 0),

@@ -101,7 +101,9 @@ final class GatewayServer: Sendable {
         let sqlRoutes = sql.map {
             SQLRoutes($0, forSQL, serving.admission, world) { status.isClusterReachable }
         }
-        let connectRoutes = connect.map { ConnectRoutes($0, settings, serving.admission, world) }
+        let connectRoutes = connect.map {
+            ConnectRoutes($0, settings, serving.admission, world) { status.isClusterReachable }
+        }
         for (listener, part) in zip(bound, wanted.map(\.part)) {
             let sources = SourceRules(settings, needsLogin: serving.admission.needsLogin(for: part))
             let service = GatewayService(

@@ -89,6 +89,7 @@ class Routes(Lab):
         self.assertEqual(self.ask(200, "GET /connectors/in/topics")["in"]["topics"], ["lines"])
         self.ask(204, "DELETE /connectors/in")
         self.assertEqual(self.ask(200, "GET /connectors"), ["my sink"])
+        until(lambda: "apus_connect_records_total 6" in self.ask(200, "GET /metrics"), "the records of both")
         self.assertEqual(self.gateway.stop(signal.SIGTERM), 0)
 
     def test_wrong_requests_change_nothing(self):
@@ -139,8 +140,9 @@ class Routes(Lab):
             result = self.ask(200, path, {"connector.class": each["class"], "unheard.of": "1"})
             wrong = {one["definition"]["name"] for one in result["configs"] if one["value"]["errors"]}
             self.assertLessEqual({"name", "unheard.of"}, wrong)
-        result = self.ask(200, "PUT /connector-plugins/FileStreamSource/config/validate", self.source(name="x"))
-        self.assertEqual(result["error_count"], 0)
+        for body in (self.source(name="x"), json.dumps(self.source(name="x"))):
+            result = self.ask(200, "PUT /connector-plugins/FileStreamSource/config/validate", body)
+            self.assertEqual(result["error_count"], 0)
 
     def test_a_failed_sink_goes_on_from_offsets_that_are_set(self):
         self.start()
@@ -264,9 +266,16 @@ class Routes(Lab):
         for variables, status in [(confluent, 201), (worker, 200)]:
             self.gateway = Process(self, command, ready="ready connect=", env=shared | variables)
             self.assertEqual(call(port, "PUT", "/connectors/in/config", self.source())[0], status)
-            self.assertNotRegex(self.gateway.output, "ignored|converter")
+            self.assertNotRegex(self.gateway.output, "ignored|converter of their own")
             self.gateway.stop(signal.SIGTERM)
         self.broker.reader("_apus-connect_one-catalog").at_least(2)
+        lines = [f"{name.lower().replace('_', '.')}={value}" for name, value in worker.items()]
+        embedded = {f"KSQL_{name}": value for name, value in (shared | confluent).items()}
+        embedded |= {"KSQL_BOOTSTRAP_SERVERS": self.broker.address, "KSQL_LISTENERS": "http://127.0.0.1:0"}
+        for words, variables in [([self.file("\n".join(lines))], shared), ([], embedded)]:
+            self.gateway = Process(self, command + words, ready="ready ", env=variables)
+            self.assertEqual(call(port, "GET", "/connectors"), (200, ["in"]))
+            self.gateway.stop()
         for name, value in [("REST_EXTENSION_CLASSES", "a.Login"), ("PRODUCER_SASL_JAAS_CONFIG", PASSWORD)]:
             refused = Process(self, command, env=shared | confluent | {f"CONNECT_{name}": value})
             self.assertEqual(refused.wait(), 1)

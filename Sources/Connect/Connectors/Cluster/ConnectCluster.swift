@@ -156,13 +156,15 @@ extension StoredConnector {
     package func statuses(in reports: [CatalogReport<ConnectorStatus>])
         -> [(instance: String, status: ConnectorStatus)]
     {
-        let all = reports.filter(\.isRunning).flatMap { report in
+        // After a takeover the newest report is the right one, because a killed instance still counts as running.
+        let ordered = isSource ? reports.reversed() : reports.sorted { $0.instance < $1.instance }
+        let all = ordered.filter(\.isRunning).flatMap { report in
             let isLate = target != .running && report.revision < generation
             return report.statuses.filter {
                 $0.name.exact == name.exact && ($0.generation == generation || isLate)
             }
             .map { (instance: report.instance, status: $0) }
-        }.sorted { $0.instance < $1.instance }
+        }
         return ConnectorStatus.State.allCases.flatMap { state in
             all.filter { $0.status.state == state }
         }

@@ -10,10 +10,33 @@ internal import ApusRevisions
 /// It follows a catalog that has lost entries, and warns of the connectors that are gone. Their offsets stay, so they go
 /// on once they are created again.
 package final class ConnectInstance: Sendable {
+    /// What its connectors have counted.
+    package struct Totals: Sendable {
+        package var records = 0
+        package var setAside = 0
+
+        fileprivate mutating func add(_ status: ConnectorStatus) {
+            records += status.records
+            setAside += status.setAside
+        }
+    }
+
+    private struct Runs {
+        var current: [(connector: StoredConnector, run: ConnectorRun)] = []
+        var ended = Totals()
+
+        mutating func keep(only wanted: [StoredConnector]) {
+            for each in current where !wanted.contains(each.connector) {
+                ended.add(each.run.status)
+            }
+            current.removeAll { !wanted.contains($0.connector) }
+        }
+    }
+
     private let cluster: ConnectCluster
     private let instance: CatalogInstance<ConnectCatalog, ConnectorStatus>
     private let report: ConnectorRun.Report
-    private let runs = Watched<[(connector: StoredConnector, run: ConnectorRun)]>([])
+    private let runs = Watched(Runs())
 
     /// - Parameter name: what statuses show as the worker's id. No other instance may have it.
     package init(_ cluster: ConnectCluster, name: String, report: @escaping ConnectorRun.Report)
@@ -26,7 +49,12 @@ package final class ConnectInstance: Sendable {
         }
     }
 
-    package var statuses: [ConnectorStatus] { runs.value.map(\.run.status) }
+    package var statuses: [ConnectorStatus] { runs.value.current.map(\.run.status) }
+
+    /// With the connectors that have ended.
+    package var totals: Totals {
+        runs.update { runs in runs.current.reduce(into: runs.ended) { $0.add($1.run.status) } }
+    }
 
     /// Why the catalog cannot be read at present.
     package var problem: String? { instance.problem }
@@ -35,7 +63,7 @@ package final class ConnectInstance: Sendable {
     ///
     /// - Parameter started: is called once it has reported and read the catalog.
     package func run(started: () -> Void = {}) async throws {
-        defer { runs.update { $0 = [] } }
+        defer { runs.update { $0.keep(only: []) } }
         try await instance.run(statuses: { _ in self.statuses }, started: started) { first in
             var known = first
             try await self.instance.follow(
@@ -53,8 +81,10 @@ package final class ConnectInstance: Sendable {
 
     private func adopt(_ catalog: ConnectCatalog) {
         runs.update { runs in
-            runs = Self.wanted(in: catalog).map { connector in
-                runs.first { $0.connector == connector } ?? (
+            let wanted = Self.wanted(in: catalog)
+            runs.keep(only: wanted)
+            runs.current = wanted.map { connector in
+                runs.current.first { $0.connector == connector } ?? (
                     connector,
                     ConnectorRun(
                         connector.name, generation: connector.generation, on: cluster.log,
@@ -66,7 +96,7 @@ package final class ConnectInstance: Sendable {
     }
 
     @Sendable private func attempt(_ connector: StoredConnector) async -> Bool {
-        guard let run = runs.value.first(where: { $0.connector == connector })?.run else {
+        guard let run = runs.value.current.first(where: { $0.connector == connector })?.run else {
             return false
         }
         return await run.attempt(until: .cancelled) {
