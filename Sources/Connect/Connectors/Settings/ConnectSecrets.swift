@@ -105,7 +105,7 @@ package enum ConnectSecrets {
 }
 
 /// Takes a connector's secrets out of messages, in which a library or a server may have repeated them.
-struct Redaction: Sendable {
+package struct Redaction: Sendable {
     /// Shorter ones occur in any text by chance.
     private static let leastBytes = 4
 
@@ -115,7 +115,7 @@ struct Redaction: Sendable {
     init() {}
 
     /// - Parameter resolved: the values of the references in `given`.
-    init(_ given: ConnectSettings, resolved: [String]) {
+    package init(_ given: ConnectSettings, resolved: [String]) {
         let all =
             given.pairs.flatMap { ConnectSecrets.split($0.value, of: $0.name).secrets } + resolved
         // A password such as `postgres` that is also the name of the user or the database is public already. Masking it
@@ -125,7 +125,7 @@ struct Redaction: Sendable {
             .map { Array($0.utf8) }.sorted { $0.count > $1.count }
     }
 
-    func callAsFunction(_ text: String) -> String {
+    package func callAsFunction(_ text: String) -> String {
         let bytes = secrets.reduce(Array(text.utf8)) {
             $0.replacing($1, with: ConnectSecrets.mask.utf8)
         }
