@@ -269,11 +269,18 @@ let sources: [Target] = [
             "ConnectSinks", "ConnectTransforms", "Events", "JSONText", "LogCore", "Primitives",
             "Revisions",
         ]),
+    module(
+        "Connect/ConnectSQL",
+        [
+            "Client", "ConnectData", "Connectors", "EventsSQL", "HTTP", "JSONText", "Networking",
+            "Primitives", "SQL", "Security",
+        ]),
 
     module(
         "Gateway",
         [
-            "AccessControl", "Arguments", "Catalogs", "Client", "ConnectData", "Connectors",
+            "AccessControl", "Arguments", "Catalogs", "Client", "ConnectData", "ConnectSQL",
+            "Connectors",
             "Events", "EventsClient", "EventsSQL", "HTTP",
             "JSONText", "LogCore", "Networking", "Primitives", "RecordFormat", "SQL",
             "SchemaClient", "SchemaSQL", "Schemas", "Security", "WireProtocol",
@@ -286,7 +293,7 @@ let sources: [Target] = [
         "apus",
         [
             "Administration", "Arguments", "Balancing", "Catalogs", "Client", "ClusterBackup",
-            "ConnectData", "Connectors", "EventsClient",
+            "ConnectData", "ConnectSQL", "Connectors", "EventsClient", "HTTP",
             "EventsSQL", "Health",
             "JSONText", "LogCore", "LogEngine", "LogInspection", "Metadata", "Networking",
             "ObjectStorage",

@@ -407,6 +407,7 @@ SCENARIOS = {
     queries.persistent_queries_are_listed_charted_and_folded: ([1], WRITABLE),
     queries.windowed_keys_are_decoded_by_their_schemas: ([1], {}),
     queries.results_are_bounded_and_failures_are_explained: ([1], {}),
+    queries.connectors_are_listed_and_stay_text: ([1], WRITABLE),
     queries.odd_responses_stay_text: ([1], {}),
     queries.the_relay_keeps_its_guards_and_its_memory: ([1], {}),
     queries.queries_run_with_the_rights_of_the_user: ([3], CLOSED),

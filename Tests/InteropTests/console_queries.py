@@ -419,6 +419,31 @@ def the_relay_keeps_its_guards_and_its_memory(stage: Any, page: Any) -> None:
         assert status("query", "SELECT id FROM orders LIMIT 1;") == 200
 
 
+def connectors_are_listed_and_stay_text(stage: Any, page: Any) -> None:
+    folder = stage.brokers[0].directory / "files"
+    folder.mkdir()
+    settings = {"connect.listeners": "http://127.0.0.1:0", "connect.file.dirs": str(folder)}
+    sink = f"""'connector.class'='org.apache.kafka.connect.file.FileStreamSinkConnector',
+        'topics'='orders', 'file'='{folder}/out'"""
+    text = "'org.apache.kafka.connect.storage.StringConverter'"
+    with sql_gateway(stage, page, settings) as gateway:
+        run(
+            page,
+            f"CREATE SINK CONNECTOR `{MARKUP}` WITH ({sink}, 'key.converter'={text}, 'value.converter'={text});",
+        )
+        page.sees(f"Created connector {MARKUP}")
+        assert page.value("location.hash") == "#query"
+        # The keys are not JSON.
+        ask(gateway, f"CREATE SINK CONNECTOR broken WITH ({sink});")
+        page.choose("Connectors")
+        page.sees(MARKUP, "FileStreamSinkConnector")
+        require("the states", ["running", "failed"], lambda: page.column(3))
+        require("the records", ["120", "0"], lambda: page.column(5))
+        assert "orders" in texts(page, "td div.bad")[0]
+        assert not texts(page, "main img")
+        stage.look("connectors")
+
+
 def queries_run_with_the_rights_of_the_user(stage: Any, page: Any) -> None:
     def log_in() -> None:
         page.sees("User")

@@ -46,6 +46,7 @@ TEXT(apus_console_script,
      PART("sql.js")
      PART("rows.js")
      PART("chart.js")
+     PART("connectors.js")
      PART("catalog.js")
      PART("query.js")
      PART("windows.js")
@@ -76,6 +77,7 @@ TEXT(apus_console_script,
     __has_include("../Console/Page/sql.js") && \
     __has_include("../Console/Page/rows.js") && \
     __has_include("../Console/Page/chart.js") && \
+    __has_include("../Console/Page/connectors.js") && \
     __has_include("../Console/Page/catalog.js") && \
     __has_include("../Console/Page/query.js") && \
     __has_include("../Console/Page/windows.js") && \

@@ -14,6 +14,8 @@ struct Credential: Sendable {
     }
 
     let key: Key
+    /// The whole field, which SQL passes on to Kafka Connect's routes.
+    let field: Secret
     let user: String
     /// One for each mechanism, in the order in which they are tried.
     let logins: [ClientCredentials]
@@ -25,6 +27,7 @@ struct Credential: Sendable {
     ///   - subjectClaim: where a token names its user.
     init(_ field: String, key: Key, mechanism: String, subjectClaim: String) throws(RegistryError) {
         self.key = key
+        self.field = Secret(field)
         let words = field.utf8.split(separator: 0x20).map { String(Substring($0)) }
         switch words.count == 2 ? words[0].lowercased() : "" {
         case "basic":

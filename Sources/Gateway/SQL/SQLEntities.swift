@@ -76,12 +76,8 @@ struct SQLEntities {
         }
         switch question {
         case .sources(let sources, _) where isExtended || named == nil:
-            let reports = try await catalogLog.reports()
-            var all: [JSONValue] = []
-            for source in sources where rights.allows(.describe, source.topic) {
-                all.append(await description(of: source, reports, isExtended: isExtended))
-            }
-            return ("source_descriptions", ["sourceDescriptions": .array(all)])
+            let all = try await descriptions(of: sources, isExtended: isExtended)
+            return ("source_descriptions", ["sourceDescriptions": all])
         case .sources(let sources, let areTables):
             let all = sources.filter { rights.allows(.describe, $0.topic) }.map {
                 Self.json($0, with: ["isWindowed": .bool($0.window != nil)])
@@ -119,6 +115,15 @@ struct SQLEntities {
         ]
         for member in more { members[member.name] = member.value }
         return .object(members)
+    }
+
+    func descriptions(of sources: [DeclaredSource], isExtended: Bool) async throws -> JSONValue {
+        let reports = try await catalogLog.reports()
+        var all: [JSONValue] = []
+        for source in sources where rights.allows(.describe, source.topic) {
+            all.append(await description(of: source, reports, isExtended: isExtended))
+        }
+        return .array(all)
     }
 
     private func description(

@@ -1,5 +1,6 @@
 internal import ApusCatalogs
 internal import ApusClient
+internal import ApusConnectSQL
 internal import ApusEvents
 internal import ApusEventsClient
 internal import ApusEventsSQL
@@ -28,6 +29,8 @@ final class SQLInstance: Sendable {
     let transientQueries: Allowance
     /// How many warnings those have had.
     let transientWarnings = Guarded(0)
+    /// Nil if the gateway knows of no routes for connectors.
+    let connect: ConnectEndpoint?
     private let registry: RemoteRegistry?
     private let schemasTopic: String
     private let definitions: [SQLStatement]
@@ -49,6 +52,7 @@ final class SQLInstance: Sendable {
                 }
             } ?? []
         registry = try Self.registry(all, own: ownRegistry)
+        connect = try all.sql.connectURL.map { try ConnectEndpoint($0, setting: "sql.connect.url") }
         var options = SQLQueryOptions()
         (options.catalog, options.registry) = (settings.catalog, registry?.client)
         (options.memoryLimit, options.queryLimit) = (
@@ -98,6 +102,8 @@ final class SQLInstance: Sendable {
             topics: CallerTopics(
                 kafka: client, rights: rights, copies: copies, following: following))
         connection.session.mayDescribe = { rights.allows(.describe, $0) }
+        connection.connectorsAdvice =
+            "give the gateway connect.listeners with http, or name such routes in sql.connect.url"
         connection.callersLog = client.log
         connection.session.followsFromStart = settings.followsFromStart
         connection.session.schemas = registry.map {

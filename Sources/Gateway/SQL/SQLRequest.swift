@@ -1,10 +1,12 @@
 internal import ApusEvents
+internal import ApusEventsSQL
 internal import ApusHTTP
 internal import ApusJSONText
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSQL
 internal import ApusSchemaClient
+internal import ApusSecurity
 
 /// The body of a request that has statements.
 struct SQLRequest: Sendable {
@@ -12,10 +14,13 @@ struct SQLRequest: Sendable {
     static let parsedBytes = 128
 
     let statements: [SQLStatement]
+    /// The request's Authorization field, whether or not the gateway has checked it.
+    let authorization: Secret?
     private let properties: [(name: String, value: String)]
 
     init(_ request: HTTPRequest) throws {
         let json = try JSONValue(request.body)
+        authorization = request.fields["authorization"].map { Secret($0) }
         let names =
             request.path == "/query-stream"
             ? (text: "sql", properties: "properties")
@@ -34,7 +39,9 @@ struct SQLRequest: Sendable {
             throw RegistryError(400, "\(names.properties) must be an object.")
         }
         properties = (given.members ?? [:]).map { ($0.name, $0.value.text ?? $0.value.compact) }
-        do { statements = try SQLStatement.parse(text) } catch { throw SQLRefusal(error, in: text) }
+        do { statements = try SQLStatement.parse(text) } catch {
+            throw SQLRefusal(error, in: SQLStatement.quotablePart(of: text))
+        }
         if request.path == ConsoleSQL.readOnlyPath, let write = statements.first(where: \.writes) {
             let error = write.error(
                 "the console is read-only; set console.write=true to change things")
@@ -73,6 +80,15 @@ struct SQLRefusal: Error {
 
     private static func cause(of error: any Error) -> RegistryError {
         if error is SQLError { return RegistryError(40001, "\(error)") }
+        if let problem = error as? SQLConnectorProblem {
+            let code =
+                switch problem.status ?? 503 {
+                case 401, 403: 40301
+                case 400..<500: 40001
+                default: 50302
+                }
+            return RegistryError(code, "\(problem)")
+        }
         if let error = error as? SchemaRegistryError {
             let advice = ". The gateway's login there is schema.registry.basic.auth.user.info."
             return RegistryError(

@@ -31,6 +31,19 @@ struct SQLRights: Sendable {
         throw RegistryError(40301, "User is denied operation \(operation.rawValue) on \(name)")
     }
 
+    /// Connect's routes see the gateway's address in place of the caller's, and those of another server may be open to all.
+    func requireForConnectors(changing: Bool) throws(RegistryError) {
+        guard let user else { return }
+        let operation: AccessOperation = changing ? .alter : .describe
+        if user.policy.allows(
+            operation, of: user.principal, from: user.host, .cluster, by: user.rules)
+        {
+            return
+        }
+        throw RegistryError(
+            40301, "User is denied operation \(changing ? "Alter" : "Describe") on the cluster")
+    }
+
     /// A query's text names all its sources and their columns.
     func shows(_ query: PersistentQuery) -> Bool {
         (query.sources + [query.sink]).allSatisfy { allows(.describe, $0.topic) }

@@ -1,4 +1,5 @@
 internal import ApusClient
+internal import ApusConnectSQL
 internal import ApusEventsSQL
 internal import ApusHTTP
 internal import ApusJSONText
@@ -171,6 +172,9 @@ final class SQLRoutes: Sendable {
                 connection = instance.connection(
                     on: try client(of: caller), SQLRights(user: caller.rights))
                 connection.session.followsFromStart = followsFromStart
+                // A console's token means nothing to Connect's routes, so they get the login that it stands for.
+                connection.connectors = instance.connect?.connectors(
+                    authorization: caller.client?.credential?.field ?? request.authorization)
                 guard let entity = try await run(statement, &connection, &warnings, for: caller)
                 else { continue }
                 var result: JSONMembers = [
@@ -193,6 +197,13 @@ final class SQLRoutes: Sendable {
         _ statement: SQLStatement, _ connection: inout SQLConnection, _ warnings: inout [String],
         for caller: Caller
     ) async throws -> SQLEntities.Entity? {
+        if statement.connectorCommand != nil {
+            try SQLRights(user: caller.rights).requireForConnectors(changing: statement.writes)
+        }
+        if let (outcome, more) = try await connection.runOnConnectors(statement) {
+            warnings += more
+            return try await entities(connection.session.catalog, for: caller).entity(of: outcome)
+        }
         if statement.writes {
             var decidedOn = connection.session.catalog
             connection.approve = { [approve = connection.approve] decision, catalog in

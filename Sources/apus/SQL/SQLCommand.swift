@@ -1,5 +1,6 @@
 internal import ApusArguments
 internal import ApusClient
+internal import ApusConnectSQL
 internal import ApusEventsSQL
 internal import ApusPrimitives
 internal import ApusSQL
@@ -29,6 +30,8 @@ struct SQLCommand: ClusterCommand {
           --max-memory SIZE       for groups, joins and sorting; default 256MiB
           --registry URL          else as schema.registry.url in --command-config,
                                   SCHEMA_REGISTRY_URL or the profile says
+          --connect URL           Kafka Connect's routes, for statements about
+                                  connectors; else CONNECT_URL
           --catalog NAME          default _apus-sql
           --max-queries N         persistent queries in the catalog; default 32
           --run                   adds FILE's definitions, and is such an instance
@@ -51,7 +54,7 @@ struct SQLCommand: ClusterCommand {
             Option("--file", "FILE", or: ["-f"]), Option("--store", "DIR"), Option("--csv"),
             Option("--from-beginning"), Option("--max-memory", "SIZE"), Option("--catalog", "NAME"),
             Option("--max-queries", "N"), Option("--run"), Option("--until-end"),
-            Option("--instance", "NAME"), Option("--state-dir", "DIR"),
+            Option("--instance", "NAME"), Option("--state-dir", "DIR"), Option("--connect", "URL"),
         ] + RegistryOptions.known
 
     /// Whether a whole command line prompts or runs persistent queries.
@@ -73,6 +76,7 @@ struct SQLCommand: ClusterCommand {
     private let stop: StopPoint?
     private let instance: String?
     private let stateDirectory: String?
+    private let connectURL: String?
     private var settings = SQLQueryOptions()
     private let registry: RegistryOptions
 
@@ -103,6 +107,7 @@ struct SQLCommand: ClusterCommand {
         }
         form = options.has("--csv") ? .csv : options.has("--json") ? .json : .table
         followsFromStart = options.has("--from-beginning")
+        connectURL = options.text("--connect")
         registry = try RegistryOptions(options)
         settings.names = ("--max-memory", "--max-queries", "--registry URL")
         settings.catalog = options.text("--catalog") ?? settings.catalog
@@ -141,8 +146,8 @@ struct SQLCommand: ClusterCommand {
     {
         let shell = session.shell
         let (progress, decoder) = (ScanProgress(shell), SchemaDecoder(registry, shell))
-        let writes =
-            (try? text.map { try SQLStatement.parse($0) })?.contains(where: \.writes) == true
+        let statements = try? text.map { try SQLStatement.parse($0) }
+        let writes = statements?.contains(where: \.writesLog) == true
         let catalogLog = try await home.catalogLog(writes: writes)
         let topics: any SQLTopics =
             if let store {
@@ -161,6 +166,11 @@ struct SQLCommand: ClusterCommand {
             shell.stop.isMade || !shell.output.isOpen
         }
         sql.session.followsFromStart = followsFromStart
+        sql.connectorsAdvice = ConnectAddress.advice
+        // The variable may be meant for another program, so it must not fail a script without connectors.
+        if text == nil || statements?.contains(where: { $0.connectorCommand != nil }) == true {
+            sql.connectors = try ConnectAddress.connectors(at: connectURL, shell)
+        }
         // One task fetches and adds up, and cannot keep more threads busy.
         sql.session.threads = min(PosixProcess.processorCount, 8)
         sql.session.usesColumns = shell.variables["APUS_SQL_COLUMNS"] != "0"

@@ -10,7 +10,7 @@ struct SQLScript {
     enum Role { case script, prompt, definitions }
 
     private static let help = """
-        SHOW TOPICS;                  also STREAMS, TABLES and QUERIES
+        SHOW TOPICS;                  also STREAMS, TABLES, QUERIES and CONNECTORS
         DESCRIBE name;                the columns of a topic, a stream or a table
         SELECT * FROM name LIMIT 10;  EMIT CHANGES in place of LIMIT follows it
         exit                          leaves; apus sql --help has the options
@@ -30,7 +30,7 @@ struct SQLScript {
             if statements.isEmpty, role == .script {
                 throw UsageError(reason: "there is no statement; try SHOW TOPICS")
             }
-            let writes = statements.contains(where: \.writes)
+            let writes = statements.contains(where: \.writesLog)
             sql.catalogLog = try await home.catalogLog(writes: writes)
             if role == .definitions {
                 try await sql.start(with: statements) { [session] output in
@@ -59,8 +59,11 @@ struct SQLScript {
             throw (error.cause as? KafkaError)?.underlying ?? error
         } catch let error as SQLError {
             session.note("\(error)")
-            point(at: error, in: text)
+            if !SQLStatement.mayHoldSecrets(text) { point(at: error, in: text) }
             return error.kind == .invalidStatement || error.kind == .unsupported ? .usage : .failed
+        } catch let problem as SQLConnectorProblem {
+            session.note("\(problem)")
+            return problem.status == 400 ? .usage : .failed
         } catch is CancellationError {
             if session.output.isOpen { session.note("stopped") }
             return .success

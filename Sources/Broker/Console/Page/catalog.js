@@ -88,6 +88,10 @@ const describedAs = type => entry => resultViews.get(type)({ [type]: entry });
 const resultViews = new Map(
   Object.entries({
     currentStatus: (/** @type {Decoded} */ r) => el('p.notice.good', r.commandStatus.message),
+    warning_entity: r => el('p.notice.warn', r.message),
+    connector_info: r => el('p.notice.good', `Created connector ${r.info.name}`),
+    drop_connector: r => el('p.notice.good', `Dropped connector ${r.connectorName}`),
+    connector_list: r => table(r.connectors, connectorColumns, 'No connectors.'),
     streams: r => sourceTable(r.streams),
     tables: r => sourceTable(r.tables),
     queries: r => queryTable(r.queries),

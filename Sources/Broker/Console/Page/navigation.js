@@ -6,6 +6,7 @@ const sections = {
   g: 'groups',
   ...(hasRegistry && { c: 'schemas' }),
   q: 'query',
+  ...(hasGateway && { n: 'connectors' }),
   b: 'brokers',
   s: 'settings',
 };
@@ -21,6 +22,7 @@ const views = new Map(
     schema: schemaView,
     query: queryView,
     persistent: persistentView,
+    connectors: connectorsView,
     brokers: brokersView,
     controllers: controllersView,
     reassignments: reassignmentsView,

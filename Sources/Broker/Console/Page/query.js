@@ -29,8 +29,9 @@ function placedError({ message }, script, editor) {
 
 /** Lets the text be shared, and come back with the browser's history. @param {string} sql */
 function keepInAddress(sql) {
-  // A very long address would not survive being shared.
-  history.replaceState(null, '', sql.length < 4000 ? address('query', { sql }) : '#query');
+  // A very long address would not survive being shared, and a connector's settings hold passwords.
+  const fits = sql.length < 4000 && !/connector\.class|(create|source|sink)\s+connector\b/i.test(sql);
+  history.replaceState(null, '', fits ? address('query', { sql }) : '#query');
 }
 
 /** One run of a script, and the elements that show it. */

@@ -160,6 +160,21 @@ interface Query {
   internalTopics?: string[];
 }
 
+/** An entry of SHOW CONNECTORS. */
+interface Connector {
+  name: string;
+  type: string;
+  className: string | null;
+  state: string;
+  workers: string[];
+  warnings: string[];
+  errors: string[];
+  /** Kafka Connect does not report the members from here on. */
+  records: number | null;
+  setAside: number | null;
+  retainedBytes: number | null;
+}
+
 /** An entry of SHOW STREAMS or SHOW TABLES. */
 interface Source {
   type: string;

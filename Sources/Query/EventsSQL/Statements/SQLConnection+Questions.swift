@@ -76,9 +76,9 @@ extension SQLConnection {
         ]
     }
 
-    private static func text(_ text: String?) -> SQLValue { text.map(SQLValue.string) ?? .null }
+    static func text(_ text: String?) -> SQLValue { text.map(SQLValue.string) ?? .null }
 
-    private static func table(_ columns: [String], _ rows: [[SQLValue]]) -> [SQLOutput] {
+    static func table(_ columns: [String], _ rows: [[SQLValue]]) -> [SQLOutput] {
         [.columns(columns)]
             + (rows.isEmpty ? [] : [.rows(rows.map { SQLRow(columns: columns, values: $0) })])
     }

@@ -7,6 +7,7 @@ internal import LogCore
 /// Runs any statement, one after another. Used by one task, whose cancellation stops a statement.
 ///
 /// `SQLConnection+Writing.swift` has the statements that write, and `SQLConnection+Questions.swift` those about the catalog.
+/// `SQLConnection+Connectors.swift` has those about connectors.
 package struct SQLConnection {
     package var catalogLog: CatalogLog
     package var session: SQLSession
@@ -14,6 +15,10 @@ package struct SQLConnection {
     package var callersLog: EventLog?
     /// Whether a push query gives a row with `isDeletion` for each row that leaves its result.
     package var marksDeletions = false
+    /// nil if nobody has said where Kafka Connect's routes are.
+    package var connectors: (any SQLConnectors)?
+    /// What the user is told to do if `connectors` is nil.
+    package var connectorsAdvice = "send this statement to the gateway, or use apus sql"
     /// The statements, if they run at each start of an instance.
     private(set) var startScript: [SQLStatement]?
     /// Whether the start has skipped the definition of a dropped source, which later statements may read.
@@ -75,7 +80,10 @@ package struct SQLConnection {
 
     /// Throws the mistakes that show before any statement runs. A query after one that writes may depend on it.
     package nonisolated(nonsending) mutating func check(_ statements: [SQLStatement]) async throws {
-        let known = statements.prefix { !$0.writes }
+        if let first = statements.first(where: { $0.connectorCommand != nil }) {
+            _ = try requireConnectors(for: first)
+        }
+        let known = statements.prefix { !$0.writesLog }
         if let first = known.first(where: \.readsCatalog) { try await catchUp(for: first) }
         for statement in known + statements[known.endIndex...].filter({ !$0.readsCatalog }) {
             try session.check(statement)
@@ -85,6 +93,12 @@ package struct SQLConnection {
     package nonisolated(nonsending) mutating func run(
         _ statement: SQLStatement, _ receive: SQLSession.Receive
     ) async throws {
+        if let (outcome, warnings) = try await runOnConnectors(statement) {
+            for output in outcome.outputs + warnings.map(SQLOutput.warning) {
+                try await receive(output)
+            }
+            return
+        }
         if statement.writes {
             let (decision, warnings) = try await write(statement)
             if decision.leavesSubjectMissing { hasSkipped = true }

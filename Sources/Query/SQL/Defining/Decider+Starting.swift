@@ -11,6 +11,10 @@ extension Decider {
         for statement in statements {
             switch statement.kind {
             case .set, .insert: break
+            case .connector:
+                throw statement.error(
+                    "a statement about connectors cannot be among the definitions that run at each start; run it separately"
+                )
             case .create(let create):
                 if names.insert(create.name.name.declared.exact).inserted { continue }
                 throw statement.error(

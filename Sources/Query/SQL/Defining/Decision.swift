@@ -78,6 +78,7 @@ package struct Decider {
         case .terminate(let name): try terminate(name)
         case .select, .show, .describe, .explain, .set:
             throw statement.error("this statement changes nothing")
+        case .connector: throw statement.error("the catalog has no connectors")
         }
     }
 

@@ -16,7 +16,11 @@ extension Parser {
         if take("TABLE") { return true }
         if take("STREAM") { return false }
         if ["CONNECTOR", "SINK"].contains(next.keyword) {
-            throw .unsupported("a connector", at: next.place)
+            let forms =
+                verb == "DROP"
+                ? "DROP CONNECTOR"
+                : "CREATE SOURCE CONNECTOR or CREATE SINK CONNECTOR, without OR REPLACE"
+            throw SQLError("for a connector, write \(forms)", at: next.place)
         }
         if ["TYPE", "VIEW", "INDEX"].contains(next.keyword) {
             throw .unsupported("\(verb) \(next.keyword)", at: next.place)

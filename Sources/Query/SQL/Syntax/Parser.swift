@@ -127,10 +127,9 @@ struct Parser {
             (subqueryCount, repeatedBulk) = (0, 0)
             let (first, kind) = (next, try statement())
             let written = text[first.range.lowerBound..<peek(-1).range.upperBound]
-            statements.append(
-                SQLStatement(
-                    kind: kind, place: first.place, text: String(String.UnicodeScalarView(written)))
-            )
+            var shown = String(String.UnicodeScalarView(written))
+            if case .connector(let command) = kind { shown = command.maskedText ?? shown }
+            statements.append(SQLStatement(kind: kind, place: first.place, text: shown))
             guard next.kind == .end || take(";") else { throw unexpectedAfterStatement() }
         }
         guard parameters.isEmpty else {
@@ -161,6 +160,7 @@ struct Parser {
         if ["SELECT", "WITH", "VALUES", "("].contains(first.keyword) {
             return .select(try Correlation.resolve(query()))
         }
+        if let command = try connectorCommand() { return .connector(command) }
         if take("CREATE") { return .create(try create()) }
         if take("INSERT") { return try insert() }
         if take("DROP") { return .drop(try drop()) }
@@ -171,7 +171,7 @@ struct Parser {
         if take("SET") { return try setting() }
         if take("DESCRIBE") {
             if [.word, .quotedName].contains(peek(1).kind) { _ = take("EXTENDED") }
-            if ["FUNCTION", "CONNECTOR"].contains(next.keyword), peek(1).kind == .word {
+            if next.keyword == "FUNCTION", peek(1).kind == .word {
                 throw .unsupported("DESCRIBE \(next.keyword)", at: first.place)
             }
             defer { _ = take("EXTENDED") }
@@ -188,7 +188,7 @@ struct Parser {
             guard let listing = SQLStatement.Listing(rawValue: next.keyword) else {
                 throw .unsupported(
                     "\(first.keyword) \(next.shown)", at: first.place,
-                    "try SHOW TOPICS, STREAMS, TABLES, QUERIES or PROPERTIES")
+                    "try SHOW TOPICS, STREAMS, TABLES, QUERIES, CONNECTORS or PROPERTIES")
             }
             advance()
             _ = take("EXTENDED")

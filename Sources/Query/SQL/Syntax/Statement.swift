@@ -22,11 +22,12 @@ package struct SQLStatement: Sendable {
         case drop(Drop)
         /// nil for all queries.
         case terminate(PlacedName?)
+        case connector(ConnectorCommand)
     }
 
     let kind: Kind
     let place: TextPlace
-    /// As it was written, without its semicolon.
+    /// As it was written, without its semicolon. That of CREATE CONNECTOR has masks in place of its values.
     package let text: String
 
     /// Parses statements that are separated by semicolons.
@@ -35,7 +36,17 @@ package struct SQLStatement: Sendable {
     package static func parse(_ text: String, parameters: [SQLValue] = []) throws(SQLError)
         -> [SQLStatement]
     {
-        var parser = Parser(try Lexer.tokens(of: text), parameters: parameters)
+        let tokens: [Token]
+        do throws(SQLError) { tokens = try Lexer.tokens(of: text) } catch {
+            // The character that the error names may be part of a password.
+            guard error.message.hasSuffix("is not expected here"), mayHoldSecrets(text) else {
+                throw error
+            }
+            throw SQLError(
+                "this character is not expected here; within a string, write a quote twice",
+                at: TextPlace(line: error.line, column: error.column))
+        }
+        var parser = Parser(tokens, parameters: parameters)
         return try parser.statements(in: Array(text.unicodeScalars))
     }
 
@@ -53,12 +64,21 @@ package struct SQLStatement: Sendable {
         if case .select(let select) = kind { select.emitPlace != nil } else { false }
     }
 
-    /// Whether it changes the catalog or a topic.
+    /// Whether it changes the catalog, a topic or a connector.
     package var writes: Bool {
         switch kind {
         case .create, .insert, .insertValues, .drop, .terminate: true
         case .select, .show, .describe, .explain, .set: false
+        case .connector(let command): command.writes
         }
+    }
+
+    /// Whether it changes the catalog or a topic.
+    package var writesLog: Bool { writes && connectorCommand == nil }
+
+    /// nil unless it is about connectors.
+    package var connectorCommand: ConnectorCommand? {
+        if case .connector(let command) = kind { command } else { nil }
     }
 
     /// Whether its meaning depends on what is declared.
@@ -66,7 +86,7 @@ package struct SQLStatement: Sendable {
         switch kind {
         case .select(let select): select.isPrint || select.storedSources.contains { !$0.isTopic }
         case .describe(let source): !source.isTopic
-        case .set, .show(.topics), .show(.properties): false
+        case .set, .show(.topics), .show(.properties), .connector: false
         default: true
         }
     }
