@@ -1,3 +1,4 @@
+import ApusCatalogs
 import ApusEventsSQL
 import Testing
 

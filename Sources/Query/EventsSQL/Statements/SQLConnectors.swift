@@ -68,7 +68,7 @@ package struct SQLConnector: Sendable {
     }
 
     package var records: Int64? { total("records") }
-    package var setAside: Int64? { total("set_aside") }
+    package var setAside: Int64? { total("records_set_aside") }
     package var retainedBytes: Int64? { total("retained_bytes") }
 
     private func total(_ member: String) -> Int64? {
