@@ -33,13 +33,7 @@ struct SQLRights: Sendable {
 
     /// Connect's routes see the gateway's address in place of the caller's, and those of another server may be open to all.
     func requireForConnectors(changing: Bool) throws(RegistryError) {
-        guard let user else { return }
-        let operation: AccessOperation = changing ? .alter : .describe
-        if user.policy.allows(
-            operation, of: user.principal, from: user.host, .cluster, by: user.rules)
-        {
-            return
-        }
+        guard let user, !(changing ? user.allowsCluster : user.seesCluster) else { return }
         throw RegistryError(
             40301, "User is denied operation \(changing ? "Alter" : "Describe") on the cluster")
     }

@@ -116,7 +116,8 @@ class Statements(Lab):
             "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", protocol="SASL_PLAINTEXT")
         gateway = SQLGateway(
             self, broker, f"sql.connect.url={url}", "authentication.method=BASIC", rights,
-            "security.protocol=SASL_PLAINTEXT", "sasl.mechanism=PLAIN", f"sasl.jaas.config={own};")
+            "kafkastore.security.protocol=SASL_PLAINTEXT", "kafkastore.sasl.mechanism=PLAIN",
+            f"kafkastore.sasl.jaas.config={own};")
         for statement in (CREATE, "SHOW CONNECTORS;"):
             self.assertEqual(gateway.send(statement, basic("guest"))[0], 403)
         self.assertEqual(asked, [])
