@@ -436,9 +436,9 @@ def connectors_are_listed_and_stay_text(stage: Any, page: Any) -> None:
         # The keys are not JSON.
         ask(gateway, f"CREATE SINK CONNECTOR broken WITH ({sink});")
         page.choose("Connectors")
-        page.sees(MARKUP, "FileStreamSinkConnector")
-        require("the states", ["running", "failed"], lambda: page.column(3))
-        require("the records", ["120", "0"], lambda: page.column(5))
+        page.sees(MARKUP + " sink", "FileStreamSinkConnector on ")
+        require("the states", ["running", "failed"], lambda: page.column(2))
+        require("the records", ["120", "0"], lambda: page.column(3))
         assert "orders" in texts(page, "td div.bad")[0]
         assert not texts(page, "main img")
         stage.look("connectors")

@@ -12,14 +12,14 @@ function connectorState({ state, errors }) {
 const connectorColumns = {
   Connector: c => [
     link(c.name, 'query', { sql: `DESCRIBE CONNECTOR ${sqlName(c.name)};` }),
-    el('div.note', c.className),
+    ' ',
+    badge(c.type, 'note'),
+    el('div.note', c.className, c.workers.length > 0 && ` on ${c.workers.join(', ')}`),
     // A trace of Kafka Connect goes on with the stack.
     c.errors.map(text => el('div.bad', text.split('\n')[0])),
     c.warnings.map(text => el('div.warn', text)),
   ],
-  'Type.wide': c => c.type,
   State: connectorState,
-  'Worker.wide': c => c.workers.join(', '),
   'Records.number': c => count(c.records),
   'Set aside.number.wide': c => count(c.setAside),
   'Retained.number.wide': c => size(c.retainedBytes ?? -1),
