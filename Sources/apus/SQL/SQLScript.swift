@@ -62,7 +62,9 @@ struct SQLScript {
             if !SQLStatement.mayHoldSecrets(text) { point(at: error, in: text) }
             return error.kind == .invalidStatement || error.kind == .unsupported ? .usage : .failed
         } catch let problem as SQLConnectorProblem {
-            session.note("\(problem)")
+            for line in "\(problem)".split(whereSeparator: \.isNewline) {
+                session.note(String(line))
+            }
             return problem.status == 400 ? .usage : .failed
         } catch is CancellationError {
             if session.output.isOpen { session.note("stopped") }
