@@ -1,5 +1,0 @@
-package import ApusConnectData
-
-extension ConnectPlugin<any SourceTask> {
-    package static var postgresCapture: [Self] { [] }
-}

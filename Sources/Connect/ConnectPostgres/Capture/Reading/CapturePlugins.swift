@@ -1,0 +1,75 @@
+package import ApusConnectData
+
+extension ConnectPlugin<any SourceTask> {
+    package static var postgresCapture: [Self] {
+        [Self("io.debezium.connector.postgresql.PostgresConnector") { CaptureTask(CaptureSettings($0)) }]
+    }
+}
+
+/// Debezium's `PostgresConnector`. It opens and closes the connections of a `CaptureRun`.
+private final class CaptureTask: SourceTask {
+    private let settings: CaptureSettings
+
+    init(_ settings: CaptureSettings) { self.settings = settings }
+
+    var leftover: String? {
+        settings.snapshotMode == .initialOnly
+            ? nil
+            : "the replication slot \(settings.slot) makes \(settings.login.address) keep its log until the disk is "
+                + "full; if the connector will not run again, run \(settings.slotRemoval), and DROP PUBLICATION "
+                + "\(PostgresName.quoted(settings.publication)) unless something else uses it"
+    }
+
+    func check(_ offsets: SourceOffsets) throws {
+        guard offsets.entries.allSatisfy({ $0.partition == CapturePosition.partition(settings.prefix) }) else {
+            throw ConnectError(.settings, "the only partition is {\"server\":\"\(settings.prefix)\"}")
+        }
+        _ = try CapturePosition(offsets, prefix: settings.prefix)
+    }
+
+    func read(after offsets: SourceOffsets, into output: any SourceOutput, _ context: any ConnectorContext)
+        async throws
+    {
+        let stored = try CapturePosition(offsets, prefix: settings.prefix)
+        let progress = CaptureProgress(settings, output, context)
+        let connection = try await PostgresConnection(settings.login, context.host)
+        var stream: PostgresConnection?
+        var failure: (any Error)?
+        do {
+            let server = try await CaptureServer(connection, settings)
+            if settings.snapshotMode == .initialOnly {
+                try await copyOnly(server, progress, after: stored)
+            } else {
+                let opened = try await server.connectForReplication(context.host)
+                stream = opened
+                try await CaptureRun(server, stream: opened, progress).run(after: stored)
+            }
+        } catch { failure = error }
+        await stream?.close()
+        await connection.close()
+        if let failure { throw (failure as? PostgresError).map(explained) ?? failure }
+    }
+
+    /// It needs neither a slot nor a publication.
+    private func copyOnly(_ server: CaptureServer, _ progress: CaptureProgress, after stored: CapturePosition?)
+        async throws
+    {
+        let choice = try await CaptureChoice(server, viaRoot: settings.publishesViaRoot)
+        let orders = choice.targets.flatMap { target in target.stores.map { CopyOrder(target: target.table, store: $0) } }
+            .filter { stored?.tables?.entries[$0.store.id] == nil }
+        let hollow = choice.hollow.map { "\($0.name) is partitioned; choose its partitions, or set publish.via.partition.root=true" }
+        try CapturePublication.refuse(hollow + orders.compactMap { $0.obstacle(role: server.role) })
+        progress.position = stored ?? progress.position
+        try await TableCopy(server, progress, snapshot: nil).run(orders)
+    }
+
+    private func explained(_ error: PostgresError) -> ConnectError {
+        // The stream has reached a change from before the publication.
+        if error.code == "42704" { return settings.gap("the slot \(settings.slot) is older than its publication: \(error)") }
+        // The catalog's functions fail if a table is dropped while they run.
+        if error.code == "42P01" || error.code == "XX000" && error.message.hasPrefix("cache lookup failed") {
+            return ConnectError(.outage, "a table has been dropped meanwhile: \(error)")
+        }
+        return error.connectError("cannot capture \(settings.login.address)")
+    }
+}

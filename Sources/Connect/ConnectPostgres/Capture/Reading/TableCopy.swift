@@ -1,0 +1,120 @@
+internal import ApusConnectData
+internal import ApusPrimitives
+
+/// Copies tables in one snapshot, and notes each in the position when all its rows are added. Used by one task.
+///
+/// In the slot's own snapshot, the stream goes on exactly where the copy ends. In a later one, the stream repeats changes
+/// that the copy already has, and each key still ends with its row's last state.
+///
+/// Bound: one read of rows. The last row is held back, because its record says whether more follow.
+final class TableCopy {
+    private struct Held {
+        let table: CapturedTable
+        let row: CapturedTable.Row
+        let target: UInt32
+        let isFirstOfTable: Bool
+    }
+
+    private let server: CaptureServer
+    private let progress: CaptureProgress
+    private var source = ChangeSource()
+    private var held: Held?
+    /// The tables that have no row left to add but the held one.
+    private var ended: [CopyOrder] = []
+    /// Those that are complete, but not yet in the position.
+    private var complete: [CopyOrder] = []
+    private var count = 0
+
+    /// Begins the transaction, in an exported snapshot or else in a new one.
+    init(_ server: CaptureServer, _ progress: CaptureProgress, snapshot: String?) async throws {
+        self.server = server
+        self.progress = progress
+        let adoption = snapshot.map { "SET TRANSACTION SNAPSHOT \(PostgresName.replicationLiteral($0));" } ?? ""
+        let row = try await server.connection.catalogRow(
+            """
+            BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; \(adoption)
+            SELECT txid_snapshot_xmax(txid_current_snapshot()) % 4294967296 AS transaction
+            """)
+        source.transaction = row.number("transaction")
+        source.micros = progress.context.host.runtime.wallTime &* 1000
+        source.lsn = progress.position.lsn
+    }
+
+    /// Ends the transaction.
+    nonisolated(nonsending) func run(_ orders: [CopyOrder]) async throws {
+        let names = orders.prefix(5).map { "\($0.store.name)" }.joined(separator: ", ")
+        progress.context.inform("copies \(orders.count.counted("table")): \(names)\(orders.count > 5 ? ", …" : "")")
+        for order in orders {
+            do { try await copy(order) } catch let error as PostgresError {
+                // The next attempt finds a table or a column that has been dropped or renamed meanwhile.
+                let mayPass = error.isOutage || ["42P01", "42703", "3F000"].contains(error.code)
+                throw ConnectError(mayPass ? .outage : .failure, "cannot copy \(order.store.name): \(error)")
+            }
+            ended.append(order)
+        }
+        try await release(before: nil)
+        try await send()
+        try await server.connection.run("COMMIT")
+        progress.context.inform("has copied \(count.counted("row"))")
+    }
+
+    private nonisolated(nonsending) func copy(_ order: CopyOrder) async throws {
+        let store = order.store.name.quoted
+        // Leaving the savepoint gives up the lock, so that only the table being read cannot be altered.
+        try await server.connection.run("SAVEPOINT copying; SELECT FROM ONLY \(store) LIMIT 0")
+        // A table that was rewritten after the snapshot would look empty in it.
+        let unchanged = try await server.connection.catalogRows(
+            "SELECT FROM pg_class WHERE oid = $1 AND oid = $2::regclass AND relfilenode = pg_relation_filenode(oid)",
+            "\(order.store.id)", store)
+        if unchanged.isEmpty { throw PostgresError(message: "it has been rewritten since the copy began") }
+        let catalog = CaptureCatalog(server: server, warnings: progress.warnings)
+        let shape = try await catalog.shape(
+            of: catalog.relation(order.target.id, order.target.name, published: order.columns))
+        let table = try CapturedTable(shape, progress.settings, progress.warnings)
+        let used = table.usedColumns
+        let columns = shape.columns.enumerated().map { used.contains($0) ? PostgresName.quoted($1.name) : "NULL" }
+        let filter = order.rowFilter.map { " WHERE \($0)" } ?? ""
+        try await server.connection.run(
+            "COPY (SELECT \(columns.joined(separator: ", ")) FROM ONLY \(store)\(filter)) TO STDOUT")
+        var cells: [CapturedCell] = []
+        while true {
+            let copied = try await server.connection.perform { try $0.readCopy(upTo: 256 << 10, withinMilliseconds: 1000) }
+            for line in copied.messages {
+                if !columns.isEmpty { CapturedCell.split(copied: line, into: &cells) }
+                let isFirst = held?.target != order.target.id
+                try await release(before: order.target.id)
+                held = Held(table: table, row: try table.row(cells), target: order.target.id, isFirstOfTable: isFirst)
+                if progress.output.isFull { try await send() }
+            }
+            if copied.hasEnded { break }
+        }
+        try await server.connection.run("ROLLBACK TO copying; RELEASE copying")
+    }
+
+    /// Adds the held row.
+    ///
+    /// - Parameter next: the table of the row after it, if there is one.
+    private nonisolated(nonsending) func release(before next: UInt32?) async throws {
+        if let held = held.take() {
+            source.snapshot =
+                next == nil
+                ? "last"
+                : count == 0
+                    ? "first"
+                    : next != held.target
+                        ? "last_in_data_collection" : held.isFirstOfTable ? "first_in_data_collection" : "true"
+            try await progress.records.add(.read, held.table, after: held.row, source)
+            count += 1
+        }
+        if !ended.isEmpty { complete += exchange(&ended, with: []) }
+    }
+
+    private nonisolated(nonsending) func send() async throws {
+        if !complete.isEmpty {
+            var entries = progress.position.tables?.entries ?? [:]
+            for order in exchange(&complete, with: []) { entries[order.store.id] = order.entry }
+            progress.position.tables = CopiedTables(entries)
+        }
+        try await progress.send()
+    }
+}

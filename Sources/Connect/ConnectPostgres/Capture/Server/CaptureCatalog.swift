@@ -1,0 +1,166 @@
+internal import ApusConnectData
+internal import ApusPrimitives
+
+/// A table's columns, as the stream or a copy has them.
+struct CapturedRelation {
+    struct Column {
+        let name: String
+        let type: UInt32
+        let modifier: Int32
+        var isIdentity = false
+    }
+
+    let id: UInt32
+    let name: CapturedName
+    /// Whether the columns of the identity are those of an index. Otherwise they are all, or none.
+    var isIdentifiedByIndex = false
+    var columns: [Column] = []
+}
+
+/// Adds to a relation what only the catalog knows: types, defaults, NOT NULL, and the key. Used by one task.
+///
+/// The catalog may be newer than the relation, or no longer have the table. The relation decides where they differ.
+struct CaptureCatalog {
+    private struct Attribute {
+        let column: CapturedRelation.Column
+        let isOptional: Bool
+        let isGenerated: Bool
+        let defaultExpression: String?
+    }
+
+    let server: CaptureServer
+    let warnings: CaptureWarnings
+
+    /// The columns that the stream has for a table.
+    ///
+    /// - Parameter published: the names that the publication lists, if the server can say.
+    func relation(_ id: UInt32, _ name: CapturedName, published: [String]?) async throws -> CapturedRelation {
+        let sendsGenerated = published != nil && server.version >= 180_000
+        let sent = try await attributes(id).filter {
+            (sendsGenerated || !$0.isGenerated) && published?.contains(exactly: $0.column.name) != false
+        }
+        var relation = CapturedRelation(id: id, name: name, columns: sent.map(\.column))
+        relation.isIdentifiedByIndex = relation.columns.contains(where: \.isIdentity)
+        return relation
+    }
+
+    /// - Parameters:
+    ///   - earlier: the table's last shape, for what the catalog has lost.
+    ///   - typeNames: the names that the stream has given to types.
+    func shape(of relation: CapturedRelation, earlier: CapturedShape? = nil, typeNames: [UInt32: String] = [:])
+        async throws -> CapturedShape
+    {
+        let attributes = try await attributes(relation.id)
+        let types = try await types(of: relation)
+        let stored = attributes.filter { !$0.isGenerated }
+        var shape = CapturedShape(name: relation.name, columns: [], key: [], moneyDigits: server.moneyDigits)
+        var oldNames: [ExactString: String] = [:]
+        for (index, sent) in relation.columns.enumerated() {
+            var column = CapturedShape.Column(
+                name: sent.name, type: Self.type(of: sent, types, typeNames), isIdentity: sent.isIdentity)
+            // A column that has been renamed since is in the same place.
+            let renamed = stored.dropFirst(index).first.flatMap { attribute in
+                attribute.column.type != sent.type
+                    || relation.columns.contains { $0.name.exact == attribute.column.name.exact } ? nil : attribute
+            }
+            if let attribute = attributes.first(where: { $0.column.name.exact == sent.name.exact }) ?? renamed {
+                oldNames[attribute.column.name] = sent.name
+                if attribute.column.name.exact == sent.name.exact {
+                    column.isOptional = attribute.isOptional
+                    column.defaultExpression = attribute.column.type == sent.type ? attribute.defaultExpression : nil
+                }
+            } else if let known = earlier?.columns.first(where: { $0.name.exact == sent.name.exact }) {
+                column.isOptional = known.isOptional
+                column.defaultExpression = known.defaultExpression
+            }
+            if relation.isIdentifiedByIndex, sent.isIdentity { column.isOptional = false }
+            shape.columns.append(column)
+        }
+        let listed = try await key(of: relation.id).map { oldNames[$0] }
+        shape.key = attributes.isEmpty || listed.contains(nil) ? earlier?.key ?? [] : listed.compactMap(\.self)
+        if relation.isIdentifiedByIndex {
+            // A deletion has only these columns, so no other key would name its row.
+            let identity = relation.columns.filter(\.isIdentity).map(\.name)
+            if shape.key.exactSet != identity.exactSet { shape.key = identity }
+        } else if shape.key.isEmpty, attributes.isEmpty && earlier == nil || listed.contains(nil) {
+            warnings.warn(
+                "some changes of \(relation.name) have no key, because the table was dropped or got another key "
+                    + "before they were read")
+        }
+        return shape
+    }
+
+    private func attributes(_ table: UInt32) async throws -> [Attribute] {
+        try await server.connection.catalogRows(
+            """
+            SELECT attname, atttypid, atttypmod, attnotnull, attgenerated <> '' AS generated,
+                CASE WHEN attgenerated = '' THEN pg_get_expr(adbin, adrelid) END AS expression,
+                EXISTS (SELECT FROM pg_index i WHERE indrelid = attrelid AND attnum = ANY (indkey[:indnkeyatts - 1])
+                    AND (indisreplident OR indisprimary AND relreplident = 'd')) AS identifies
+            FROM pg_attribute JOIN pg_class c ON c.oid = attrelid
+                LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum
+            WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped ORDER BY attnum
+            """, "\(table)"
+        ).map {
+            Attribute(
+                column: .init(
+                    name: $0.text("attname"), type: $0.id("atttypid"),
+                    modifier: Int32(clamping: $0.number("atttypmod")), isIdentity: $0.flag("identifies")),
+                isOptional: !$0.flag("attnotnull"), isGenerated: $0.flag("generated"),
+                defaultExpression: $0["expression"])
+        }
+    }
+
+    /// The columns of the identity's index, or else of the primary key, or else of a unique index.
+    private func key(of table: UInt32) async throws -> [String] {
+        try await server.connection.catalogRows(
+            """
+            SELECT ARRAY(SELECT attname FROM unnest(indkey[:indnkeyatts - 1]) WITH ORDINALITY k (number, place)
+                JOIN pg_attribute ON attrelid = indrelid AND attnum = number ORDER BY place) AS names
+            FROM pg_index WHERE indrelid = $1 AND indisunique AND indisvalid AND indpred IS NULL AND indexprs IS NULL
+            ORDER BY indisreplident DESC, indisprimary DESC, indexrelid::regclass::text LIMIT 1
+            """, "\(table)"
+        ).first?.list("names") ?? []
+    }
+
+    /// The columns' types, with those that they are made of.
+    private func types(of relation: CapturedRelation) async throws -> [UInt32: CatalogRow] {
+        let rows = try await server.connection.catalogRows(
+            """
+            WITH RECURSIVE used (id) AS (SELECT unnest($1::oid[])
+                UNION SELECT unnest(ARRAY[typbasetype, typelem]) FROM pg_type JOIN used ON oid = id)
+            SELECT id, typname, typtype, typbasetype, typtypmod, typelem, typinput = 'array_in'::regproc AS is_array,
+                ARRAY(SELECT enumlabel FROM pg_enum WHERE enumtypid = id ORDER BY enumsortorder) AS labels
+            FROM pg_type JOIN used ON oid = id
+            """, "{\(relation.columns.map { "\($0.type)" }.joined(separator: ","))}")
+        return Dictionary(rows.map { ($0.id("id"), $0) }) { first, _ in first }
+    }
+
+    private static func type(
+        of column: CapturedRelation.Column, _ types: [UInt32: CatalogRow], _ names: [UInt32: String]
+    ) -> CapturedType {
+        var type = CapturedType(name: names[column.type] ?? "", kind: .dropped, modifier: column.modifier)
+        var id = column.type
+        for _ in types.indices {
+            guard let row = types[id] else { break }
+            type.name = row.text("typname")
+            if row["typtype"] == "d", !type.isArray {
+                type.isDomain = true
+                if type.modifier < 0 { type.modifier = Int32(clamping: row.number("typtypmod")) }
+                id = row.id("typbasetype")
+            } else if row.flag("is_array"), !type.isArray {
+                type.isArray = true
+                id = row.id("typelem")
+            } else {
+                type.kind =
+                    switch row.text("typtype") {
+                    case "e": .enumeration((try? row.list("labels")) ?? [])
+                    case "b", "r": .base
+                    default: .other
+                    }
+                break
+            }
+        }
+        return type
+    }
+}
