@@ -1,0 +1,123 @@
+internal import ApusConnectData
+internal import ApusPrimitives
+
+/// A column of a polled table or query, with the schema that Confluent's source gives it.
+struct PollingColumn {
+    /// PostgreSQL's numbers of types.
+    private enum Known: UInt32 {
+        case boolean = 16
+        case bytes = 17
+        case int8 = 20
+        case int2 = 21
+        case int4 = 23
+        case oid = 26
+        case float4 = 700
+        case float8 = 701
+        case money = 790
+        case date = 1082
+        case time = 1083
+        case timestamp = 1114
+        case zonedTimestamp = 1184
+        case zonedTime = 1266
+        case numeric = 1700
+    }
+
+    /// The scale of a decimal whose column has none.
+    private static let openScale = 127
+
+    let name: String
+    let schema: ConnectSchema
+    private let type: Known?
+
+    init(
+        _ column: PostgresResult.Column, isOptional: Bool, _ mapping: PollingSettings.NumericMapping
+    ) {
+        name = column.name
+        type = Known(rawValue: column.type)
+        let required: ConnectSchema =
+            switch type {
+            case .boolean?: ConnectSchema(.boolean)
+            case .bytes?: ConnectSchema(.bytes)
+            case .int2?: ConnectSchema(.int16)
+            case .int4?: ConnectSchema(.int32)
+            case .int8?, .oid?: ConnectSchema(.int64)
+            case .float4?: ConnectSchema(.float)
+            case .float8?, .money?: ConnectSchema(.double)
+            case .date?: ConnectSchema(.date)
+            case .time?, .zonedTime?: ConnectSchema(.time)
+            case .timestamp?, .zonedTimestamp?: ConnectSchema(.timestamp)
+            case .numeric?: Self.numeric(modifier: Int(column.modifier), mapping)
+            case nil: .string
+            }
+        schema = required.with { $0.isOptional = isOptional }
+    }
+
+    /// Whether it can be the incrementing column.
+    var isNumber: Bool { [.int2, .int4, .int8, .oid, .numeric].contains(type) }
+    var isTime: Bool { [.date, .timestamp, .zonedTimestamp].contains(type) }
+
+    /// What a query selects for it. The session's zone turns a timestamp into an instant.
+    var selection: String {
+        PostgresName.quoted(name)
+            + (type == .timestamp ? "::timestamptz" : type == .money ? "::numeric" : "")
+    }
+
+    /// nil if the schema has no such value, as for a decimal that is NaN.
+    func value(of text: String?) -> ConnectValue? {
+        guard let text else { return .null }
+        switch schema.logical {
+        case .decimal?:
+            return ConnectDecimal(text.utf8)?.rescaled(to: schema.scale ?? 0).map {
+                .bytes($0.unscaled)
+            }
+        case .date?: return TableTime.read(text).map { .integer($0.milliseconds / 86_400_000) }
+        case .time?:
+            return TableTime.read(text).map {
+                .integer(
+                    type == .time
+                        ? $0.milliseconds : $0.milliseconds.floorDivided(by: 86_400_000).remainder)
+            }
+        case .timestamp?:
+            let infinity = text.hasPrefix("-") ? TableTime.negativeInfinity : TableTime.infinity
+            return .integer(TableTime.read(text)?.milliseconds ?? infinity)
+        case nil: break
+        }
+        switch schema.kind {
+        case .string: return .string(text)
+        case .boolean: return .boolean(text == "t")
+        case .float: return Float(text).map(ConnectValue.float)
+        case .double: return Double(text).map(ConnectValue.double)
+        case .bytes: return .bytes(Self.bytes(hexadecimal: text))
+        default: return Int64(text).map(ConnectValue.integer)
+        }
+    }
+
+    /// The text begins with `\x`, and has small letters.
+    private static func bytes(hexadecimal text: String) -> Bytes {
+        let halves = text.utf8.dropFirst(2).map { $0 < 0x61 ? $0 & 15 : ($0 &+ 9) & 15 }
+        return Bytes((0..<halves.count / 2).map { halves[2 * $0] << 4 | halves[2 * $0 + 1] })
+    }
+
+    private static func numeric(modifier: Int, _ mapping: PollingSettings.NumericMapping)
+        -> ConnectSchema
+    {
+        guard modifier >= 4 else {
+            return mapping == .eagerDouble
+                ? ConnectSchema(.double) : ConnectSchema(.decimal, scale: openScale)
+        }
+        // The scale has 11 bits, and may be negative.
+        let precision = (modifier - 4) >> 16
+        let scale = ((modifier - 4) & 0x7ff ^ 0x400) - 0x400
+        let digits = precision - scale
+        if mapping != .none, digits < 19, scale == 0 || scale < 0 && mapping != .precisionOnly {
+            return ConnectSchema(
+                digits > 9 ? .int64 : digits > 4 ? .int32 : digits > 2 ? .int16 : .int8)
+        }
+        if scale > 0, mapping == .eagerDouble || mapping == .bestFit && precision < 19 {
+            return ConnectSchema(.double)
+        }
+        return ConnectSchema(.decimal, scale: scale).with {
+            $0.parameters.append(.init("connect.decimal.precision", "\(precision)"))
+        }
+    }
+}

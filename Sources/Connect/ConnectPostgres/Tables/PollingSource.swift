@@ -1,0 +1,236 @@
+internal import ApusConnectData
+internal import ApusEvents
+internal import ApusJSONText
+internal import ApusPrimitives
+
+/// Reads the new rows of tables, or of a query, again and again.
+///
+/// Invariant: a position is sent only after the last row that has it, so a restart loses none of its rows.
+///
+/// Bound: it holds one fetch of a cursor. It waits for the next position for `tieBytes` of rows; beyond that it sends them
+/// with the position before, and a restart repeats them.
+final class PollingSource: SourceTask {
+    private static let tieBytes = 4 << 20
+    private static let mostFetchRows = 10_000
+
+    private static let listing = """
+        SELECT nspname, relname FROM pg_catalog.pg_class JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace
+        WHERE strpos($1, relkind::text) > 0 AND nspname LIKE $2 AND relpersistence <> 't'
+            AND nspname NOT IN ('pg_catalog', 'information_schema') ORDER BY 1, 2
+        """
+    private static let description = """
+        SELECT attname, attnotnull, attidentity <> '' OR pg_catalog.pg_get_expr(adbin, adrelid) LIKE 'nextval(%'
+        FROM pg_catalog.pg_attribute JOIN pg_catalog.pg_class c ON c.oid = attrelid
+            LEFT JOIN pg_catalog.pg_attrdef ON adrelid = attrelid AND adnum = attnum
+        WHERE attrelid = pg_catalog.to_regclass($1) AND relkind IN ('r', 'p') AND attnum > 0 AND NOT attisdropped
+        """
+
+    private let settings: PollingSettings
+    private var offsets = SourceOffsets()
+    /// By the relations' titles. An equal schema is used again, because converters know schemas by identity.
+    private var schemas: [ExactString: ConnectSchema] = [:]
+    private var lastWarning: String?
+
+    init(_ settings: PollingSettings) { self.settings = settings }
+
+    func check(_ offsets: SourceOffsets) throws {
+        for entry in offsets.entries {
+            guard
+                entry.partition == Self.partition(of: nil)
+                    || entry.partition["table"]?.text.map(Self.partition) == entry.partition
+            else {
+                throw ConnectError(
+                    .failure,
+                    #"a partition must be {"protocol":"1","table":"SCHEMA.TABLE"} or {"query":"query"}"#
+                )
+            }
+            _ = try PollingPosition(json: entry.offset)
+        }
+    }
+
+    func read(
+        after offsets: SourceOffsets, into output: any SourceOutput, _ context: any ConnectorContext
+    ) async throws {
+        self.offsets = offsets
+        let connection = try await settings.address.connect(context.host)
+        do {
+            let start = try await firstPosition(connection)
+            while true {
+                try await pollAll(from: start, connection, into: output, context)
+                context.noteConnected()
+                try await context.host.runtime.sleep(
+                    milliseconds: Int64(max(settings.pollMilliseconds, 1)))
+            }
+        } catch {
+            await connection.close()
+            throw (error as? PostgresError)?.connectError(
+                "cannot read \(settings.address.login.address)")
+                ?? error
+        }
+    }
+
+    private static func partition(of table: String?) -> JSONValue {
+        table.map { ["protocol": "1", "table": .string($0)] } ?? ["query": "query"]
+    }
+
+    /// Where a table begins that has no offset.
+    private func firstPosition(_ connection: PostgresConnection) async throws -> PollingPosition {
+        guard settings.mode.hasTime, let initial = settings.initialTime else {
+            return PollingPosition()
+        }
+        if initial >= 0 { return PollingPosition(milliseconds: Int64(initial)) }
+        let now = try await connection.run("SELECT now()").rows.first?.first.flatMap(\.self)
+        let instant = now.flatMap(TableTime.read)
+        return PollingPosition(
+            milliseconds: instant?.milliseconds, microseconds: instant?.microseconds ?? 0)
+    }
+
+    private func pollAll(
+        from start: PollingPosition, _ connection: PostgresConnection,
+        into output: any SourceOutput,
+        _ context: any ConnectorContext
+    ) async throws {
+        let tables: [TableName?] =
+            settings.query == nil ? try await list(connection, context) : [nil]
+        let titles = tables.map(PollingQuery.title).exactSet
+        schemas = schemas.filter { titles.contains($0.key) }
+        for table in tables {
+            let partition = Self.partition(of: table?.description)
+            if offsets[partition] == nil, start != PollingPosition() {
+                // Otherwise a restart would begin at a later "now".
+                offsets[partition] = start.json
+                try await output.send(upTo: offsets)
+            }
+            do {
+                try await connection.run("BEGIN READ ONLY")
+                try await poll(table, partition, connection, into: output, context)
+                try await connection.run("COMMIT")
+            } catch let error as PostgresError {
+                // A table may be dropped after it has been listed.
+                guard table != nil, error.code == "42P01" else {
+                    throw error.connectError("cannot read \(PollingQuery.title(table))")
+                }
+                try await connection.run("ROLLBACK")
+            }
+        }
+    }
+
+    private func list(_ connection: PostgresConnection, _ context: any ConnectorContext)
+        async throws
+        -> [TableName]
+    {
+        let rows = try await connection.run(
+            Self.listing, [settings.relationKinds, settings.schemaPattern ?? "%"]
+        ).rows
+        let tables = rows.map {
+            TableName(schema: $0.first ?? nil, table: $0.last.flatMap(\.self) ?? "")
+        }
+        .filter(settings.reads)
+        var owners: [ExactString: TableName] = [:]
+        for table in tables {
+            guard let other = owners.updateValue(table, forKey: table.table.exact) else { continue }
+            throw ConnectError(
+                .failure,
+                "\(other) and \(table) would share a topic; choose one with table.whitelist or schema.pattern"
+            )
+        }
+        let known = tables.flatMap(settings.spellings).exactSet
+        let missing = settings.whitelist.filter { !known.contains($0) }.joined(separator: ", ")
+        let warning =
+            missing.isEmpty && !tables.isEmpty
+            ? nil
+            : "waiting for \(missing.isEmpty ? "a table that matches" : "the table " + missing); "
+                + "a view or a partitioned table needs table.types"
+        if let warning, warning != lastWarning { context.warn(warning) }
+        lastWarning = warning
+        return tables
+    }
+
+    /// The first statement locks the table, so that its columns stay as they are until the commit.
+    private func describe(_ table: TableName?, _ connection: PostgresConnection) async throws
+        -> PollingQuery
+    {
+        let text = "SELECT * FROM \(PollingQuery.relation(table, settings)) LIMIT $1"
+        let columns = try await connection.run(text, ["0"]).columns
+        var facts: [ExactString: PollingQuery.Facts] = [:]
+        if let table {
+            for row in try await connection.run(Self.description, [table.quoted]).rows
+            where row.count == 3 {
+                facts[row[0] ?? ""] = PollingQuery.Facts(
+                    isRequired: row[1] == "t", isSerial: row[2] == "t")
+            }
+        }
+        return try PollingQuery(table, columns, facts: facts, settings)
+    }
+
+    private func poll(
+        _ table: TableName?, _ partition: JSONValue, _ connection: PostgresConnection,
+        into output: any SourceOutput, _ context: any ConnectorContext
+    ) async throws {
+        let query = try await describe(table, connection)
+        let title = PollingQuery.title(table)
+        let topic = settings.topicPrefix + (table?.table ?? "")
+        if schemas[title] != query.schema {
+            context.inform(
+                schemas[title] == nil
+                    ? "reading \(title) into \(topic)" : "\(title) has other columns now")
+            schemas[title] = query.schema
+        }
+        let schema = schemas[title] ?? query.schema
+        var position = try PollingPosition(json: offsets[partition])
+        let (text, values) = query.selection(after: position)
+        try await connection.run("DECLARE polling NO SCROLL CURSOR FOR " + text, values)
+        let count = min(settings.fetchRows, Self.mostFetchRows)
+        // The position before the one whose rows are being read.
+        var complete: PollingPosition?
+        var tied = 0
+        var hasRows = false
+        while true {
+            let rows = try await connection.run("FETCH \(count) FROM polling").rows
+            for row in rows {
+                let next = try query.position(of: row)
+                let isTied = hasRows && settings.mode != .bulk && next == position
+                if hasRows, !isTied { complete = position }
+                if output.isFull, !isTied || tied >= Self.tieBytes {
+                    try await send(upTo: complete, of: partition, into: output)
+                }
+                tied = isTied ? row.reduce(tied) { $0 + 32 + ($1?.utf8.count ?? 0) } : 0
+                position = next
+                hasRows = true
+                try await add(row, of: query, as: schema, to: topic, into: output)
+            }
+            if rows.count < count { break }
+        }
+        if hasRows { try await send(upTo: position, of: partition, into: output) }
+    }
+
+    private func send(
+        upTo position: PollingPosition?, of partition: JSONValue, into output: any SourceOutput
+    )
+        async throws
+    {
+        if let position, settings.mode != .bulk { offsets[partition] = position.json }
+        try await output.send(upTo: offsets)
+    }
+
+    private func add(
+        _ row: [String?], of query: PollingQuery, as schema: ConnectSchema, to topic: String,
+        into output: any SourceOutput
+    ) async throws {
+        let values = zip(query.columns, row).compactMap { $0.value(of: $1) }
+        if values.count == query.columns.count {
+            return try await output.add(
+                ConnectRecord(topic: topic, value: ConnectDatum(schema, .structure(values))))
+        }
+        let pairs = zip(query.columns, row)
+        let entries = pairs.map {
+            ConnectEntry(.string($0.name), $1.map(ConnectValue.string) ?? .null)
+        }
+        let faults = pairs.filter { $0.value(of: $1) == nil }.map {
+            "the column \($0.name) has \($1?.prefix(40) ?? ""), which its schema cannot hold"
+        }
+        try await output.reject(
+            ConnectRecord(topic: topic, value: ConnectDatum(nil, .map(entries))),
+            because: faults.joined(separator: "; "))
+    }
+}

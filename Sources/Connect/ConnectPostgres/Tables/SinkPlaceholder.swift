@@ -1,0 +1,46 @@
+internal import ApusConnectData
+internal import ApusPrimitives
+
+/// Recognises what Debezium writes for a large value that an update has not changed, in each type's form.
+struct SinkPlaceholder: Sendable {
+    static let usual = "__debezium_unavailable_value"
+
+    /// The name-based UUID of the usual placeholder.
+    private static let uuid = "b68a35a7-17ad-35b3-af2a-ae46edb4545a"
+
+    private let bytes: Bytes
+    private let numbers: [ConnectValue]
+    /// The text itself, its bytes as JSON and `binary.handling.mode` spell them, and an hstore.
+    private let texts: [String]
+
+    init(_ text: String) {
+        bytes = Bytes(text)
+        numbers = text.utf8.map { .integer(Int64(Int8(bitPattern: $0))) }
+        texts = [
+            text, Base64.encode(Array(text.utf8)), SinkValue.hexadecimal(bytes),
+            #"{"\#(text)":"\#(text)"}"#,
+        ]
+    }
+
+    func matches(_ datum: ConnectDatum) -> Bool {
+        switch datum.value {
+        case .array(let elements):
+            guard elements.count == 1 else { return elements == numbers }
+            return isScalar(elements[0]) || elements[0].text == Self.uuid
+        case .map(let entries): return entries.count == 1 && isScalar(entries[0].value)
+        case .structure:
+            return datum.schema?.name == "io.debezium.data.VariableScaleDecimal"
+                && datum["value"].map { isScalar($0.value) } == true
+        default: return isScalar(datum.value)
+        }
+    }
+
+    private func isScalar(_ value: ConnectValue) -> Bool {
+        switch value {
+        case .string(let text):
+            texts.contains { $0.utf8.count == text.utf8.count && $0.exact == text.exact }
+        case .bytes(let found): found == bytes
+        default: false
+        }
+    }
+}
