@@ -1,0 +1,296 @@
+"""The PostgreSQL sink and the polling source, against a real server. Each test has a database and topics of its own."""
+
+import base64
+import json
+import signal
+import subprocess
+
+import confluent_kafka
+from confluent_kafka.admin import AdminClient, NewTopic
+from lab import PASSWORD, PLAIN_JSON, Broker, Lab, Postgres, payload, until
+
+CONFLUENT = "io.confluent.connect.jdbc.JdbcSinkConnector"
+DEBEZIUM = "io.debezium.connector.jdbc.JdbcSinkConnector"
+SOURCE = "io.confluent.connect.jdbc.JdbcSourceConnector"
+JSON = {f"{part}.converter": "org.apache.kafka.connect.json.JsonConverter" for part in ("key", "value")}
+UNAVAILABLE = "__debezium_unavailable_value"
+MIRROR = {"insert.mode": "upsert", "primary.key.mode": "record_key", "delete.enabled": "true"}
+TOLERANT = {"errors.tolerance": "all", "errors.deadletterqueue.context.headers.enable": "true"}
+
+
+def b64(data):
+    return base64.b64encode(data).decode()
+
+
+def kind(type_, name=None, **more):
+    return {"type": type_, "optional": True, **({"name": name} if name else {}), **more}
+
+
+def struct(fields, name=None):
+    return kind("struct", name, fields=[{**schema, "field": field} for field, schema in fields.items()])
+
+
+def typed(fields, row):
+    return {"schema": struct(fields), "payload": row}
+
+
+def change(op, fields, row):
+    """The key and the value of a Debezium envelope."""
+    parts = {"before": struct(fields), "after": struct(fields), "op": kind("string")}
+    value = {"before": None, "after": None, "op": op, "before" if op == "d" else "after": row}
+    return typed({"id": INT}, {"id": row["id"]}), {"schema": struct(parts, "t.Envelope"), "payload": value}
+
+
+INT, TEXT = kind("int32"), kind("string")
+
+
+class Tables(Lab):
+    @classmethod
+    def setUpClass(cls):
+        lab = Lab()
+        cls.addClassCleanup(lab.doCleanups)
+        cls.postgres, cls.broker = Postgres(lab), Broker(lab, "group.initial.rebalance.delay.ms=0")
+        cls.admin = AdminClient({"bootstrap.servers": cls.broker.address, "log_level": 0})
+
+    def setUp(self):
+        self.name = f"t{id(self):x}"
+        self.broker.lab = self
+        self.postgres.sql(f"CREATE DATABASE {self.name}")
+        self.url = f"jdbc:postgresql://127.0.0.1:{self.postgres.port}/{self.name}"
+
+    def sql(self, script):
+        return self.postgres.sql(script, self.name)
+
+    def settings(self, plugin, more):
+        user = "connection.username" if plugin == DEBEZIUM else "connection.user"
+        own = {"topics": self.name, "table.name.format": "t"} if plugin != SOURCE else {"poll.interval.ms": "50"}
+        return {"name": self.name, "connector.class": plugin, "connection.url": self.url, user: "postgres",
+                "connection.password": PASSWORD, **JSON, **own, **more}
+
+    def start(self, plugin, more):
+        return self.broker.connect(self.settings(plugin, more))
+
+    def drain(self, plugin, more, code=0):
+        """Runs a sink to its topic's end, and returns what it has said."""
+        process = self.broker.connect(self.settings(plugin, more), "--until-end")
+        self.assertEqual(process.wait(), code, process.tail())
+        return process.output
+
+    def produce(self, records):
+        self.broker.produce(self.name, records)
+
+    def becomes(self, query, expected, process):
+        def now():
+            done = subprocess.run(self.postgres.psql(self.name), input=query, capture_output=True, text=True, check=False)
+            return done.stdout.strip()
+
+        until(lambda: now() == expected, lambda: f"{expected!r}, not {now()!r}; {process.tail()}", 25)
+
+    def move(self, offset):
+        consumer = confluent_kafka.Consumer({"bootstrap.servers": self.broker.address, "group.id": f"connect-{self.name}"})
+        consumer.commit(offsets=[confluent_kafka.TopicPartition(self.name, 0, offset)], asynchronous=False)
+        consumer.close()
+
+    # The sink
+
+    def test_logical_types_reach_created_columns(self):
+        time, data = "io.debezium.time.", "io.debezium.data."
+        scaled = {"scale": "2", "connect.decimal.precision": "10"}
+        variable = struct({"scale": INT, "value": kind("bytes")}, data + "VariableScaleDecimal")
+        point = struct({"x": kind("double"), "y": kind("double")}, data + "geometry.Point")
+        micro, zoned = kind("int64", time + "MicroTimestamp"), kind("string", time + "ZonedTimestamp")
+        cases = [
+            (kind("bytes", "org.apache.kafka.connect.data.Decimal", parameters=scaled), b64(b"\xfb\x2e"),
+             "numeric(10,2)", "-12.34"),
+            (variable, {"scale": 3, "value": b64(b"\x30\x39")}, "numeric", "12.345"),
+            (kind("int32", time + "Date"), -735160, "date", "0044-03-15 BC"),
+            (kind("int64", time + "MicroTime"), 86400000000, "time without time zone", "24:00:00"),
+            (micro, -1, "timestamp without time zone", "1969-12-31 23:59:59.999999"),
+            (micro, 9223372036825200000, "timestamp without time zone", "infinity"),
+            (micro, -9223372036832400000, "timestamp without time zone", "-infinity"),
+            (kind("int64", "org.apache.kafka.connect.data.Timestamp"), 1500, "timestamp without time zone",
+             "1970-01-01 00:00:01.5"),
+            (zoned, "+12020-01-02T03:04:05.5Z", "timestamp with time zone", "12020-01-02 03:04:05.5+00"),
+            (zoned, "-0043-03-15T12:00:00Z", "timestamp with time zone", "0044-03-15 12:00:00+00 BC"),
+            (zoned, "-infinity", "timestamp with time zone", "-infinity"),
+            (kind("string", time + "ZonedTime"), "10:00:00.25Z", "time with time zone", "10:00:00.25+00"),
+            (kind("string", time + "IsoDate"), "2020-01-02Z", "date", "2020-01-02"),
+            (kind("string", time + "Interval"), "P1Y2M3DT4H5M-6.5S", "interval", "1 year 2 mons 3 days 04:04:53.5"),
+            (kind("int64", time + "MicroDuration"), 90000001, "interval", "00:01:30.000001"),
+            (kind("string", data + "Json"), '{"a": 1}', "json", '{"a": 1}'),
+            (kind("string", data + "Uuid"), "0" * 32, "uuid", "00000000-0000-0000-0000-000000000000"),
+            (kind("string", data + "Enum"), "it's", "text", "it's"),
+            (kind("bytes", data + "Bits", parameters={"length": "10"}), b64(b"\x05\x01"), "bit(10)", "0100000101"),
+            (kind("bytes"), b64(b"\x00\xff"), "bytea", "\\x00ff"),
+            (kind("float"), 0.1, "real", "0.1"),
+            (kind("double"), "-Infinity", "double precision", "-Infinity"),
+            (point, {"x": 1.5, "y": -2}, "point", "(1.5,-2)"),
+            (kind("array", items=TEXT), ['a"\\', None, "NULL", ""], "text[]", '{"a\\"\\\\",NULL,"NULL",""}'),
+            (kind("array", items=micro), [0], "timestamp without time zone[]", '{"1970-01-01 00:00:00"}'),
+            (kind("array", items=kind("bytes")), [b64(b"a")], "bytea[]", '{"\\\\x61"}'),
+            (struct({"a": INT}), {"a": 1}, "jsonb", '{"a": 1}'),
+        ]
+        fields = {"id": INT, **{f"c{n}": case[0] for n, case in enumerate(cases)}}
+        self.produce([change("r", fields, {"id": 1, **{f"c{n}": case[1] for n, case in enumerate(cases)}})])
+        self.drain(DEBEZIUM, {**MIRROR, "schema.evolution": "basic"})
+        types = self.sql("SELECT format_type(atttypid, atttypmod) FROM pg_attribute "
+                         "WHERE attrelid = 't'::regclass AND attnum > 1 ORDER BY attnum").split("\n")
+        values = self.sql("SET TimeZone = 'UTC';" + "".join(f"SELECT c{n} FROM t;" for n in range(len(cases))))
+        self.assertEqual(list(zip(types, values.split("\n"), strict=True)), [case[2:] for case in cases])
+
+    def test_changes_keep_their_order_and_unchanged_values(self):
+        self.sql("CREATE TYPE mood AS ENUM ('sad', 'glad'); CREATE DOMAIN moods AS mood[];"
+                 "CREATE TABLE t (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, n int, big text NOT NULL, raw bytea,"
+                 "list moods, numbers int[], twice int GENERATED ALWAYS AS (2 * n) STORED)")
+        fields = {"id": INT, "n": INT, "big": TEXT, "raw": kind("bytes"), "list": kind("array", items=TEXT),
+                  "numbers": kind("array", items=INT), "twice": INT}
+        row = {"n": 1, "big": "kept", "raw": b64(b"a"), "list": ["glad"], "numbers": [7], "twice": 0}
+        gaps = {"n": 2, "big": UNAVAILABLE, "raw": b64(UNAVAILABLE.encode()), "list": [UNAVAILABLE],
+                "numbers": list(UNAVAILABLE.encode())}
+        steps = [("c", 1, row), ("u", 1, gaps), ("c", 2, row), ("d", 2, {}), ("c", 3, row), ("d", 3, {}),
+                 ("c", 3, {**gaps, "big": "new"})]
+        records = [change(op, fields, {"id": key, **values}) for op, key, values in steps]
+        self.produce([*records, (records[3][0], None)])
+        self.assertIn("REPLICA IDENTITY FULL", self.drain(DEBEZIUM, MIRROR))
+        self.assertEqual(self.sql("SELECT * FROM t ORDER BY id"), "1|2|kept|\\x61|{glad}|{7}|4\n3|2|new||||4")
+
+    def test_each_record_is_inserted_once_through_kills(self):
+        self.sql("CREATE TABLE t (n int)")
+        self.admin.create_topics([NewTopic(self.name, 3)])[self.name].result()
+        settings = self.settings(CONFLUENT, PLAIN_JSON)
+        self.produce((n, {"n": n}) for n in range(3000))
+        first = self.broker.connect(settings)
+        self.becomes("SELECT count(*) > 0 FROM t", "t", first)
+        self.produce((n, {"n": n}) for n in range(3000, 6000))
+        self.postgres.stop()
+        self.postgres.start()
+        self.becomes("SELECT count(*), count(DISTINCT n) FROM t", "6000|6000", first)
+        # Another owner writes a record, and the database alone knows.
+        self.sql("INSERT INTO t VALUES (6000);"
+                 "UPDATE apus_connect_offsets SET epoch = epoch + 1, next_offset = next_offset + 1 WHERE partition = 0")
+        self.broker.produce(self.name, [(None, {"n": 6000}), (None, {"n": 6001})], partition=0)
+        self.becomes("SELECT count(*), count(DISTINCT n) FROM t", "6002|6002", first)
+        self.assertIn("another instance has taken over", first.output)
+
+    def test_a_restored_database_is_caught_up_and_a_move_is_followed(self):
+        self.produce((None, typed({"N": INT}, {"N": n})) for n in range(10))
+        more = {"auto.create": "true", "pk.mode": "kafka", "insert.mode": "upsert"}
+        sink = self.start(CONFLUENT, more)
+        self.becomes("SELECT count(*) FROM t", "10", sink)
+        self.sql("BEGIN; DELETE FROM t WHERE __connect_offset >= 4; UPDATE apus_connect_offsets SET next_offset = 4; END")
+        self.becomes('SELECT count(*), sum("N") FROM t', "10|45", sink)
+        sink.stop(signal.SIGTERM)
+        self.sql("TRUNCATE t")
+        self.move(7)
+        self.drain(CONFLUENT, more)
+        self.assertEqual(self.sql('SELECT sum("N") FROM t; SELECT next_offset FROM apus_connect_offsets'), "24\n10")
+        self.admin.delete_topics([self.name])[self.name].result()
+        self.produce([(None, typed({"N": INT}, {"N": 100}))])
+        self.assertIn("records may repeat", self.drain(CONFLUENT, more))
+        self.assertEqual(self.sql('SELECT sum("N") FROM t'), "124")
+
+    def test_a_refused_record_is_named_and_its_neighbours_are_written_once(self):
+        self.sql("CREATE TABLE t (n int UNIQUE DEFERRABLE INITIALLY DEFERRED CHECK (n >= 0), s varchar(3), at date)")
+        bad = [{"n": -1}, {"n": 0}, {"s": "long"}, {"s": "\0"}, {"n": "x"}, {"other": 1}, {"at": 5}, [1], None]
+        rows = [{"n": n} for n in range(200)]
+        for index, row in enumerate(bad * 4):
+            rows.insert(50 + index * (1 + index // 18), row)
+        self.produce((None, row) for row in rows)
+        self.assertIn(f"offset 50 of {self.name}-0: the table t refuses it", self.drain(CONFLUENT, PLAIN_JSON, code=1))
+        self.assertEqual(self.sql("SELECT count(*) FROM t"), "50")
+        self.drain(CONFLUENT, {**PLAIN_JSON, **TOLERANT, "errors.deadletterqueue.topic.name": self.name + "-bad"})
+        self.assertEqual(self.sql("SELECT count(*), count(DISTINCT n) FROM t"), "200|200")
+        letters = self.broker.reader(self.name + "-bad").at_least(len(bad) * 4)
+        self.assertEqual([payload(letter.value()) for letter in letters], bad * 4)
+
+    def test_a_table_may_be_altered_and_dropped(self):
+        long = "é" * 40
+        fields = {"id": INT, "x": kind("double")}
+        self.sql("CREATE TABLE t (id int PRIMARY KEY, x real)")
+        self.produce([change("c", fields, {"id": 1, "x": 0.5})])
+        sink = self.start(DEBEZIUM, {**MIRROR, "schema.evolution": "basic"})
+        self.becomes("SELECT x FROM t", "0.5", sink)
+        self.sql("ALTER TABLE t ALTER x TYPE float8")
+        self.produce([change("u", fields, {"id": 1, "x": 0.123456789012})])
+        self.becomes("SELECT x FROM t", "0.123456789012", sink)
+        wider = {**fields, 'A"; --': {"type": "string", "optional": False, "default": "it's\\"}, long: INT}
+        self.produce([change("c", wider, {"id": 2, 'A"; --': "b", long: 3})])
+        self.becomes(f'SELECT "a""; --", {long} FROM t ORDER BY id', "it's\\|\nb|3", sink)
+        self.sql("DROP TABLE t")
+        self.produce([change("c", fields, {"id": 3, "x": 1})])
+        self.becomes("SELECT * FROM t", "3|1", sink)
+        sink.says("was dropped or renamed")
+
+    def test_a_user_without_rights_is_told_what_to_run(self):
+        self.sql(f"CREATE USER {self.name} PASSWORD 'a&b c'; CREATE SCHEMA app; GRANT USAGE ON SCHEMA app TO PUBLIC;"
+                 "CREATE TABLE app.t (id int, at timestamp); INSERT INTO app.t VALUES (1); GRANT ALL ON app.t TO PUBLIC")
+        fields = {"ID": INT, "at": kind("int64", "org.apache.kafka.connect.data.Timestamp")}
+        self.produce((None, typed(fields, {"ID": n, "at": 0})) for n in (1, 2))
+        more = {"connection.url": f"{self.url}?user={self.name}&password=a%26b+c&currentSchema=app", "pk.fields": "ID",
+                "insert.mode": "UPDATE", "pk.mode": "record_value", "db.timezone": "Asia/Tokyo"}
+        advice = self.drain(CONFLUENT, more, code=1).split("owner run: ")[1].split("\n")[0]
+        self.sql("SET search_path = app;" + advice)
+        self.drain(CONFLUENT, more)
+        self.assertEqual(self.sql("SELECT * FROM app.t"), "1|1970-01-01 09:00:00")
+
+    # The polling source
+
+    def test_polling_has_confluents_schemas_and_notices_new_tables_and_columns(self):
+        self.sql("CREATE TABLE a (id serial PRIMARY KEY, s int2, d numeric(6,2), w numeric(3), b bytea, day date,"
+                 "at timestamp, t time, ok bool, j jsonb, list int[]);"
+                 "INSERT INTO a VALUES (DEFAULT, 1, -12.34, 5, '\\x00af', '1969-12-31', '1970-01-01 09:00:01.5',"
+                 "'00:00:02', true, '{}', '{1}')")
+        more = {"mode": "incrementing", "topic.prefix": self.name + "-", "numeric.mapping": "precision_only",
+                "db.timezone": "Asia/Tokyo"}
+        source = self.start(SOURCE, more)
+        reader = self.broker.reader(self.name + "-a")
+        first = json.loads(reader.at_least(1, source)[0].value())
+        self.assertEqual(first["payload"], {"id": 1, "s": 1, "d": b64(b"\xfb\x2e"), "w": 5, "b": b64(b"\x00\xaf"),
+                                            "day": -1, "at": 1500, "t": 2000, "ok": True, "j": "{}", "list": "{1}"})
+        self.assertEqual(first["schema"]["name"], "a")
+        self.assertEqual([(field["type"], field["optional"]) for field in first["schema"]["fields"][:4]],
+                         [("int32", False), ("int16", True), ("bytes", True), ("int16", True)])
+        self.sql("BEGIN; ALTER TABLE a ADD more text; INSERT INTO a (more) VALUES ('x');"
+                 "CREATE TABLE b (n int GENERATED ALWAYS AS IDENTITY); INSERT INTO b DEFAULT VALUES; END")
+        self.assertEqual(payload(self.broker.reader(self.name + "-b").at_least(1, source)[0].value()), {"n": 1})
+        source.stop(signal.SIGTERM)
+        self.sql("INSERT INTO a (more) VALUES ('y')")
+        source.start()
+        self.assertEqual([payload(each.value()).get("more") for each in reader.at_least(3, source)], [None, "x", "y"])
+
+    def test_polling_loses_no_row_of_one_timestamp(self):
+        self.sql("CREATE TABLE t (id int, at timestamptz NOT NULL, pad text);"
+                 "INSERT INTO t SELECT n, timestamptz '2020-01-01' + n / 700 * interval '1 microsecond', repeat('x', 500)"
+                 "FROM generate_series(0, 4999) n")
+        # The connector stops in the middle of a timestamp, at a record that its topic does not take.
+        self.sql("UPDATE t SET pad = repeat('x', 2000000) WHERE id = 3000")
+        more = {**PLAIN_JSON, "mode": "timestamp", "timestamp.column.name": "at", "topic.prefix": self.name}
+        source = self.start(SOURCE, more)
+        self.assertEqual(source.wait(), 1, source.tail())
+        self.sql("UPDATE t SET pad = '' WHERE id = 3000; INSERT INTO t VALUES (5000, '2021-01-01')")
+        source.start()
+        records = self.broker.reader(self.name + "t").at_least(5001, source)
+        self.assertEqual(sorted(payload(record.value())["id"] for record in records), list(range(5001)))
+
+    def test_polling_a_query_by_timestamp_and_number(self):
+        self.sql("CREATE TABLE t (id int, made timestamp, changed timestamp);"
+                 "INSERT INTO t VALUES (2, '2020-01-01'), (1, '2020-01-01'), (0, '2019-01-01'), (9, now())")
+        source = self.start(SOURCE, {
+            **PLAIN_JSON, "mode": "timestamp+incrementing", "timestamp.column.name": "changed, made",
+            "incrementing.column.name": "o.ID", "query": "SELECT * FROM t o WHERE id > 0 -- some;",
+            "topic.prefix": self.name, "timestamp.delay.interval.ms": "600000"})
+        reader = self.broker.reader(self.name)
+        reader.at_least(2, source)
+        self.sql("BEGIN; INSERT INTO t VALUES (3, '2020-01-01'); UPDATE t SET changed = '2020-01-02' WHERE id = 1; END")
+        self.assertEqual([payload(each.value())["id"] for each in reader.at_least(4, source)], [1, 2, 3, 1])
+
+    def test_bulk_repeats_and_a_nullable_column_is_refused(self):
+        self.sql("CREATE TABLE t (id int, d numeric(4,1)); CREATE TABLE other (n int); INSERT INTO t VALUES (1, 'NaN'), (2, 1)")
+        more = {**PLAIN_JSON, "table.whitelist": "public.t", "topic.prefix": self.name}
+        refused = self.start(SOURCE, {**more, "mode": "incrementing", "incrementing.column.name": "id"})
+        self.assertEqual(refused.wait(), 1)
+        self.assertIn("validate.non.null=false", refused.output)
+        source = self.start(SOURCE, {**more, "mode": "bulk", "errors.tolerance": "all"})
+        records = self.broker.reader(self.name + "t").at_least(2, source)
+        self.assertEqual([payload(each.value())["id"] for each in records[:2]], [2, 2])
+        source.says("the column d has NaN")
