@@ -154,7 +154,7 @@ class Tables(Lab):
         self.assertIn("REPLICA IDENTITY FULL", self.drain(DEBEZIUM, MIRROR))
         self.assertEqual(self.sql("SELECT * FROM t ORDER BY id"), "1|2|kept|\\x61|{glad}|{7}|4\n3|2|new||||4")
 
-    def test_each_record_is_inserted_once_through_kills(self):
+    def test_each_record_is_inserted_once_through_a_crash_and_a_takeover(self):
         self.sql("CREATE TABLE t (n int)")
         self.admin.create_topics([NewTopic(self.name, 3)])[self.name].result()
         settings = self.settings(CONFLUENT, PLAIN_JSON)

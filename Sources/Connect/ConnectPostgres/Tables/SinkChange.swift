@@ -51,7 +51,7 @@ struct SinkChange {
         if row.value.isNull {
             shape.action = .delete
             // The deletion before the tombstone had what is missing here.
-            if settings.tableFormat.contains("${source.")
+            if settings.namesTablesBySource
                 || settings.deletes && settings.keySource == .value
             {
                 omission = ""

@@ -36,6 +36,7 @@ struct SinkSettings: Sendable {
     /// Whether names become lower case, as they do without quotes.
     private(set) var foldsNames = false
     private(set) var tableFormat = "${topic}"
+    private(set) var namesTablesBySource = false
     /// Each is a field, or a topic and a field with a colon between them.
     private(set) var included: [String] = []
     private(set) var excluded: [String] = []
@@ -94,6 +95,7 @@ struct SinkSettings: Sendable {
             settings.allowOnly(name + ".naming.strategy", strategy)
         }
         // Many configurations have Confluent's names too, which Debezium does not read.
+        if keySource != .none { settings.ignore("pk.mode", "pk.fields") }
         settings.ignore(
             "connection.pool.*", "connection.provider", "connection.restart.on.errors",
             "hibernate.*",
@@ -111,6 +113,7 @@ struct SinkSettings: Sendable {
         tableFormat =
             settings.optionalText(formatSetting, "The table's name. The default is ${topic}.")
             ?? tableFormat
+        namesTablesBySource = tableFormat.contains("${source.")
         placeholder = SinkPlaceholder(
             settings.optionalText(
                 "unavailable.value.placeholder", "What the source writes for an unchanged value.")

@@ -40,7 +40,6 @@ final class TableSink: SinkTask {
         """
 
     private let settings: SinkSettings
-    private let namesBySource: Bool
     private var context: (any ConnectorContext)?
     private var database: SinkTransactions?
     private var offsets: SinkOffsets
@@ -54,7 +53,6 @@ final class TableSink: SinkTask {
 
     init(_ settings: SinkSettings) {
         self.settings = settings
-        namesBySource = settings.tableFormat.contains("${source.")
         offsets = SinkOffsets(settings)
     }
 
@@ -82,7 +80,9 @@ final class TableSink: SinkTask {
     {
         guard let context else { throw notOpen }
         if offsets[partition] == nil, let first = records.first?.origin?.raw.offset, first > 0 {
-            context.inform("the target has no offset of \(partition), and gets it from \(first) on")
+            context.warn(
+                "the target has no offset of \(partition), and gets its records from offset \(first) on; "
+                    + "if it lacks earlier ones, reset the connector's offsets")
         }
         var rest = records[...]
         var window = records.count
@@ -237,7 +237,7 @@ final class TableSink: SinkTask {
     private func tableName(for change: SinkChange, topic: String) throws(ConnectError) -> String {
         if let route, route.topic.exact == topic.exact { return route.table }
         let name = try change.table(for: topic, settings)
-        if !namesBySource { route = (topic, name) }
+        if !settings.namesTablesBySource { route = (topic, name) }
         return name
     }
 
