@@ -105,7 +105,7 @@ import Testing
         let text = SinkPlaceholder.usual
         let forms: [ConnectValue] = [
             .string(text), .bytes(Bytes(text)), .string(Base64.encode(Array(text.utf8))),
-            .array([.bytes(Bytes(text))]),
+            .array(text.utf8.map { .float(Float($0)) }), .array([.bytes(Bytes(text))]),
             .array([.string("b68a35a7-17ad-35b3-af2a-ae46edb4545a")]),
             .map([ConnectEntry(.string(text), .string(text))]),
             .string(#"{"\#(text)":"\#(text)"}"#),

@@ -105,6 +105,8 @@ class Tables(Lab):
             (variable, {"scale": 3, "value": b64(b"\x30\x39")}, "numeric", "12.345"),
             (kind("int32", time + "Date"), -735160, "date", "0044-03-15 BC"),
             (kind("int64", time + "MicroTime"), 86400000000, "time without time zone", "24:00:00"),
+            (kind("int32", time + "Date"), -2147472692, "date", "infinity"),
+            (kind("int64", time + "Timestamp"), -9223372036832400, "timestamp without time zone", "-infinity"),
             (micro, -1, "timestamp without time zone", "1969-12-31 23:59:59.999999"),
             (micro, 9223372036825200000, "timestamp without time zone", "infinity"),
             (micro, -9223372036832400000, "timestamp without time zone", "-infinity"),

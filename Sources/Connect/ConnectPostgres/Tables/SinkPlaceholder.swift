@@ -9,13 +9,11 @@ struct SinkPlaceholder: Sendable {
     private static let uuid = "b68a35a7-17ad-35b3-af2a-ae46edb4545a"
 
     private let bytes: Bytes
-    private let numbers: [ConnectValue]
     /// The text itself, its bytes as JSON and `binary.handling.mode` spell them, and an hstore.
     private let texts: [String]
 
     init(_ text: String) {
         bytes = Bytes(text)
-        numbers = text.utf8.map { .integer(Int64(Int8(bitPattern: $0))) }
         texts = [
             text, Base64.encode(Array(text.utf8)), SinkValue.hexadecimal(bytes),
             #"{"\#(text)":"\#(text)"}"#,
@@ -25,7 +23,7 @@ struct SinkPlaceholder: Sendable {
     func matches(_ datum: ConnectDatum) -> Bool {
         switch datum.value {
         case .array(let elements):
-            guard elements.count == 1 else { return elements == numbers }
+            guard elements.count == 1 else { return areBytes(elements) }
             return isScalar(elements[0]) || elements[0].text == Self.uuid
         case .map(let entries): return entries.count == 1 && isScalar(entries[0].value)
         case .structure:
@@ -33,6 +31,15 @@ struct SinkPlaceholder: Sendable {
                 && datum["value"].map { isScalar($0.value) } == true
         default: return isScalar(datum.value)
         }
+    }
+
+    /// An array of numbers has one for each byte.
+    private func areBytes(_ elements: [ConnectValue]) -> Bool {
+        elements.count == bytes.count
+            && zip(elements, bytes.array).allSatisfy { element, byte in
+                [.integer(Int64(byte)), .float(Float(byte)), .double(Double(byte))].contains(
+                    element)
+            }
     }
 
     private func isScalar(_ value: ConnectValue) -> Bool {

@@ -2,7 +2,7 @@ internal import ApusPrimitives
 
 /// Dates and times as PostgreSQL spells them, in the style ISO.
 enum TableTime {
-    /// The numbers by which the Java driver and Debezium mean an infinite timestamp, in any unit.
+    /// The numbers by which the Java driver and Debezium mean an infinite timestamp. Debezium counts microseconds.
     static let infinity: Int64 = 9_223_372_036_825_200_000
     static let negativeInfinity: Int64 = -9_223_372_036_832_400_000
 
@@ -11,18 +11,21 @@ enum TableTime {
     // MARK: Writing
 
     static func date(days: Int64) -> String {
-        // Debezium cuts the days of the driver's infinities to 32 bits.
+        // Debezium's infinities overflow, and differ between its snapshots and its stream. None is a date of PostgreSQL.
         switch days {
-        case -622_191_234, -622_191_233, -2_147_472_692, Int64(Int32.max)...: "infinity"
-        case 622_191_233, 622_191_234, -2_147_472_691, ...Int64(Int32.min): "-infinity"
+        case -622_191_234, -622_191_233, -2_147_472_692, 2_146_033_979...: "infinity"
+        case -625_821_272, -2_147_472_691, ...Int64(Int32.min): "-infinity"
         default: day(days, followedBy: "")
         }
     }
 
     /// The time is in UTC. A column without a zone ignores the zone.
     static func timestamp(_ count: Int64, perSecond: Int64) -> String {
-        if count == infinity || count == .max { return "infinity" }
-        if count == negativeInfinity || count == .min { return "-infinity" }
+        let scale: Int64 = perSecond == 1000 ? 1000 : 1
+        if count == .max || count == infinity || count == infinity / scale { return "infinity" }
+        if count == .min || count == negativeInfinity || count == negativeInfinity / scale {
+            return "-infinity"
+        }
         let (days, rest) = count.floorDivided(by: 86_400 * perSecond)
         return day(days, followedBy: " " + time(rest, perSecond: perSecond) + "+00")
     }
