@@ -27,8 +27,10 @@ extension PatternParser {
         case "d", "D": break
         case "w", "W": set.ascii = .word
         case "s", "S":
-            set.ascii = isForText ? ASCIISet.space.union(ASCIISet(0x0b)) : .space
+            set.ascii = isForText || isForJava ? ASCIISet.space.union(ASCIISet(0x0b)) : .space
             if isForText, let separators = CharacterClass(category: "Z") { set.add(separators) }
+        case "p" where isForJava, "P" where isForJava: return try javaProperty()
+        case "v" where isForJava: throw error("'\\v' is not supported")
         case "p" where isForText, "P" where isForText:
             let name = String(
                 String.UnicodeScalarView(
@@ -63,7 +65,7 @@ extension PatternParser {
             return Unicode.Scalar(control)
         }
         if character == "x" { return try hexadecimal() }
-        if isForText, let character = try textEscape() { return character }
+        if isForText || isForJava, let character = try textEscape() { return character }
         if character == "0" { return octal() }
         guard character.isASCII, !ASCIISet.word.contains(UInt8(character.value)) else {
             throw error("'\\\(character)' is not supported")
@@ -72,7 +74,7 @@ extension PatternParser {
         return character
     }
 
-    /// What only JavaScript has: `\u`, `\cX`, `\_`, and `\b` in brackets.
+    /// What RE2 lacks: `\u`, `\cX`, `\_`, and `\b` in brackets.
     private mutating func textEscape() throws(TopicPatternError) -> Unicode.Scalar? {
         if skip("_") { return "_" }
         if skip("b") { return "\u{8}" }
@@ -154,6 +156,9 @@ extension PatternParser {
 
     /// A named class, an escaped one, a character or a range.
     private mutating func classElement() throws(TopicPatternError) -> CharacterClass {
+        if isForJava, peek == "[" || text[position...].starts(with: "&&".unicodeScalars) {
+            throw error("a class within a class, or '&&', is not supported")
+        }
         if !isForText, skip("[:") { return CharacterClass(try namedClass()) }
         if skip("\\") {
             if let set = try escapedClass() { return set }

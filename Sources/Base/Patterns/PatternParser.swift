@@ -4,7 +4,7 @@
 ///     sequence     = (atom quantifier?)*
 ///     atom         = character | "." | class | escape | "(" flags? alternatives ")"
 ///
-/// Groups capture nothing here: only whether a name matches is asked.
+/// Groups capture only in Java's syntax. The other patterns are only asked whether a name matches.
 struct PatternParser {
     /// How deep groups may lie in each other: each costs a piece of the stack.
     private static let depthLimit = 100
@@ -20,13 +20,18 @@ struct PatternParser {
     let text: [Unicode.Scalar]
     /// Whether it is a `TextPattern`, for which JavaScript's syntax overrides RE2's.
     let isForText: Bool
+    /// Whether Java's syntax overrides RE2's.
+    let isForJava: Bool
+    /// The name of each group that captures. It is empty if the group has none.
+    private(set) var groupNames: [String] = []
     var position = 0
     var flags = Flags()
     private var depth = 0
 
-    init(_ source: String, isForText: Bool = false) {
+    init(_ source: String, isForText: Bool = false, isForJava: Bool = false) {
         text = Array(source.unicodeScalars)
         self.isForText = isForText
+        self.isForJava = isForJava
     }
 
     mutating func parse() throws(TopicPatternError) -> PatternSyntax {
@@ -72,7 +77,7 @@ struct PatternParser {
         let character = take()
         switch character {
         case ".":
-            let breaks = isForText ? ASCIISet.newline.union(ASCIISet(0x0d)) : .newline
+            let breaks = isForText || isForJava ? ASCIISet.newline.union(ASCIISet(0x0d)) : .newline
             return .character(flags.dotMatchesNewline ? .all : CharacterClass(breaks).inverted)
         case "^": return .assertion(.start)
         case "$": return .assertion(.end)
@@ -98,20 +103,19 @@ struct PatternParser {
 // MARK: Repetition
 
 extension PatternParser {
-    /// The atom with the quantifier that follows, if one does. Whether it is greedy makes no
-    /// difference to what matches.
+    /// The atom with the quantifier that follows, if one does.
     private mutating func quantified(
         _ atom: PatternSyntax
     ) throws(TopicPatternError) -> PatternSyntax {
         let start = position
         guard let (minimum, maximum) = try quantifier() else { return atom }
-        _ = skip("?")
+        let isLazy = skip("?")
         let second = position
         if try quantifier() != nil {
             position = start
             throw error("a quantifier follows another, the second at position \(second)")
         }
-        return .repetition(atom, minimum: minimum, maximum: maximum)
+        return .repetition(atom, minimum: minimum, maximum: maximum, isLazy: isLazy)
     }
 
     private mutating func quantifier() throws(TopicPatternError) -> (Int, Int?)? {
@@ -163,25 +167,27 @@ extension PatternParser {
         defer { depth -= 1 }
         if depth > Self.depthLimit { throw error("groups nested deeper than \(Self.depthLimit)") }
         let outer = flags
+        var name: String? = ""
         if skip("?") {
-            if try groupName() || skip(":") {
-                // What is in it counts, not what it is called.
-            } else {
+            name = try groupName()
+            if name == nil, !skip(":") {
                 try changeFlags()
                 // Flags alone, as in `(?i)`, hold up to the end of the group around them.
                 if skip(")") { return .empty }
                 guard skip(":") else { throw error("expected ':' or ')' after flags") }
             }
         }
+        if isForJava, let name { groupNames.append(name) }
+        let number = groupNames.count
         let content = try alternatives()
         guard skip(")") else { throw error("missing ')'") }
         flags = outer
-        return content
+        return isForJava && name != nil ? .group(content, number: number) : content
     }
 
     /// `P<name>` or `<name>`, if that is what follows.
-    private mutating func groupName() throws(TopicPatternError) -> Bool {
-        guard skip("P<") || skip("<") else { return false }
+    private mutating func groupName() throws(TopicPatternError) -> String? {
+        guard skip("P<") || skip("<") else { return nil }
         let start = position
         while let character = peek, character != ">" {
             guard character == "_" || character.properties.isAlphabetic || character.isDigit else {
@@ -191,7 +197,7 @@ extension PatternParser {
             position += 1
         }
         guard position > start, skip(">") else { throw error("a group's name does not end") }
-        return true
+        return String(String.UnicodeScalarView(text[start..<position - 1]))
     }
 
     private mutating func changeFlags() throws(TopicPatternError) {
@@ -202,7 +208,7 @@ extension PatternParser {
             case "-" where value: value = false
             case "i": flags.ignoresCase = value
             case "s": flags.dotMatchesNewline = value
-            case "m", "U": break
+            case "m" where !isForJava, "U" where !isForJava: break
             default: throw error("'(?\(character)' is not supported")
             }
             seen += 1

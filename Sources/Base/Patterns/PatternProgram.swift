@@ -6,8 +6,10 @@ package struct PatternProgram: Sendable {
         /// Goes on with the next instruction where this holds.
         case require(PatternAssertion)
         case jump(to: Int)
-        /// Goes on in both places.
+        /// Goes on in both places. The first is preferred.
         case fork(Int, Int)
+        /// Notes where a group begins or ends, and goes on with the next instruction.
+        case mark(Int)
         /// The pattern matched, if nothing is left.
         case accept
     }
@@ -59,12 +61,16 @@ package struct PatternProgram: Sendable {
             case .sequence(let elements):
                 for element in elements { try add(element) }
             case .alternatives(let choices): try add(alternatives: choices)
-            case .repetition(let body, let minimum, let maximum):
+            case .group(let content, let number):
+                try append(.mark(2 * number))
+                try add(content)
+                try append(.mark(2 * number + 1))
+            case .repetition(let body, let minimum, let maximum, let isLazy):
                 for _ in 0..<minimum { try add(body) }
                 if let maximum {
-                    try add(optional: body, times: maximum - minimum)
+                    try add(optional: body, times: maximum - minimum, isLazy: isLazy)
                 } else {
-                    try add(repeated: body)
+                    try add(repeated: body, isLazy: isLazy)
                 }
             }
         }
@@ -84,7 +90,7 @@ package struct PatternProgram: Sendable {
         }
 
         private mutating func add(
-            optional body: PatternSyntax, times: Int
+            optional body: PatternSyntax, times: Int, isLazy: Bool
         ) throws(TopicPatternError) {
             var forks: [Int] = []
             for _ in 0..<times {
@@ -92,15 +98,23 @@ package struct PatternProgram: Sendable {
                 try append(.fork(0, 0))
                 try add(body)
             }
-            for fork in forks { instructions[fork] = .fork(fork + 1, instructions.count) }
+            for fork in forks { close(fork, isLazy: isLazy) }
         }
 
-        private mutating func add(repeated body: PatternSyntax) throws(TopicPatternError) {
+        private mutating func add(repeated body: PatternSyntax, isLazy: Bool)
+            throws(TopicPatternError)
+        {
             let fork = instructions.count
             try append(.fork(0, 0))
             try add(body)
             try append(.jump(to: fork))
-            instructions[fork] = .fork(fork + 1, instructions.count)
+            close(fork, isLazy: isLazy)
+        }
+
+        /// Lets a fork choose between what has been added since, and what comes next.
+        private mutating func close(_ fork: Int, isLazy: Bool) {
+            let end = instructions.count
+            instructions[fork] = isLazy ? .fork(end, fork + 1) : .fork(fork + 1, end)
         }
     }
 }
@@ -190,6 +204,7 @@ package struct PatternRun: Sendable {
             case .fork(let first, let second):
                 pending.append(second)
                 pending.append(first)
+            case .mark: pending.append(place + 1)
             case .accept: isAccepted = true
             }
         }

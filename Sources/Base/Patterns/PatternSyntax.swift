@@ -7,7 +7,9 @@ indirect enum PatternSyntax: Sendable {
     case sequence([PatternSyntax])
     case alternatives([PatternSyntax])
     /// At least `minimum` times, and at most `maximum` times if there is one.
-    case repetition(PatternSyntax, minimum: Int, maximum: Int?)
+    case repetition(PatternSyntax, minimum: Int, maximum: Int?, isLazy: Bool = false)
+    /// A group that captures, numbered from 1. Only a pattern in Java's syntax has them.
+    case group(PatternSyntax, number: Int)
 }
 
 /// Something that must hold between two characters. `start` and `end` are those of the whole text.

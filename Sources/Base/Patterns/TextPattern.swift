@@ -20,6 +20,12 @@ package struct TextPattern: Sendable {
         program = try PatternProgram(syntax, sizeLimit: Self.sizeLimit, takesWide: true)
     }
 
+    /// A pattern in Java's syntax, which matches only a whole text.
+    package init(java source: String) throws(TopicPatternError) {
+        let whole = try JavaPattern(source, lengthLimit: Self.lengthLimit).syntax
+        program = try PatternProgram(whole, sizeLimit: Self.sizeLimit, takesWide: true)
+    }
+
     package var size: Int { program.size }
 
     /// Whether it matches some part of the text; nil if that is not known after `stepLimit` steps.

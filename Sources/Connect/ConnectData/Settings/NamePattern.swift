@@ -1,6 +1,6 @@
 internal import ApusPatterns
 
-/// A regular expression of a setting, which matches whole names. It never backtracks, so it has no look-around.
+/// A setting's regular expression in Java's syntax, which matches whole names. It never backtracks, so it has no look-around.
 package struct NamePattern: Sendable {
     private static let stepLimit = 50_000_000
 
@@ -8,9 +8,7 @@ package struct NamePattern: Sendable {
 
     package init(_ source: String) throws(ConnectError) {
         do {
-            // Alone first, so that a stray parenthesis cannot close the group around it.
-            _ = try TextPattern(source)
-            pattern = try TextPattern("^(?:\(source))$")
+            pattern = try TextPattern(java: source)
         } catch {
             throw ConnectError(.settings, "the regular expression is not supported: \(error)")
         }
