@@ -87,8 +87,15 @@ package protocol SinkTask: AnyObject {
     func write(_ records: [ConnectRecord], of partition: EventPartition, upTo next: Int64)
         async throws
     func flush() async throws -> [EventPartition: Int64]
+    /// Makes durable what `flush` would keep for later. Is called at the end of a run that stops at the end of its topics,
+    /// and before a bad record stops the connector.
+    func drain() async throws
     /// Is called last, also in a task that has been cancelled.
     func close() async
+}
+
+extension SinkTask {
+    package func drain() async throws {}
 }
 
 /// What a task knows of its connector, and how it reports. Callable from any task.

@@ -48,6 +48,8 @@ final class PlannedSink: ConnectorSink, @unchecked Sendable {
                 else { break }
                 topics = changed
             }
+            try Task.checkCancellation()
+            try await task.drain()
         } catch {
             await task.close()
             throw error
@@ -134,7 +136,10 @@ final class PlannedSink: ConnectorSink, @unchecked Sendable {
         }
         if !bad.isEmpty { try await context.setAside(bad, stage: "VALUE_CONVERTER") }
         if let next { try await task.write(records, of: partition, upTo: next) }
-        if let rejection { throw rejection }
+        guard let rejection else { return }
+        // An operator may move the sink past the bad record, which must not skip those before it.
+        try await task.drain()
+        throw rejection
     }
 
     func flush() async throws -> [EventPartition: Int64] {
