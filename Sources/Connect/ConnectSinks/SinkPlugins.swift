@@ -1,5 +1,0 @@
-package import ApusConnectData
-
-extension ConnectPlugin<any SinkTask> {
-    package static var httpSinks: [Self] { [] }
-}

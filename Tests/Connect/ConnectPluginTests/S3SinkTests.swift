@@ -1,0 +1,204 @@
+import ApusConnectData
+import ApusEvents
+import ApusPrimitives
+import ConnectHarness
+import Testing
+
+@testable import ApusConnectSinks
+
+@Suite struct S3SinkTests {
+    private static let partition = EventPartition(topic: "t", partition: 0, topicID: "first")
+
+    private static func numbered(_ offsets: Range<Int64>) throws -> [ConnectDatum] {
+        try offsets.map { try ConnectDatum(json: #"{"n":\#($0),"odd":\#($0 % 2)}"#) }
+    }
+
+    /// Goes on where the bucket ends, and closes a cut after every `step` records.
+    private static func own(_ link: S3Link, _ lines: String, step: Int64, at time: Int64)
+        async throws
+    {
+        let bench = S3Bench()
+        let sink = bench.sink(lines, link)
+        var next = try await sink.open([partition], bench)[partition] ?? 0
+        while next < 9 {
+            bench.time.update { $0 = time + next * 1000 }
+            let end = min(next + step, 9)
+            try await sink.take(numbered(next..<end), of: partition, from: next)
+            try await sink.drain()
+            next = end
+        }
+        #expect(bench.messages.value == [])
+    }
+
+    @Test(
+        "each record is written once, wherever two owners stall and whenever they wake",
+        arguments: [
+            "PARTITIONER=Field\npartition.field.name=odd",
+            "PARTITIONER=TimeBased\npartition.duration.ms=1000\npath.format=mm-ss",
+        ])
+    func staleOwners(lines: String) async throws {
+        let expected = (0..<9).map { #"{"n":\#($0),"odd":\#($0 % 2)}"# }
+        for first in 0..<24 {
+            for second in stride(from: first % 3, to: 16, by: 3) {
+                let link = S3Link()
+                var stale: [(link: S3Link, task: Task<Void, Never>)] = []
+                for (calls, step) in [(first, 4 as Int64), (second, 3)] {
+                    let own = S3Link(link.objects)
+                    own.callsLeft.update { $0 = calls }
+                    let task = Task {
+                        try? await Self.own(own, lines, step: step, at: step * 60_000)
+                        own.stalled.update { $0.append {} }
+                    }
+                    try await own.stalled.wait { $0.isEmpty ? nil : () }
+                    stale.append((own, task))
+                }
+                // The first wakes either before the last owner starts, or after that has finished.
+                for round in 0..<2 {
+                    for owner in stale.prefix(round == 0 ? second % 2 : 2) {
+                        owner.link.resume()
+                        await owner.task.value
+                    }
+                    try await Self.own(link, lines, step: 2, at: 0)
+                    let found = link.texts.values.flatMap { $0.split(separator: "\n") }
+                    #expect(found.map(String.init).sorted() == expected, "\(first), \(second)")
+                }
+                #expect(link.objects.value.count - link.texts.count <= 2)
+            }
+        }
+    }
+
+    @Test("objects have the original's names")
+    func names() async throws {
+        let byField = "timestamp.extractor=RecordField\ntimestamp.field=a.at\n"
+        let cases = [
+            ("", "topics/t/partition=0/t+0+0000000007.json"),
+            (
+                "topics.dir=/a/b/\nfile.delim=-\nfilename.offset.zero.pad.width=2\ns3.compression.type=gzip",
+                "a/b/t/partition=0/t-0-07.json.gz"
+            ),
+            ("PARTITIONER=Daily", "topics/t/year=1970/month=01/day=01/t+0+0000000007.json"),
+            (
+                "PARTITIONER=Hourly\ntimestamp.extractor=Record\ntimezone=Asia/Kolkata",
+                "topics/t/year=2024/month=04/day=01/hour=01/t+0+0000000007.json"
+            ),
+            // The clocks were changed on that day.
+            (
+                "PARTITIONER=Daily\ntimestamp.extractor=Record\ntimezone=Europe/Berlin",
+                "topics/t/year=2024/month=03/day=31/t+0+0000000007.json"
+            ),
+            (
+                byField
+                    + "PARTITIONER=TimeBased\npartition.duration.ms=600000\npath.format='Y'=YYYY/HHmm/",
+                "topics/t/Y=2024/2250/t+0+0000000007.json"
+            ),
+            (
+                "PARTITIONER=Field\npartition.field.name=k,n",
+                "topics/t/k=x/n=1/t+0+0000000007.json"
+            ),
+        ]
+        let value = try ConnectDatum(
+            json: #"{"k":"x","n":1,"a":{"at":"2024-12-31T23:59:59.123456+01:00"}}"#)
+        for (lines, key) in cases {
+            let (bench, link) = (S3Bench(), S3Link())
+            let sink = bench.sink(lines, link)
+            _ = try await sink.open([Self.partition], bench)
+            try await sink.take([value], of: Self.partition, from: 7, time: 1_711_915_200_000)
+            try await sink.drain()
+            #expect(Array(link.texts.keys) == [key])
+        }
+    }
+
+    @Test("a count, the records' times and the wall clock each close objects")
+    func rotation() async throws {
+        let cases: [(String, [Int64])] = [
+            ("", [0, 0, 0, 0]), ("flush.size=2", [0, 2, 2, 4]),
+            ("rotate.interval.ms=20\ntimestamp.extractor=Record", [0, 0, 2, 2]),
+            ("rotate.interval.ms=1500", [0, 2, 2, 4]),
+            ("rotate.schedule.interval.ms=3000", [0, 0, 3, 3]),
+        ]
+        for (lines, expected) in cases {
+            let bench = S3Bench()
+            let sink = bench.sink(lines, S3Link())
+            _ = try await sink.open([Self.partition], bench)
+            var durable: [Int64] = []
+            for n in 0..<4 as Range<Int64> {
+                try await sink.take(Self.numbered(0..<1), of: Self.partition, from: n, time: n * 10)
+                bench.time.update { $0 += 1000 }
+                durable.append(try await sink.flush()[Self.partition] ?? 0)
+            }
+            #expect(durable == expected, "\(lines)")
+        }
+    }
+
+    @Test("an object has at most 16 MiB, and all buffers at most 32 MiB", arguments: [1, 5])
+    func bounds(count: Int) async throws {
+        let (bench, link) = (S3Bench(), S3Link())
+        let sink = bench.sink(
+            "format.class=io.confluent.connect.s3.format.bytearray.ByteArrayFormat", link)
+        let partitions = (0..<count).map { EventPartition(topic: "t", partition: $0) }
+        _ = try await sink.open(partitions, bench)
+        let value = ConnectDatum(nil, .bytes(Bytes([UInt8](repeating: 0, count: (1 << 20) - 1))))
+        for index in 0..<40 {
+            try await sink.take([value], of: partitions[index % count], from: Int64(index))
+            #expect(sink.bytes <= 32 << 20)
+        }
+        try await sink.drain()
+        let sizes = link.objects.value.filter { $0.key.hasSuffix(".bin") }.map(\.value.count)
+        #expect(sizes.reduce(0, +) == 40 << 20 && sizes.allSatisfy { $0 <= 16 << 20 })
+    }
+
+    @Test("a new topic's records and an operator's move replace no object, and are warned of")
+    func otherRecords() async throws {
+        let (bench, link) = (S3Bench(), S3Link())
+        let runs: [(EventPartition, Int64)] = [
+            (Self.partition, 1), (EventPartition(topic: "t", partition: 0, topicID: "new"), 2),
+            (EventPartition(topic: "t", partition: 0, topicID: "new", movedTo: 0), 2),
+        ]
+        for (partition, number) in runs {
+            let sink = bench.sink("flush.size=1", link)
+            #expect(try await sink.open([partition], bench)[partition] ?? 0 == 0)
+            try await sink.take([ConnectDatum(nil, .integer(number))], of: partition)
+        }
+        let stem = "topics/t/partition=0/t+0+0000000000"
+        #expect(link.texts == [stem + ".json": "1\n", stem + "+2.json": "2\n"])
+        for words in ["created again", "+2.json", "moved back"] {
+            #expect(bench.messages.value.contains { $0.contains(words) })
+        }
+    }
+
+    @Test(
+        "a bad record stops the sink after those before it are written",
+        arguments: ["null", #"{"odd":"../../x"}"#, #"{"odd":[]}"#])
+    func badRecord(json: String) async throws {
+        let (bench, link) = (S3Bench(), S3Link())
+        let sink = bench.sink("PARTITIONER=Field\npartition.field.name=odd", link)
+        _ = try await sink.open([Self.partition], bench)
+        let values = try Self.numbered(0..<1) + [ConnectDatum(json: json)]
+        await #expect(throws: ConnectError.self) { try await sink.take(values, of: Self.partition) }
+        #expect(Array(link.texts.values) == [#"{"n":0,"odd":0}"# + "\n"])
+    }
+
+    @Test("a setting that cannot be followed is refused by name")
+    func refusals() {
+        var confined = ConnectHost(variables: [
+            "AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "b",
+        ])
+        confined.confinement = .init()
+        let cases = [
+            ("s3.part.size=5242880\nschema.compatibility=NONE\nlocale=de\nPARTITIONER=Hourly", ""),
+            ("format.class=io.confluent.connect.s3.format.parquet.ParquetFormat", "format.class"),
+            ("aws.access.key.id=\naws.secret.access.key=", "aws.access.key.id"),
+            ("flush.size=", "flush.size"), ("store.url=file:///etc", "store.url"),
+            ("s3.region=a/b", "s3.region"), ("s3.bucket.name=a/b", "s3.bucket.name"),
+            ("timezone=Mars/Olympus\nPARTITIONER=Daily", "timezone"),
+            ("topics.dir=..", "topics.dir"),
+            ("PARTITIONER=TimeBased\npartition.duration.ms=1000", "path.format"),
+            ("store.kafka.keys=true", "store.kafka.keys"), ("PARTITIONER=Own", "partitioner.class"),
+        ]
+        for (lines, name) in cases {
+            let all = "name=n\nconnector.class=S3Sink\ntopics=t\n" + S3Bench.expanded(lines)
+            let problems = ConnectSettings(lines: all).problems(host: confined)
+            #expect(problems.map { $0.prefix { $0 != ":" } }.joined() == name, "\(problems)")
+        }
+    }
+}
