@@ -1,7 +1,7 @@
 import ApusConnectData
+import ApusConnectHarness
 import ApusEvents
 import ApusPrimitives
-import ConnectHarness
 import LogCore
 import Testing
 

@@ -1,8 +1,8 @@
 import ApusConnectData
+import ApusConnectHarness
 import ApusEvents
 import ApusObjectStorage
 import ApusPrimitives
-import ConnectHarness
 import LogCore
 
 @testable import ApusConnectSinks
