@@ -87,15 +87,17 @@ package protocol SinkTask: AnyObject {
     func write(_ records: [ConnectRecord], of partition: EventPartition, upTo next: Int64)
         async throws
     func flush() async throws -> [EventPartition: Int64]
-    /// Makes durable what `flush` would keep for later. Is called at the end of a run that stops at the end of its topics,
-    /// and before a bad record stops the connector.
-    func drain() async throws
     /// Is called last, also in a task that has been cancelled.
     func close() async
+    /// Says that the next flush may be the last, so that it should make all records durable.
+    func expectLastFlush()
+    /// Whether `open` returns an offset for each partition that the connector has ever written to this target.
+    var keepsOffsets: Bool { get }
 }
 
 extension SinkTask {
-    package func drain() async throws {}
+    package func expectLastFlush() {}
+    package var keepsOffsets: Bool { false }
 }
 
 /// What a task knows of its connector, and how it reports. Callable from any task.
