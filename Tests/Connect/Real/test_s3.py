@@ -64,7 +64,8 @@ class Minio(Process):
 @unittest.skipUnless(shutil.which("minio"), "minio is not on PATH")
 class S3Sink(Lab):
     def setUp(self):
-        self.broker, self.minio = Broker(self, "num.partitions=2"), Minio(self)
+        self.broker = Broker(self, "num.partitions=2", "group.initial.rebalance.delay.ms=0")
+        self.minio = Minio(self)
         self.settings = {
             "name": "lake", "connector.class": "io.confluent.connect.s3.S3SinkConnector", "topics": "events",
             "storage.class": "io.confluent.connect.s3.storage.S3Storage", "store.url": f"http://{self.minio.host}",

@@ -33,6 +33,7 @@ final class ElasticsearchSink: SinkTask {
     private var mapped: Set<ExactString> = []
     private var dropped = 0
     private var overwritten = 0
+    private var isLastFlush = false
 
     init(_ settings: SettingsReader) {
         servers = SearchServers(settings)
@@ -88,9 +89,7 @@ final class ElasticsearchSink: SinkTask {
             guard let origin = record.origin else { continue }
             let change: DocumentChange?
             do { change = try rules.change(for: record, from: origin) } catch {
-                // An operator may move the sink past the bad record, which must not skip those before it.
-                if !dropsInvalid { try await sendQueue() }
-                try await refuse(record, because: error.description, mayDrop: dropsInvalid)
+                try await refuseInvalid(record, because: error.description)
                 continue
             }
             guard let change else { continue }
@@ -104,14 +103,12 @@ final class ElasticsearchSink: SinkTask {
 
     func flush() async throws -> [EventPartition: Int64] {
         try await sendQueue()
-        try await overwrite(conflicts.takeDue(at: runtime.now))
+        let now = exchange(&isLastFlush, with: false) ? nil : runtime.now
+        try await overwrite(conflicts.takeDue(at: now))
         return taken.merging(conflicts.firstOffsets, uniquingKeysWith: min)
     }
 
-    func drain() async throws {
-        try await sendQueue()
-        try await overwrite(conflicts.takeDue(at: nil))
-    }
+    func expectLastFlush() { isLastFlush = true }
 
     func close() async { servers.close() }
 
@@ -207,6 +204,17 @@ final class ElasticsearchSink: SinkTask {
     }
 
     // MARK: Bad records
+
+    private func refuseInvalid(_ record: ConnectRecord, because reason: String) async throws {
+        do { try await refuse(record, because: reason, mayDrop: dropsInvalid) } catch let stop
+            as ConnectError where stop.kind == .record
+        {
+            // An operator may move the sink past the bad record, which must not skip those before it.
+            expectLastFlush()
+            _ = try await flush()
+            throw stop
+        }
+    }
 
     /// A record that may be dropped still becomes a dead letter if the connector has those.
     private func refuse(_ record: ConnectRecord, because reason: String, mayDrop: Bool) async throws

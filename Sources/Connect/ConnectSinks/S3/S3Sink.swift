@@ -31,6 +31,9 @@ final class S3Sink: SinkTask {
     private var partitions: [EventPartition: PartitionObjects] = [:]
     /// The bytes of all cuts.
     private(set) var bytes = 0
+    private var isLastFlush = false
+
+    let keepsOffsets = true
 
     init(_ settings: SettingsReader) {
         func milliseconds(_ name: String, _ documentation: String) -> Int64? {
@@ -94,6 +97,7 @@ final class S3Sink: SinkTask {
     }
 
     func flush() async throws -> [EventPartition: Int64] {
+        if exchange(&isLastFlush, with: false) { try await drain() }
         let now = runtime.wallTime
         for partition in Array(partitions.keys) {
             guard let cut = partitions[partition]?.open else { continue }
@@ -104,6 +108,9 @@ final class S3Sink: SinkTask {
         return partitions.compactMapValues(\.durable)
     }
 
+    func expectLastFlush() { isLastFlush = true }
+
+    /// Writes all cuts, whether or not they are due.
     func drain() async throws {
         for partition in Array(partitions.keys) { partitions[partition]?.close() }
         try await store()
