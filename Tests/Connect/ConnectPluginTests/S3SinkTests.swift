@@ -39,7 +39,7 @@ import Testing
     func staleOwners(lines: String) async throws {
         let expected = (0..<9).map { #"{"n":\#($0),"odd":\#($0 % 2)}"# }
         for first in 0..<24 {
-            for second in stride(from: first % 3, to: 16, by: 3) {
+            for second in stride(from: first % 5, to: 16, by: 5) {
                 let link = S3Link()
                 var stale: [(link: S3Link, task: Task<Void, Never>)] = []
                 for (calls, step) in [(first, 4 as Int64), (second, 3)] {

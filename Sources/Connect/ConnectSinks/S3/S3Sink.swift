@@ -8,6 +8,7 @@ internal import LogCore
 /// Confluent's S3 sink. It collects each partition's records in a cut, and writes that when it is full or due.
 ///
 /// Bound: a cut has 16 MiB, unless one record has more. Cuts are closed early, the largest first, to keep all within 32 MiB.
+/// Only a cut that repeats a former owner's cannot be closed early.
 final class S3Sink: SinkTask {
     private enum OnNull: String, CaseIterable { case fail, ignore }
 
