@@ -1,6 +1,5 @@
 internal import ApusObjectStorage
 internal import ApusPrimitives
-internal import ApusRecordFormat
 
 /// A range of one partition's offsets, with one object for each folder that its records go to.
 ///
@@ -59,7 +58,7 @@ struct Cut: Sendable {
     func plan(suffix: String) -> Plan {
         let checksum = objects.reduce(0 as UInt32) { sum, object in
             ([Bytes(object.stem + suffix)] + object.data.chunks).reduce(sum) {
-                $0 &* 31 &+ $1.crc32
+                CRC32C.checksum($1, continuing: $0)
             }
         }
         return Plan(end: end, clock: clock, checksum: checksum)
