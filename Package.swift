@@ -249,10 +249,10 @@ let sources: [Target] = [
     module(
         "Connect/ConnectTransforms",
         ["ConnectData", "Events", "JSONText", "LogCore", "Patterns", "Primitives", "SQL"]),
-    module("Connect/ConnectFiles", ["ConnectData", "Events", "JSONText", "LogCore", "Primitives"]),
+    module("Connect/ConnectFiles", ["ConnectData", "Events", "JSONText", "Primitives"]),
     module(
         "Connect/ConnectAvro",
-        ["ConnectData", "Events", "JSONText", "LogCore", "Primitives", "SchemaClient", "Schemas"]),
+        ["ConnectData", "Events", "JSONText", "LogCore", "Patterns", "Primitives", "SchemaClient", "Schemas"]),
     module(
         "Connect/ConnectPostgres",
         ["CPostgres", "ConnectData", "Events", "JSONText", "LogCore", "Primitives"]),

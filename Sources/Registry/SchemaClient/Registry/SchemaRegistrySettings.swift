@@ -72,6 +72,9 @@ public struct SchemaRegistrySettings: Sendable {
         let authorization: Secret?
     }
 
+    /// Checks the URL without any I/O.
+    package func requireValidURL() throws(SchemaRegistryError) { _ = try servers() }
+
     func servers() throws(SchemaRegistryError) -> [Server] {
         let texts = exposedText(urls).split { $0 == "," || $0.isWhitespace }
         guard !texts.isEmpty else { throw Self.invalidURL }

@@ -1,4 +1,4 @@
-internal import ApusJSONText
+package import ApusJSONText
 internal import ApusPrimitives
 
 /// Turns JSON into values of a schema's types. An error's path names the place in the JSON.
@@ -304,6 +304,15 @@ extension AvroSchema {
         -> AvroValue?
     {
         try defaultValue(of: field, likeJava: false, &budget)
+    }
+
+    /// Reads JSON that is written like a field's default.
+    package func value(of json: JSONValue, as index: Index, budget: inout SchemaBudget) throws
+        -> AvroValue
+    {
+        var input = AvroFromJSON(self, .fieldDefault, budget)
+        defer { budget = input.budget }
+        return try input.value(json, as: index, depth: 0)
     }
 
     /// Whether a field has a default that Java's reader can use. It decides compatibility.

@@ -8,7 +8,7 @@ package struct AvroName: Sendable {
     package let short: String
 
     /// - Parameter namespace: counts only if `name` has no dot.
-    init(_ name: String, in namespace: String) {
+    package init(_ name: String, in namespace: String) {
         let bytes = name.utf8
         guard let dot = bytes.lastIndex(of: UInt8(ascii: ".")) else {
             (self.namespace, short) = (namespace, name)
@@ -21,7 +21,7 @@ package struct AvroName: Sendable {
     package var full: String { namespace.isEmpty ? short : "\(namespace).\(short)" }
 
     /// Whether a name without dots has only letters of any script, digits and `_`, and no digit first.
-    static func isAllowed(_ name: String) -> Bool {
+    package static func isAllowed(_ name: String) -> Bool {
         guard let first = name.unicodeScalars.first, !("0"..."9").contains(first) else {
             return false
         }
@@ -36,7 +36,7 @@ package struct AvroName: Sendable {
 
 /// What the schema says about a type or a field besides its data.
 package struct AvroNotes: Sendable {
-    var doc: String?
+    package var doc: String?
     /// Full names for a type.
     var aliases: [String] = []
     /// The members that Avro does not define. `logicalType` is one of them.
@@ -50,7 +50,7 @@ package struct AvroField: Sendable {
     package let defaultValue: JSONValue?
     /// nil for ascending.
     let order: String?
-    let notes: AvroNotes
+    package let notes: AvroNotes
 
     package var aliases: [String] { notes.aliases }
     var hasDefault: Bool { defaultValue != nil }
