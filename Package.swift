@@ -252,7 +252,10 @@ let sources: [Target] = [
     module("Connect/ConnectFiles", ["ConnectData", "Events", "JSONText", "Primitives"]),
     module(
         "Connect/ConnectAvro",
-        ["ConnectData", "Events", "JSONText", "LogCore", "Patterns", "Primitives", "SchemaClient", "Schemas"]),
+        [
+            "ConnectData", "Events", "JSONText", "LogCore", "Patterns", "Primitives",
+            "SchemaClient", "Schemas",
+        ]),
     module(
         "Connect/ConnectPostgres",
         ["CPostgres", "ConnectData", "Events", "JSONText", "LogCore", "Primitives"]),

@@ -75,7 +75,9 @@ package struct PatternSampler: Sendable {
         }
         var ranges = ascii(0x20...0x7e)
         if !characters.wide.isInverted {
-            ranges += characters.wide.ranges.map { max($0.lowerBound, 128)...max($0.upperBound, 128) }
+            ranges += characters.wide.ranges.map {
+                max($0.lowerBound, 128)...max($0.upperBound, 128)
+            }
         }
         if ranges.isEmpty { ranges = ascii(0...0x7f) }
         if ranges.isEmpty { throw TopicPatternError("a class has no ASCII character and no range") }

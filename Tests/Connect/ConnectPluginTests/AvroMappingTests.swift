@@ -70,7 +70,8 @@ private func failure(_ body: () throws -> Any) -> String {
         let avro = try AvroSchema(text: text)
         let step = try ConnectToAvro.plan(from: own, to: avro, AvroMapping())
         var budget = SchemaBudget()
-        let read = try avro.value(of: Bytes(avro.bytes(of: step(datum.value), budget.limits)), budget: &budget)
+        let read = try avro.value(
+            of: Bytes(avro.bytes(of: step(datum.value), budget.limits)), budget: &budget)
         let back = try AvroToConnect.plan(for: avro, AvroMapping())
         #expect(text == quoted(expected))
         #expect(back.schema == own && back.convert(read) == datum.value)
@@ -79,9 +80,9 @@ private func failure(_ body: () throws -> Any) -> String {
     private static let avroCases: [(String, String, String)] = [
         ("{'type':'enum','name':'E','doc':'d','symbols':['A','B'],'default':'A'}", "'B'", "'B'"),
         ("{'type':'fixed','name':'F','size':2}", "'ab'", "'YWI='"),
-        ("['null','int','string']", "'x'", "{'int':null,'string':'x'}"),
-        ("['null','int','long']", "5000000000", "{'int':null,'long':5000000000}"),
-        ("['null','int','string']", "null", "null"),
+        ("['null','int','string'],'default':null", "'x'", "{'int':null,'string':'x'}"),
+        ("['null','int','long'],'default':null", "5000000000", "{'int':null,'long':5000000000}"),
+        ("['null','int','string'],'default':null", "null", "null"),
         ("['string',{'type':'enum','name':'E','symbols':['A']}]", "'A'", "{'string':'A','E':null}"),
         (
             "[{'type':'record','name':'A','fields':[{'name':'x','type':'int'}]},"
@@ -97,7 +98,8 @@ private func failure(_ body: () throws -> Any) -> String {
         mapping.isEnhanced = true
         var budget = SchemaBudget()
         let avro = try record("{'name':'f','type':\(type)}")
-        let value = try avro.value(of: JSONValue(parsing: quoted("{'f':\(json)}")), as: avro.root, budget: &budget)
+        let value = try avro.value(
+            of: JSONValue(parsing: quoted("{'f':\(json)}")), as: avro.root, budget: &budget)
         let plan = try AvroToConnect.plan(for: avro, mapping)
         let datum = ConnectDatum(plan.schema, plan.convert(value))
         #expect(try datum["f"]?.payload.compact == quoted(expected))
@@ -109,11 +111,23 @@ private func failure(_ body: () throws -> Any) -> String {
     }
 
     private static let otherSchemas: [(String, String)] = [
-        ("{'name':'x','type':'int','default':1},{'name':'d','type':{'type':'fixed','name':'F','size':3,'logicalType':'decimal','precision':6,'scale':2}}", "[2, 255, 255, 246]"),
-        ("{'name':'d','type':['null',{'type':'bytes','logicalType':'decimal','precision':6,'scale':1}]}", "[2, 2, 255]"),
-        ("{'name':'d','type':{'type':'bytes','logicalType':'decimal','precision':6}}", "d: it is bytes that does not fit"),
+        (
+            "{'name':'x','type':'int','default':1},{'name':'d','type':{'type':'fixed','name':'F','size':3,'logicalType':'decimal','precision':6,'scale':2}}",
+            "[2, 255, 255, 246]"
+        ),
+        (
+            "{'name':'d','type':['null',{'type':'bytes','logicalType':'decimal','precision':6,'scale':1}]}",
+            "[2, 2, 255]"
+        ),
+        (
+            "{'name':'d','type':{'type':'bytes','logicalType':'decimal','precision':6}}",
+            "d: it is bytes that does not fit"
+        ),
         ("{'name':'d','type':'string'}", "does not fit Avro's string"),
-        ("{'name':'d','type':'bytes'},{'name':'x','type':'int'}", "x is missing, and has no default"),
+        (
+            "{'name':'d','type':'bytes'},{'name':'x','type':'int'}",
+            "x is missing, and has no default"
+        ),
         ("{'name':'e','type':'int','default':1}", "record R has no field d"),
     ]
 
@@ -134,14 +148,17 @@ private func failure(_ body: () throws -> Any) -> String {
         let avro = try AvroSchema(text: SchemalessAvro.text)
         var budget = SchemaBudget()
         let bytes = try avro.bytes(of: SchemalessAvro.avro(of: value), budget.limits)
-        #expect(try SchemalessAvro.value(of: avro.value(of: Bytes(bytes), budget: &budget)) == value)
+        #expect(
+            try SchemalessAvro.value(of: avro.value(of: Bytes(bytes), budget: &budget)) == value)
     }
 
     @Test("recursive, huge and deep schemas, and invalid names, are refused")
     func refusals() {
         let doubling = (1...30).map { level in
             "{'name':'f\(level)','type':{'type':'record','name':'T\(level)','fields':"
-                + (level == 1 ? "[]}}" : "[{'name':'a','type':'T\(level - 1)'},{'name':'b','type':'T\(level - 1)'}]}}")
+                + (level == 1
+                    ? "[]}}"
+                    : "[{'name':'a','type':'T\(level - 1)'},{'name':'b','type':'T\(level - 1)'}]}}")
         }
         let deep = (0..<60).reduce(ConnectSchema.string) { inner, _ in
             ConnectSchema(.structure, fields: [.init("a", inner)])
@@ -150,8 +167,18 @@ private func failure(_ body: () throws -> Any) -> String {
         var scrubbing = AvroMapping()
         scrubbing.scrubsNames = true
         let outcomes: [(String, String)] = [
-            (failure { try AvroToConnect.plan(for: record("{'name':'n','type':['null','R']}"), AvroMapping()) }, "contains itself"),
-            (failure { try AvroToConnect.plan(for: record(doubling.joined(separator: ",")), AvroMapping()) }, "types"),
+            (
+                failure {
+                    try AvroToConnect.plan(
+                        for: record("{'name':'n','type':['null','R']}"), AvroMapping())
+                }, "contains itself"
+            ),
+            (
+                failure {
+                    try AvroToConnect.plan(
+                        for: record(doubling.joined(separator: ",")), AvroMapping())
+                }, "types"
+            ),
             (failure { try AvroDefinition.of(deep, AvroMapping()) }, "levels"),
             (failure { try AvroDefinition.of(odd, AvroMapping()) }, "scrub.invalid.names=true"),
             (failure { try AvroDefinition.of(odd, scrubbing).text }, "\"x1__C3_A9_24\""),
@@ -163,11 +190,16 @@ private func failure(_ body: () throws -> Any) -> String {
         "the converter's settings are checked without a registry",
         arguments: [
             ("schemas.enable=true", []), ("basic.auth.credentials.source=USER_INFO", []),
-            ("schema.registry.basic.auth.user.info=a:b", []), ("schema.registry.ssl.truststore.type=JKS", []),
-            ("schema.registry.url=", ["schema.registry.url"]), ("schema.registry.url=registry", ["schema.registry.url"]),
+            ("schema.registry.basic.auth.user.info=a:b", []),
+            ("schema.registry.ssl.truststore.type=JKS", []),
+            ("schema.registry.url=", ["schema.registry.url"]),
+            ("schema.registry.url=registry", ["schema.registry.url"]),
             ("value.subject.name.strategy=com.example.Own", ["value.subject.name.strategy"]),
             ("basic.auth.credentials.source=SASL_INHERIT", ["basic.auth.credentials.source"]),
-            ("schema.registry.ssl.truststore.location=ca.pem", ["schema.registry.ssl.truststore.location"]),
+            (
+                "schema.registry.ssl.truststore.location=ca.pem",
+                ["schema.registry.ssl.truststore.location"]
+            ),
             ("rule.executors=x", ["rule.executors"]),
         ] as [(String, [String])])
     func settings(line: String, refused: [String]) {

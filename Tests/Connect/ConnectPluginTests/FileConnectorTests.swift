@@ -26,9 +26,15 @@ private final class Scratch: Sendable {
         try file.write(bytes, at: file.size())
     }
 
-    func append(_ text: String, to suffix: String = "") throws { try append(Bytes(text), to: suffix) }
-    func overwrite(_ text: String) throws { try files.open(path, .replace).write(Bytes(text), at: 0) }
-    func text(_ suffix: String = "") throws -> String? { try files.readAll(path + suffix, limit: .max).text }
+    func append(_ text: String, to suffix: String = "") throws {
+        try append(Bytes(text), to: suffix)
+    }
+    func overwrite(_ text: String) throws {
+        try files.open(path, .replace).write(Bytes(text), at: 0)
+    }
+    func text(_ suffix: String = "") throws -> String? {
+        try files.readAll(path + suffix, limit: .max).text
+    }
 
     func follower(after position: FilePosition = FilePosition()) -> FollowedFile {
         FollowedFile(path, after: position, host: ConnectHost())
@@ -121,7 +127,8 @@ extension FollowedFile {
 
     @Test("a line that is too long is reported once, also across a restart")
     func longLine() throws {
-        let scratch = try Scratch(Bytes([UInt8](repeating: 0x61, count: FileWindow.mostLineBytes + 9)))
+        let scratch = try Scratch(
+            Bytes([UInt8](repeating: 0x61, count: FileWindow.mostLineBytes + 9)))
         var first = scratch.follower()
         guard case .lines(let window) = try first.step() else { throw CancellationError() }
         try scratch.append("end\nnext\n")
@@ -160,14 +167,16 @@ extension FollowedFile {
     @Test(
         "the sink removes only a line that it has torn itself",
         arguments: [
-            ("a\nb\nto", "2 9", "a\nb\nz\n"), ("a\nto", "2 9", "a\nz\n"), ("a\nto", "", "a\nto\nz\n"),
+            ("a\nb\nto", "2 9", "a\nb\nz\n"), ("a\nto", "2 9", "a\nz\n"),
+            ("a\nto", "", "a\nto\nz\n"),
             ("a\nlonger", "2 4", "a\nlonger\nz\n"), ("mine", "4 9", "mine\nz\n"),
         ])
     func tornLine(content: String, note: String, expected: String) throws {
         let scratch = try Scratch(Bytes(content))
         try scratch.files.replace(scratch.directory + "/.a.txt.appending", with: Bytes(note))
         #expect(try AppendedFile(path: scratch.path, host: ConnectHost()).append(Bytes("z\n")))
-        #expect(try scratch.text() == expected && scratch.files.list(scratch.directory) == ["a.txt"])
+        #expect(
+            try scratch.text() == expected && scratch.files.list(scratch.directory) == ["a.txt"])
     }
 
     @Test("several sinks share a file while it is rotated, and no line is overwritten")
@@ -200,12 +209,14 @@ extension FollowedFile {
         host.confinement?.fileDirectories = [scratch.directory]
         let refused = [
             scratch.settings("Sink", "topics=t"), other.settings("Sink", "topics=t"),
-            scratch.settings("Sink", "topics=t\nfile="), scratch.settings("Source", "topic=t\nfile="),
+            scratch.settings("Sink", "topics=t\nfile="),
+            scratch.settings("Source", "topic=t\nfile="),
         ].map { ConnectSettings(lines: $0).problems(host: host).map { $0.prefix(5) } }
         #expect(refused == [[], ["file:"], ["file:"], ["file:"]])
         // A link that is made later is found when the file is opened.
         try other.append("kept")
-        try FileManager.default.createSymbolicLink(atPath: scratch.path, withDestinationPath: other.path)
+        try FileManager.default.createSymbolicLink(
+            atPath: scratch.path, withDestinationPath: other.path)
         #expect(throws: ConnectError.self) {
             try AppendedFile(path: scratch.path, host: host).append(Bytes("z\n"))
         }

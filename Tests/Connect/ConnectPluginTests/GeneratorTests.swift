@@ -41,13 +41,28 @@ import Testing
     @Test(
         "an iteration steps, and restarts without overflow",
         arguments: [
-            ("'type':'int',@:{'iteration':{'start':1,'restart':8,'step':3,'initial':4}}", "4 7 3 6"),
+            (
+                "'type':'int',@:{'iteration':{'start':1,'restart':8,'step':3,'initial':4}}",
+                "4 7 3 6"
+            ),
             ("'type':'int',@:{'iteration':{'start':2,'restart':-1}}", "2 1 0 2"),
-            ("'type':'int',@:{'iteration':{'start':2147483646}}", "2147483646 2147483647 2147483646 2147483647"),
-            ("'type':'long',@:{'iteration':{'start':0,'step':9223372036854775807}}", "0 9223372036854775807 9223372036854775806 9223372036854775805"),
-            ("'type':'double',@:{'iteration':{'start':0,'restart':1.5,'step':0.5}}", "0.0 0.5 1.0 0.0"),
+            (
+                "'type':'int',@:{'iteration':{'start':2147483646}}",
+                "2147483646 2147483647 2147483646 2147483647"
+            ),
+            (
+                "'type':'long',@:{'iteration':{'start':0,'step':9223372036854775807}}",
+                "0 9223372036854775807 9223372036854775806 9223372036854775805"
+            ),
+            (
+                "'type':'double',@:{'iteration':{'start':0,'restart':1.5,'step':0.5}}",
+                "0.0 0.5 1.0 0.0"
+            ),
             ("'type':'boolean',@:{'iteration':{'start':false}}", "false true false true"),
-            ("'type':'string',@:{'iteration':{'start':9},'prefix':'<','suffix':'>'}", "<9> <10> <11> <12>"),
+            (
+                "'type':'string',@:{'iteration':{'start':9},'prefix':'<','suffix':'>'}",
+                "<9> <10> <11> <12>"
+            ),
         ])
     func iterations(type: String, expected: String) throws {
         #expect(try Self.values(type, count: 4).joined(separator: " ") == expected)
@@ -57,14 +72,26 @@ import Testing
         "all values that the properties allow occur, and no others",
         arguments: [
             ("'type':'int',@:{'range':{'min':-1,'max':2}}", "-1 0 1"),
-            ("'type':'long',@:{'range':{'min':9223372036854775806}}", "9223372036854775806 9223372036854775807"),
-            ("'type':'bytes','logicalType':'decimal','precision':4,'scale':2,@:{'range':{'min':-0.01,'max':0.02}}", "-0.01 0.00 0.01"),
+            (
+                "'type':'long',@:{'range':{'min':9223372036854775806}}",
+                "9223372036854775806 9223372036854775807"
+            ),
+            (
+                "'type':'bytes','logicalType':'decimal','precision':4,'scale':2,@:{'range':{'min':-0.01,'max':0.02}}",
+                "-0.01 0.00 0.01"
+            ),
             ("'type':'boolean',@:{'odds':1}", "true"),
             ("'type':'string',@:{'regex':'^(a|[é-ê])b{0,1}$'}", "a ab é éb ê êb"),
             ("'type':'string',@:{'regex':'a*','length':{'min':2,'max':4}}", "aa aaa"),
             ("'type':'enum','name':'E','symbols':['A','B','C'],@:{'options':['A','C']}", "A C"),
-            ("'type':'array','items':['null',{'type':'int',@:{'options':[1]}}],@:{'length':1}", "[1] [null]"),
-            ("'type':'map','values':{'type':'int',@:{'options':[1]}},@:{'length':3,'keys':{'options':['k']}}", "{k=1}"),
+            (
+                "'type':'array','items':['null',{'type':'int',@:{'options':[1]}}],@:{'length':1}",
+                "[1] [null]"
+            ),
+            (
+                "'type':'map','values':{'type':'int',@:{'options':[1]}},@:{'length':3,'keys':{'options':['k']}}",
+                "{k=1}"
+            ),
         ])
     func choices(type: String, expected: String) throws {
         #expect(try Set(Self.values(type, count: 100)).sorted().joined(separator: " ") == expected)
@@ -73,7 +100,10 @@ import Testing
     @Test(
         "properties that make no sense, or too much, are refused",
         arguments: [
-            ("'type':'int',@:{'range':{'min':2,'max':2}}", "f: in arg.properties, range.min must be below"),
+            (
+                "'type':'int',@:{'range':{'min':2,'max':2}}",
+                "f: in arg.properties, range.min must be below"
+            ),
             ("'type':'int',@:{'iteration':{'start':1,'step':0}}", "step must lead"),
             ("'type':'int',@:{'iteration':{'start':3000000000}}", "a start that fits"),
             ("'type':'float',@:{'range':{'max':1e300}}", "does not fit"),
@@ -81,7 +111,10 @@ import Testing
             ("'type':'int',@:{'options':{'file':'a.json'}}", "a file of options is not supported"),
             ("'type':'string',@:{'regex':'('}", "regex is not supported"),
             ("'type':'string',@:{'length':{'min':9223372036854775807}}", "length must be"),
-            ("'type':'array','items':{'type':'array','items':'null',@:{'length':1999999}},@:{'length':9}", "too large"),
+            (
+                "'type':'array','items':{'type':'array','items':'null',@:{'length':1999999}},@:{'length':9}",
+                "too large"
+            ),
             ("'type':'enum','name':'E','symbols':[]", "no symbol"),
         ])
     func refusals(type: String, cause: String) {
@@ -101,7 +134,8 @@ import Testing
         #expect(records.map { $0.key?.bytes.text } == ["1", "2", "3", "4", "5", "6"])
     }
 
-    @Test("each quickstart is valid and gives values", arguments: Quickstart.allCases.map(\.rawValue))
+    @Test(
+        "each quickstart is valid and gives values", arguments: Quickstart.allCases.map(\.rawValue))
     func quickstarts(name: String) async throws {
         let bench = try ConnectBench()
         try await bench.run(Self.base + "quickstart=\(name.uppercased())\niterations=2")
@@ -111,11 +145,16 @@ import Testing
     @Test(
         "a configuration needs one schema that has its key",
         arguments: [
-            ("", "set exactly one of"), ("quickstart=users\nschema.string={}", "set exactly one of"),
-            ("quickstart=shoes", "Apus has clickstream, "), ("schema.string=\"int\"", "must be a record"),
+            ("", "set exactly one of"),
+            ("quickstart=users\nschema.string={}", "set exactly one of"),
+            ("quickstart=shoes", "Apus has clickstream, "),
+            ("schema.string=\"int\"", "must be a record"),
             ("quickstart=users\nschema.keyfield=id", "registertime, userid"),
         ])
     func settings(lines: String, cause: String) {
-        #expect(ConnectSettings(lines: Self.base + lines).problems().map { $0.contains(cause) } == [true])
+        #expect(
+            ConnectSettings(lines: Self.base + lines).problems().map { $0.contains(cause) } == [
+                true
+            ])
     }
 }

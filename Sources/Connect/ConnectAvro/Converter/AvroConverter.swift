@@ -39,7 +39,8 @@ final class AvroConverter: RecordConverter {
         do { write = try writer(for: datum.schema, topic: topic) } catch let error
             where !(error is ConverterNeed)
         {
-            throw ConnectError(.failure, "the schema for \(topic) cannot be written as Avro: \(error)")
+            throw ConnectError(
+                .failure, "the schema for \(topic) cannot be written as Avro: \(error)")
         }
         if writers.count >= Self.mostPlans { writers = [:] }
         writers[key] = (datum.schema, write)
@@ -54,7 +55,9 @@ final class AvroConverter: RecordConverter {
             for: own.text, in: try settings.subject(of: topic, name: own.name))
         let answer = try registry.answer(to: question)
         let convert: ConnectToAvro.Step = try naming(question.title) {
-            if let schema { return try ConnectToAvro.plan(from: schema, to: answer.schema, settings.mapping) }
+            if let schema {
+                return try ConnectToAvro.plan(from: schema, to: answer.schema, settings.mapping)
+            }
             guard SchemalessAvro.isSchemaless(answer.schema) else {
                 throw ConnectError(.record, "the records have no schema, so they fit no other one")
             }
@@ -89,17 +92,22 @@ final class AvroConverter: RecordConverter {
         var resolution: AvroPlan?
         if settings.usesLatest {
             let subject = try settings.subject(of: topic, name: written.name)
-            target = try registry.answer(to: .latest(subject: subject, occasion: "\(identifier)".exact)).schema
+            target = try registry.answer(
+                to: .latest(subject: subject, occasion: "\(identifier)".exact)
+            ).schema
             var budget = SchemaBudget()
-            resolution = try AvroPlan(reader: target, writer: written, options: CompatibilityOptions(), budget: &budget)
+            resolution = try AvroPlan(
+                reader: target, writer: written, options: CompatibilityOptions(), budget: &budget)
         }
         let plan =
             SchemalessAvro.isSchemaless(target)
-            ? nil : try naming("\(identifier)") { try AvroToConnect.plan(for: target, settings.mapping) }
+            ? nil
+            : try naming("\(identifier)") { try AvroToConnect.plan(for: target, settings.mapping) }
         return { [resolution] data in
             var budget = SchemaBudget()
             let avro =
-                try resolution?.read(data, budget.limits) ?? written.value(of: data, budget: &budget)
+                try resolution?.read(data, budget.limits)
+                ?? written.value(of: data, budget: &budget)
             let value = plan?.convert(avro) ?? SchemalessAvro.value(of: avro)
             return value.isNull ? .null : ConnectDatum(plan?.schema, value)
         }

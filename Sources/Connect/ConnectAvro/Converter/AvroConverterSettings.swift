@@ -24,7 +24,8 @@ struct AvroConverterSettings {
         registers = settings.flag(
             "auto.register.schemas", default: true, "Whether new schemas are registered.")
         usesLatest = settings.flag(
-            "use.latest.version", default: false, "Whether records get the subject's latest schema.")
+            "use.latest.version", default: false, "Whether records get the subject's latest schema."
+        )
         let id = settings.integer(
             "use.schema.id", default: -1, in: -1...Int(Int32.max), "The schema that records get.")
         fixedID = id < 0 ? nil : Int32(id)
@@ -44,11 +45,13 @@ struct AvroConverterSettings {
 
     private mutating func readMapping(_ settings: SettingsReader) {
         mapping.keepsMetadata = settings.flag(
-            "connect.meta.data", default: true, "Whether Avro schemas note what only Connect's have.")
+            "connect.meta.data", default: true,
+            "Whether Avro schemas note what only Connect's have.")
         mapping.isEnhanced = settings.flag(
             "enhanced.avro.schema.support", default: false, "Whether enums stay enums.")
         mapping.scrubsNames = settings.flag(
-            "scrub.invalid.names", default: false, "Whether names are changed so that Avro allows them.")
+            "scrub.invalid.names", default: false,
+            "Whether names are changed so that Avro allows them.")
         mapping.replacesNullWithDefault = !settings.flag(
             "ignore.default.for.nullables", default: false,
             "Whether null stays null in a field that has a default.")

@@ -9,7 +9,8 @@ struct RegistryAddress: Sendable {
         "truststore.password", "keystore.password", "key.password", "keystore.key",
     ]
     private static let texts = [
-        "truststore.certificates", "keystore.certificate.chain", "enabled.protocols", "cipher.suites",
+        "truststore.certificates", "keystore.certificate.chain", "enabled.protocols",
+        "cipher.suites",
     ]
     private static let tls = "schema.registry.ssl."
     /// A longer outage is the connector's to retry, so that its status shows it.
@@ -43,7 +44,9 @@ struct RegistryAddress: Sendable {
         let meaning = "As for Kafka's clients, but for the registry."
         for name in Self.files { properties[Self.tls + name] = settings.path(name, meaning) }
         for name in Self.secrets { properties[Self.tls + name] = settings.secret(name, meaning) }
-        for name in Self.texts { properties[Self.tls + name] = settings.optionalText(name, meaning) }
+        for name in Self.texts {
+            properties[Self.tls + name] = settings.optionalText(name, meaning)
+        }
         let check = "endpoint.identification.algorithm"
         properties[Self.tls + check] = settings.text(check, default: "https", meaning)
         // A store's type shows by its content.

@@ -72,10 +72,12 @@ final class RegistryAnswers: Sendable {
             let schema = try AvroSchema(text: text.text)
             let source = SchemaSource(type: .avro, text: text.text)
             if case .register = question {
-                let id = try await client.register(source, subject: subject.text, normalizes: normalizes)
+                let id = try await client.register(
+                    source, subject: subject.text, normalizes: normalizes)
                 return (id, schema, 0)
             }
-            let found = try await client.lookUp(source, subject: subject.text, normalizes: normalizes)
+            let found = try await client.lookUp(
+                source, subject: subject.text, normalizes: normalizes)
             return (found.id, schema, 0)
         case .latest(let subject, _):
             let version = try await client.version(of: subject.text)
@@ -88,7 +90,9 @@ final class RegistryAnswers: Sendable {
     }
 
     /// Its errors are never a record's, so no record is set aside for the state of the registry.
-    private func need(about title: String, _ fetch: @escaping @Sendable (SchemaRegistry) async throws -> Void)
+    private func need(
+        about title: String, _ fetch: @escaping @Sendable (SchemaRegistry) async throws -> Void
+    )
         -> ConverterNeed
     {
         ConverterNeed { [self] in
@@ -133,7 +137,8 @@ extension RegistryAnswers.Question {
 
     fileprivate var size: Int {
         switch self {
-        case .register(let text, _), .lookUp(let text, _), .latest(_, let text): text.text.utf8.count
+        case .register(let text, _), .lookUp(let text, _), .latest(_, let text):
+            text.text.utf8.count
         case .id: 0
         }
     }

@@ -53,13 +53,16 @@ struct AvroSamples {
         return members
     }
 
-    private mutating func drawn(_ type: AvroType, _ properties: JSONMembers) throws -> Sample<AvroValue> {
+    private mutating func drawn(_ type: AvroType, _ properties: JSONMembers) throws -> Sample<
+        AvroValue
+    > {
         let numbers = NumberSamples(properties: properties, skipped: skipped)
         switch type.kind {
         case .null: return { _ in .null }
         case .boolean: return try Self.booleans(numbers)
         case .int, .long:
-            let next = try numbers.integers(within: Self.limits(of: type), usual: Self.usual(of: type))
+            let next = try numbers.integers(
+                within: Self.limits(of: type), usual: Self.usual(of: type))
             return { .integer(try next(&$0)) }
         case .float:
             let next = try numbers.fractions(upTo: Double(Float.greatestFiniteMagnitude))
@@ -99,11 +102,15 @@ struct AvroSamples {
         return { dice in .record(try fields.map { try $0(&dice) }) }
     }
 
-    private mutating func collection(_ type: AvroType, _ properties: JSONMembers) throws -> Sample<AvroValue> {
+    private mutating func collection(_ type: AvroType, _ properties: JSONMembers) throws -> Sample<
+        AvroValue
+    > {
         let lengths = try Self.lengths(properties) ?? Self.usualLengths
         let element = try sample(of: type.element)
         if type.kind == .array {
-            return { dice in .array(try (0..<dice.length(in: lengths)).map { _ in try element(&dice) }) }
+            return { dice in
+                .array(try (0..<dice.length(in: lengths)).map { _ in try element(&dice) })
+            }
         }
         let keys = try self.properties(properties["keys"])
         let listed = try options(keys) { json in
@@ -122,9 +129,12 @@ struct AvroSamples {
 
     // MARK: Scalars
 
-    private func texts(_ properties: JSONMembers, pattern preset: String?) throws -> Sample<String> {
+    private func texts(_ properties: JSONMembers, pattern preset: String?) throws -> Sample<String>
+    {
         func text(_ name: String) throws -> String? {
-            if let json = properties[name], json.text == nil { throw invalid("\(name) must be a string") }
+            if let json = properties[name], json.text == nil {
+                throw invalid("\(name) must be a string")
+            }
             return properties[name]?.text
         }
         let prefix = try text("prefix") ?? ""
@@ -162,7 +172,9 @@ struct AvroSamples {
         return { .boolean(try $0.fraction() < odds) }
     }
 
-    private static func bytes(_ type: AvroType, _ numbers: NumberSamples) throws -> Sample<AvroValue> {
+    private static func bytes(_ type: AvroType, _ numbers: NumberSamples) throws -> Sample<
+        AvroValue
+    > {
         let size = type.kind == .fixed ? type.parts.size : nil
         guard case .decimal(let precision, let scale)? = type.logical else {
             let lengths = try size.map { $0...$0 } ?? lengths(numbers.properties) ?? usualLengths
@@ -172,7 +184,8 @@ struct AvroSamples {
             }
         }
         let largest = Int64(String(repeating: "9", count: min(precision, 18))) ?? 9
-        let next = try numbers.integers(within: -largest...largest, usual: 0...largest, scale: scale)
+        let next = try numbers.integers(
+            within: -largest...largest, usual: 0...largest, scale: scale)
         return { dice in
             try dice.spend(size ?? 0)
             let short = ConnectDecimal(String(try next(&dice)).utf8)?.unscaled
@@ -226,7 +239,9 @@ private func options<Value>(_ properties: JSONMembers, _ read: (JSONValue) throw
         throw invalid("options must be an array with values; a file of options is not supported")
     }
     let values = try elements.map { element in
-        do { return (value: try read(element), size: element.bytes().count) } catch let error as SchemaError {
+        do { return (value: try read(element), size: element.bytes().count) } catch let error
+            as SchemaError
+        {
             throw invalid("an option does not fit: \(error)")
         }
     }

@@ -65,7 +65,8 @@ final class GeneratorSource: SourceTask {
         let stated = Self.origins.filter(settings.has)
         if stated.count != 1 {
             settings.refuse(
-                stated.last ?? "quickstart", "set exactly one of " + Self.origins.joined(separator: ", "))
+                stated.last ?? "quickstart",
+                "set exactly one of " + Self.origins.joined(separator: ", "))
         } else if let text {
             _ = settings.checking(quickstart == nil ? "schema.string" : "schema.keyfield") {
                 try plan(text, after: 0)
@@ -74,7 +75,9 @@ final class GeneratorSource: SourceTask {
     }
 
     private static func quickstart(_ settings: SettingsReader) -> Quickstart? {
-        guard let name = settings.optionalText("quickstart", "A built-in schema.") else { return nil }
+        guard let name = settings.optionalText("quickstart", "A built-in schema.") else {
+            return nil
+        }
         if let known = Quickstart(rawValue: name.lowercased()) { return known }
         let names = Quickstart.allCases.map(\.rawValue).joined(separator: ", ")
         settings.refuse(
@@ -90,7 +93,8 @@ final class GeneratorSource: SourceTask {
         let connect = try AvroToConnect.plan(for: avro, AvroMapping())
         if let keyField, connect.schema.index(of: keyField) == nil {
             let names = connect.schema.fields.prefix(30).map(\.name).joined(separator: ", ")
-            throw ConnectError(.settings, "schema.keyfield must be one of the schema's fields: \(names)")
+            throw ConnectError(
+                .settings, "schema.keyfield must be one of the schema's fields: \(names)")
         }
         var samples = AvroSamples(avro, after: count)
         let sample = try samples.sample(of: avro.root)
@@ -120,7 +124,8 @@ final class GeneratorSource: SourceTask {
         let runtime = context.host.runtime
         var position = try position(in: offsets)
         let plan: Plan
-        do { plan = try self.plan(try await schemaText(context.host), after: position.count) } catch {
+        do { plan = try self.plan(try await schemaText(context.host), after: position.count) } catch
+        {
             throw ConnectError(.settings, "schema.filename: \(error)")
         }
         plan.remarks.prefix(10).forEach(context.warn)
@@ -128,23 +133,30 @@ final class GeneratorSource: SourceTask {
         let generation = position.generation
         position.generation &+= 1
         while position.count < limit {
-            var dice = Dice(seed: position.seed.map(UInt64.init(bitPattern:)) ?? runtime.world.random.next())
-            let value = ConnectDatum(plan.connect.schema, plan.connect.convert(try plan.sample(&dice)))
+            var dice = Dice(
+                seed: position.seed.map(UInt64.init(bitPattern:)) ?? runtime.world.random.next())
+            let value = ConnectDatum(
+                plan.connect.schema, plan.connect.convert(try plan.sample(&dice)))
             try await output.add(record(value, generation: generation, number: position.count))
             position.seed = Int64(bitPattern: dice.seed)
             position.count += 1
             let pause = longestPause > 0 ? runtime.world.random.next() % UInt64(longestPause) : 0
             let isLast = position.count == limit
-            if pause > 0 || isLast || output.isFull || position.count.isMultiple(of: Self.recordsPerSend) {
+            if pause > 0 || isLast || output.isFull
+                || position.count.isMultiple(of: Self.recordsPerSend)
+            {
                 try await output.send(upTo: position.offsets)
                 if !isLast { try await runtime.sleep(milliseconds: Int64(pause)) }
             }
         }
-        context.inform("has made all its \(Int(limit).counted("record")); raise iterations for more")
+        context.inform(
+            "has made all its \(Int(limit).counted("record")); raise iterations for more")
     }
 
     private func record(_ value: ConnectDatum, generation: Int64, number: Int64) -> ConnectRecord {
-        let headers = [("task.generation", generation), ("task.id", 0), ("current.iteration", number)]
+        let headers = [
+            ("task.generation", generation), ("task.id", 0), ("current.iteration", number),
+        ]
         return ConnectRecord(
             topic: topic, key: keyField.flatMap { value[$0] } ?? .null, value: value,
             headers: headers.map { ConnectHeader($0, ConnectDatum(Self.long, .integer($1))) })

@@ -15,12 +15,16 @@ struct NumberSamples {
     ///   - limits: what the type holds.
     ///   - usual: what is drawn without any property.
     ///   - scale: the values are those of the properties, times ten to this power.
-    func integers(within limits: ClosedRange<Int64>, usual: ClosedRange<Int64>? = nil, scale: Int = 0)
+    func integers(
+        within limits: ClosedRange<Int64>, usual: ClosedRange<Int64>? = nil, scale: Int = 0
+    )
         throws -> Sample<Int64>
     {
         func number(_ name: String, of property: String) throws -> Int128? {
             try member(name, of: property).map { json in
-                let digits = json.numberText.flatMap { ConnectDecimal($0.utf8)?.rescaled(to: scale) }
+                let digits = json.numberText.flatMap {
+                    ConnectDecimal($0.utf8)?.rescaled(to: scale)
+                }
                 guard let number = digits.flatMap({ Int128($0.description.filter { $0 != "." }) }),
                     number.magnitude <= 1 << 63
                 else { throw invalid("\(property).\(name) does not fit the type") }
@@ -68,10 +72,13 @@ struct NumberSamples {
                 return minimum * (1 - share) + maximum * share
             }
         }
-        let cycle = try Cycle(between: -limit, and: limit, one: 1) { try number($0, of: "iteration") }
+        let cycle = try Cycle(between: -limit, and: limit, one: 1) {
+            try number($0, of: "iteration")
+        }
         return counting { count in
             cycle.start
-                + (cycle.lead + Double(count) * cycle.step).truncatingRemainder(dividingBy: cycle.length)
+                + (cycle.lead + Double(count) * cycle.step).truncatingRemainder(
+                    dividingBy: cycle.length)
         }
     }
 
@@ -118,7 +125,8 @@ private struct Cycle<Number: SignedNumeric & Comparable> {
         lead = try (read("initial") ?? start) - start
         guard step > 0 ? 0 <= lead && lead < length : step < 0 && length < lead && lead <= 0 else {
             throw invalid(
-                "iteration.step must lead from start towards restart, and initial must lie between them")
+                "iteration.step must lead from start towards restart, and initial must lie between them"
+            )
         }
     }
 }

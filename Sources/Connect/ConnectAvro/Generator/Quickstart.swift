@@ -61,7 +61,8 @@ enum Quickstart: String, CaseIterable {
         "ksql.ratings",
         [
             "rating_id": counter("long"), "user_id": number("int", from: 1, below: 21),
-            "stars": number("int", from: 1, below: 6), "route_id": number("int", from: 1, below: 5000),
+            "stars": number("int", from: 1, below: 6),
+            "route_id": number("int", from: 1, below: 5000),
             "rating_time": counter("long", step: 15),
             "channel": text(among: "web", "android", "iOS", "iOS-test"),
             "message": text(
@@ -103,7 +104,8 @@ enum Quickstart: String, CaseIterable {
         "ksql.orders",
         [
             "ordertime": moment, "orderid": counter("int", start: 0),
-            "itemid": text(like: "Item_[1-9][0-9]?"), "orderunits": number("double", from: 1, below: 12),
+            "itemid": text(like: "Item_[1-9][0-9]?"),
+            "orderunits": number("double", from: 1, below: 12),
             "address": record(
                 "address",
                 [
@@ -134,17 +136,23 @@ enum Quickstart: String, CaseIterable {
         ["type": type, "arg.properties": properties]
     }
 
-    private static func text(like pattern: JSONValue) -> JSONValue { typed("string", ["regex": pattern]) }
+    private static func text(like pattern: JSONValue) -> JSONValue {
+        typed("string", ["regex": pattern])
+    }
 
     private static func text(among options: JSONValue...) -> JSONValue {
         typed("string", ["options": .array(options)])
     }
 
-    private static func number(_ type: JSONValue, from minimum: JSONValue, below end: JSONValue) -> JSONValue {
+    private static func number(_ type: JSONValue, from minimum: JSONValue, below end: JSONValue)
+        -> JSONValue
+    {
         typed(type, ["range": ["min": minimum, "max": end]])
     }
 
-    private static func counter(_ type: JSONValue, start: JSONValue = 1, step: JSONValue = 1) -> JSONValue {
+    private static func counter(_ type: JSONValue, start: JSONValue = 1, step: JSONValue = 1)
+        -> JSONValue
+    {
         typed(type, ["iteration": ["start": start, "step": step]])
     }
 }

@@ -68,11 +68,13 @@ struct AvroDefinition {
             return try named("fixed", name, schema, in: namespace) { _, _ in
                 ["size": .integer(size)]
             }
-        case .array: return ["type": "array", "items": try type(of: part(schema.element), in: namespace)]
+        case .array:
+            return ["type": "array", "items": try type(of: part(schema.element), in: namespace)]
         case .map where mapping.isAvroMap(schema):
             return ["type": "map", "values": try type(of: part(schema.element), in: namespace)]
         case .map: return ["type": "array", "items": try entry(of: schema, in: namespace)]
-        case .structure: return try record(schema, schema.name ?? AvroMapping.unnamed, in: namespace)
+        case .structure:
+            return try record(schema, schema.name ?? AvroMapping.unnamed, in: namespace)
         }
     }
 
@@ -165,7 +167,9 @@ struct AvroDefinition {
         }
         variants[wanted.exact, default: []].append((type, name))
         var members: JSONMembers = ["type": .string(kind), "name": .string(name.short)]
-        if name.namespace.exact != namespace.exact { members["namespace"] = .string(name.namespace) }
+        if name.namespace.exact != namespace.exact {
+            members["namespace"] = .string(name.namespace)
+        }
         for member in try contents(&self, name) { members[member.name] = member.value }
         return .object(members)
     }

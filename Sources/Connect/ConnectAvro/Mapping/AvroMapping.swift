@@ -41,7 +41,8 @@ struct AvroMapping: Sendable {
     var allowsOptionalKeys = false
 
     func isAvroMap(_ schema: ConnectSchema) -> Bool {
-        schema.parts.key.map { $0.kind == .string && (allowsOptionalKeys || !$0.isOptional) } ?? false
+        schema.parts.key.map { $0.kind == .string && (allowsOptionalKeys || !$0.isOptional) }
+            ?? false
     }
 
     /// A name without dots, as Avro gets it. Scrubbing gives what URL-encoding would, with `_` for each sign.

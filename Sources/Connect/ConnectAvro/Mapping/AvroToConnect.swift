@@ -93,7 +93,9 @@ struct AvroToConnect {
         var parts = ConnectSchema(.bytes).parts
         if properties["logicalType"]?.text == "decimal" {
             let decimal = ConnectSchema(.decimal, scale: properties["scale"]?.int ?? 0)
-            if decimal.scale == nil { throw ConnectError(.record, "a decimal's scale is too large") }
+            if decimal.scale == nil {
+                throw ConnectError(.record, "a decimal's scale is too large")
+            }
             parts = decimal.parts
             if let precision = properties["precision"]?.int,
                 precision != AvroMapping.defaultPrecision
@@ -133,7 +135,9 @@ struct AvroToConnect {
         )
     }
 
-    private func note(_ name: @autoclosure () -> String, _ text: String?) -> [ConnectSchema.Parameter] {
+    private func note(_ name: @autoclosure () -> String, _ text: String?) -> [ConnectSchema
+        .Parameter]
+    {
         if mapping.keepsMetadata, let text { [.init(name(), text)] } else { [] }
     }
 
@@ -168,7 +172,8 @@ struct AvroToConnect {
     /// An optional field's default is left out, because writers would put it in the place of each null.
     private mutating func field(_ field: AvroField) throws -> Draft {
         var draft = try draft(of: field.type)
-        guard !draft.parts.isOptional, let preset = try avro.defaultValue(of: field, budget: &budget)
+        guard !draft.parts.isOptional,
+            let preset = try avro.defaultValue(of: field, budget: &budget)
         else { return draft }
         if draft.parts.defaultValue == nil {
             draft.parts.parameters += note(Parameter.hasFieldDefault, "true")
@@ -183,7 +188,8 @@ struct AvroToConnect {
         let element = try draft(of: entry?.value ?? type.element)
         let isMap = type.kind == .map || entry != nil
         let schema = ConnectSchema(
-            isMap ? .map : .array, key: isMap ? key.map { ConnectSchema($0.parts) } ?? .string : nil,
+            isMap ? .map : .array,
+            key: isMap ? key.map { ConnectSchema($0.parts) } ?? .string : nil,
             element: ConnectSchema(element.parts))
         func convert(_ value: AvroValue) -> ConnectValue {
             if case .map(let entries) = value {
@@ -213,7 +219,8 @@ struct AvroToConnect {
             if !isOptional { draft.parts.defaultValue = nil }
             let label = avro[child].label
             let short = mapping.isEnhanced ? label : avro[child].parts.name?.short ?? label
-            fields.append(.init(names.insert(short).inserted ? short : label, ConnectSchema(draft.parts)))
+            fields.append(
+                .init(names.insert(short).inserted ? short : label, ConnectSchema(draft.parts)))
             steps.append(draft.convert)
         }
         let schema =
@@ -224,7 +231,9 @@ struct AvroToConnect {
         return (
             schema.parts,
             { [steps] value in
-                guard case .union(let branch, let inner) = value, branch != null else { return .null }
+                guard case .union(let branch, let inner) = value, branch != null else {
+                    return .null
+                }
                 if isOptional { return steps[0](inner) }
                 let chosen = branch > null ?? .max ? branch - 1 : branch
                 return .structure(steps.indices.map { $0 == chosen ? steps[$0](inner) : .null })

@@ -30,7 +30,9 @@ struct ConnectToAvro {
     private mutating func step(from schema: ConnectSchema?, to index: AvroSchema.Index) throws
         -> Step
     {
-        guard let schema else { throw Self.misfit("an array or a map has no schema for its contents") }
+        guard let schema else {
+            throw Self.misfit("an array or a map has no schema for its contents")
+        }
         let type = avro[index]
         let null = type.kind == .union ? type.parts.positions["null"] : nil
         let isReplaced = mapping.replacesNullWithDefault || !schema.isOptional
@@ -44,7 +46,8 @@ struct ConnectToAvro {
         }
     }
 
-    private mutating func present(_ schema: ConnectSchema, as index: AvroSchema.Index) throws -> Step
+    private mutating func present(_ schema: ConnectSchema, as index: AvroSchema.Index) throws
+        -> Step
     {
         try walk.enter()
         defer { walk.leave() }
@@ -61,7 +64,9 @@ struct ConnectToAvro {
             }
         case (.map, .map), (.map, .array): return try map(schema, as: type)
         default:
-            guard let scalar = Self.scalar(schema, as: type) else { throw Self.misfit(schema, type) }
+            guard let scalar = Self.scalar(schema, as: type) else {
+                throw Self.misfit(schema, type)
+            }
             return { value in
                 guard let converted = scalar(value) else { throw Self.misfit(value, type) }
                 return converted
@@ -156,7 +161,8 @@ struct ConnectToAvro {
         return { value in
             guard case .map(let entries) = value else { throw Self.misfit(value, type) }
             if let key {
-                return .array(try entries.map { .record([try key($0.key), try element($0.value)]) })
+                return .array(
+                    try entries.map { .record([try key($0.key), try element($0.value)]) })
             }
             return .map(
                 try entries.map {
@@ -198,7 +204,8 @@ struct ConnectToAvro {
         }
     }
 
-    private static func agrees(_ own: ConnectSchema.Logical?, with other: AvroLogicalType?) -> Bool {
+    private static func agrees(_ own: ConnectSchema.Logical?, with other: AvroLogicalType?) -> Bool
+    {
         switch (own, other) {
         case (nil, _), (_, nil), (.decimal?, .decimal?), (.date?, .date?),
             (.time?, .time(digits: 3)?), (.timestamp?, .timestamp(digits: 3, _)?):
@@ -219,7 +226,9 @@ struct ConnectToAvro {
         return type.kind == .fixed ? bytes?.signExtended(to: type.parts.size) : bytes
     }
 
-    private static func misfit(_ sentence: String) -> ConnectError { ConnectError(.record, sentence) }
+    private static func misfit(_ sentence: String) -> ConnectError {
+        ConnectError(.record, sentence)
+    }
 
     private static func misfit(_ value: ConnectValue, _ type: AvroType) -> ConnectError {
         misfit("it is \(value.kind) that does not fit Avro's \(type.title)")

@@ -13,7 +13,9 @@ enum SchemalessAvro {
     static let text: String = {
         let entry: JSONValue = [
             "type": "record", "name": "MapEntry",
-            "fields": [["name": "key", "type": "Anything"], ["name": "value", "type": "Anything"]],
+            "fields": [
+                ["name": "key", "type": "Anything"], ["name": "value", "type": "Anything"],
+            ],
         ]
         let fields = labels.map { label -> JSONValue in
             let items: JSONValue? = label == "array" ? "Anything" : label == "map" ? entry : nil
@@ -37,7 +39,9 @@ enum SchemalessAvro {
         guard depth <= limit else {
             throw ConnectError(.record, "it has no schema, and more than \(limit) levels")
         }
-        func inner(_ value: ConnectValue) throws -> AvroValue { try avro(of: value, depth: depth + 1) }
+        func inner(_ value: ConnectValue) throws -> AvroValue {
+            try avro(of: value, depth: depth + 1)
+        }
         let present: (label: String, value: AvroValue)? =
             switch value {
             case .null: nil
@@ -49,7 +53,10 @@ enum SchemalessAvro {
             case .string(let text): ("string", .string(text))
             case .array(let elements): ("array", .array(try elements.map(inner)))
             case .map(let entries):
-                ("map", .array(try entries.map { .record([try inner($0.key), try inner($0.value)]) }))
+                (
+                    "map",
+                    .array(try entries.map { .record([try inner($0.key), try inner($0.value)]) })
+                )
             case .structure: throw ConnectError(.record, "a struct has no schema")
             }
         return .record(
