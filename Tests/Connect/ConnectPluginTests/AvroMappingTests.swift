@@ -142,6 +142,35 @@ private func failure(_ body: () throws -> Any) -> String {
         #expect(outcome.contains(expected))
     }
 
+    @Test(
+        "an envelope stays compatible if its table gains a column that old rows can do without",
+        arguments: [
+            (ConnectSchema.optionalString, true), (ConnectSchema(.int16), false),
+            (
+                ConnectSchema(.decimal, scale: 2).with { $0.defaultValue = .bytes(Bytes([0xff])) },
+                true
+            ),
+            (ConnectSchema(.double, isOptional: true, defaultValue: .double(1)), true),
+        ])
+    func evolution(column: ConnectSchema, isCompatible: Bool) throws {
+        var budget = SchemaBudget()
+        let columns: [ConnectSchema.Field] = [
+            .init("id", ConnectSchema(.int32)), .init("new", column),
+        ]
+        let versions = try [1, 2].map { count in
+            let row = ConnectSchema(
+                .structure, isOptional: true, name: "shop.public.t.Value",
+                fields: Array(columns[..<count]))
+            let envelope = ConnectSchema(
+                .structure, name: "shop.public.t.Envelope", version: 2,
+                fields: [.init("before", row), .init("after", row), .init("op", .string)])
+            let text = try AvroDefinition.of(envelope, AvroMapping()).text
+            return try ParsedSchema(SchemaSource(type: .avro, text: text), budget: &budget)
+        }
+        #expect(
+            try versions[1].problems(reading: versions[0], budget: &budget).isEmpty == isCompatible)
+    }
+
     @Test("a value without a schema comes back unchanged")
     func schemaless() throws {
         let value = try ConnectDatum(json: quoted("{'a':[1,2.5,null,true,{}],'b':'x'}")).value

@@ -7,9 +7,14 @@ import http.server
 import json
 import threading
 
-from confluent_kafka.schema_registry import Schema, SchemaRegistryClient, header_schema_id_serializer
+from confluent_kafka.schema_registry import (
+    Schema,
+    SchemaRegistryClient,
+    header_schema_id_serializer,
+)
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
+
 from lab import BIN, PASSWORD, Broker, Lab, Process, free_port, until
 
 AVRO = "io.confluent.connect.avro.AvroConverter"
@@ -64,8 +69,9 @@ class AvroTests(Lab):
             "shop.Sale", price=money, day={"type": "int", "logicalType": "date"},
             at={"type": "long", "logicalType": "timestamp-millis"}, note=["null", "string"], mixed=["int", "string"],
             state={"type": "enum", "name": "State", "symbols": ["NEW", "PAID"]}, tags={"type": "map", "values": "long"})
+        schema["fields"][3]["default"] = None
         sale = {"price": decimal.Decimal("-12.50"), "day": datetime.date(2024, 2, 29),
-                "at": datetime.datetime(2024, 2, 29, 1, 2, 3, tzinfo=datetime.timezone.utc), "note": None,
+                "at": datetime.datetime(2024, 2, 29, 1, 2, 3, tzinfo=datetime.UTC), "note": None,
                 "mixed": "é", "state": "PAID", "tags": {"a": 1 << 40}}
         text, headers = json.dumps(schema), []
         data = AvroSerializer(self.registry, text)(sale, SerializationContext("sales", MessageField.VALUE))
