@@ -61,7 +61,8 @@ package struct PatternSampler: Sendable {
         case .character(let characters): return try step(for: characters)
         case .sequence(let parts): return .sequence(try steps(parts))
         case .alternatives(let parts): return .alternatives(try steps(parts))
-        case .repetition(let part, let minimum, let maximum):
+        case .group(let part, _): return try step(for: part, repeats)
+        case .repetition(let part, let minimum, let maximum, _):
             let allowed = minimum...(maximum ?? .max)
             let wanted = repeats.flatMap { $0.overlaps(allowed) ? $0.clamped(to: allowed) : nil }
             return .repetition(
