@@ -25,6 +25,8 @@ struct ConnectRun: ClusterCommand {
                                   connect.catalog; default \(ConnectHost.defaultCatalog)
           --until-end             sinks exit at their topics' current end
           --check                 only checks the settings
+          --reset                 only forgets the connectors' offsets, so that the
+                                  next run begins again; stop them first
 
           $ apus connect run orders.json
           $ apus connect run connect-standalone.properties file-source.properties
@@ -36,7 +38,7 @@ struct ConnectRun: ClusterCommand {
 
     static let options = [
         Option("--store", "DIR"), Option("--catalog", "NAME"), Option("--until-end"),
-        Option("--check"),
+        Option("--check"), Option("--reset"),
     ]
 
     private let options: Options
@@ -44,6 +46,7 @@ struct ConnectRun: ClusterCommand {
 
     init(_ options: Options) throws(UsageError) {
         try options.refuse("--store", with: "--bootstrap-server", "--wait")
+        try options.refuse("--reset", with: "--check", "--until-end")
         self.options = options
         paths = try options.operands("file")
     }
@@ -128,6 +131,19 @@ struct ConnectRun: ClusterCommand {
         }
     }
 
+    private nonisolated(nonsending) func reset(
+        _ connectors: [(name: String, settings: ConnectSettings)], on log: EventLog, _ host: ConnectHost, _ session: ClusterSession
+    ) async -> ExitCode {
+        for (name, settings) in connectors {
+            do { try await resetOffsets(of: ConnectorPlan(settings, host: host), on: log, host: host) } catch {
+                session.note("cannot reset \(name): \(error)")
+                return .failed
+            }
+            session.note("\(name) begins again at its next run")
+        }
+        return .success
+    }
+
     /// The first connector that fails stops the others.
     private nonisolated(nonsending) func run(
         _ connectors: [(name: String, settings: ConnectSettings)], on log: EventLog,
@@ -135,6 +151,7 @@ struct ConnectRun: ClusterCommand {
         _ messages: (stream: AsyncStream<String>, continuation: AsyncStream<String>.Continuation),
         _ session: ClusterSession
     ) async -> ExitCode {
+        if options.has("--reset") { return await reset(connectors, on: log, host, session) }
         let say = messages.continuation
         let stop: StopPoint = options.has("--until-end") ? .end : .cancelled
         let runs = connectors.map { name, _ in

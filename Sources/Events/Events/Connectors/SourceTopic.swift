@@ -22,9 +22,11 @@ package struct SourceTopic: Sendable {
 
     package let name: String
     let backend: any EventBackend
+    private let source: String
 
     package init(of source: String, _ backend: any EventBackend) {
         name = source + "-position"
+        self.source = source
         self.backend = backend
     }
 
@@ -72,7 +74,7 @@ package struct SourceTopic: Sendable {
         }
     }
 
-    /// Replaces what is given. The caller knows that the source is not running.
+    /// Replaces what is given. Throws `invalidArgument` if the source is running.
     package func overwrite(position: JSONValue? = nil, topicIDs: [String: String]? = nil)
         async throws
     {
@@ -84,6 +86,12 @@ package struct SourceTopic: Sendable {
                 to: &output)
         }
         try await ensure()
+        // A name cannot be moved while it reads.
+        do {
+            try await backend.setPositions(of: source, in: name, to: try await backend.offsets(of: name, at: .latest))
+        } catch let error as EventLogError where error.kind == .invalidArgument {
+            throw EventLogError(.invalidArgument, "it is running; stop it first. One that was killed counts until session.timeout.ms has passed", cause: error)
+        }
         try await backend.append(output)
     }
 
