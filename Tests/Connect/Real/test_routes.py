@@ -7,8 +7,26 @@ import os
 import signal
 import subprocess
 
-from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, AdminClient, ResourcePatternType, ResourceType
-from lab import BIN, PASSWORD, Broker, Gateway, Lab, Process, call, free_port, until
+from confluent_kafka.admin import (
+    AclBinding,
+    AclOperation,
+    AclPermissionType,
+    AdminClient,
+    ResourcePatternType,
+    ResourceType,
+)
+from lab import (
+    BIN,
+    PASSWORD,
+    Broker,
+    Gateway,
+    Lab,
+    Postgres,
+    Process,
+    call,
+    free_port,
+    until,
+)
 
 STRING = "org.apache.kafka.connect.storage.StringConverter"
 SOURCE = "org.apache.kafka.connect.file.FileStreamSourceConnector"
@@ -219,6 +237,24 @@ class Routes(Lab):
         for path in ("records", "partitions/0/records?offset=0"):
             self.assertEqual(call(records, "GET", f"/topics/_apus-connect-secrets/{path}")[0], 403)
         self.assertEqual(call(records, "POST", "/topics/_apus-connect-catalog", {"records": []})[0], 403)
+
+    def test_a_capture_borrows_no_password_and_tells_of_the_slot_that_it_leaves(self):
+        database = Postgres(self)
+        database.sql("CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1)")
+        self.start(env=os.environ | {"PGPASSWORD": PASSWORD})
+        settings = {name: value for name, value in database.capture().items() if name != "database.password"}
+        self.ask(201, "PUT /connectors/shop/config", settings)
+        self.assertIn("password", until(lambda: self.status("shop")["tasks"][0].get("trace"), self.gateway.tail))
+        self.ask(200, "PATCH /connectors/shop/config", {"database.password": PASSWORD})
+        self.broker.reader("shop.public.orders").at_least(1, self.gateway)
+        moved = self.ask(400, "PATCH /connectors/shop/config", {"database.hostname": "localhost"})
+        self.assertIn("database.hostname has changed", moved["message"])
+        connection = http.client.HTTPConnection("127.0.0.1", self.gateway.port, timeout=60)
+        self.addCleanup(connection.close)
+        connection.request("DELETE", "/connectors/shop")
+        self.assertRegex(connection.getresponse().headers["Warning"], '^299 - ".*slot.*"$')
+        self.gateway.says("the connector shop is deleted; ")
+        self.assertNotIn(PASSWORD, self.gateway.output)
 
     def test_looking_needs_describe_and_changing_needs_alter(self):
         users = " ".join(f'user_{name}="{name}"' for name in ("gateway", "ada", "bob", "eve"))
