@@ -58,6 +58,8 @@ struct PostgresLogin: Sendable, CustomReflectable {
             ("application_name", "Apus"),
             ("target_session_attrs", host.contains(",") ? "primary" : nil),
             ("keepalives_idle", "15"), ("keepalives_interval", "5"), ("keepalives_count", "3"),
+            // A stream always has status messages under way, and TCP sends no keep-alive then.
+            ("tcp_user_timeout", isReplication ? "60000" : nil),
         ]
         return all.compactMap { name, value in value.map { (name, $0) } }
     }

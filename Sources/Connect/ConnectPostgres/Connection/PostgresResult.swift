@@ -28,7 +28,9 @@ struct PostgresResult: Sendable {
     /// It is safe: all is copied, and the caller keeps the result alive meanwhile.
     init(copying result: OpaquePointer) {
         status = Status(rawValue: unsafe apus_pg_result_status(result)) ?? .failed
-        let numbers = 0..<(unsafe apus_pg_column_count(result))
+        // The result that begins a copy counts its columns, but does not describe them.
+        let isCopy = [.copyOut, .copyIn, .copyBoth].contains(status)
+        let numbers = unsafe 0..<(isCopy ? 0 : apus_pg_column_count(result))
         columns = numbers.map {
             unsafe Column(
                 name: String(cString: apus_pg_column_name(result, $0)),
