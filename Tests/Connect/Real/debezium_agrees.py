@@ -262,17 +262,21 @@ def run(test, modes, saved):
     def problem():
         return "\n".join(each.tail() for each in [*ours, java] if each)
 
-    def stream():
+    def runs():
         assert all(each.process.poll() is None for each in ours), problem()
+        return True
+
+    def stream():
         count = server.sql("SELECT count(*) FROM pg_stat_replication WHERE state IN ('catchup', 'streaming')")
-        return int(count) == len(modes) * (1 if saved else 2)
+        return runs() and int(count) == len(modes) * (1 if saved else 2)
 
     lab.until(stream, problem, 600)
     deletions = "".join(f"DELETE FROM {table_of(kind)} WHERE id = 0;" for kind in TYPES)
     server.sql(ROWS.replace("@", "100") + "".join(typed_rows(100)) + deletions + CHANGES)
     for mode in modes:
         lab.until(lambda mode=mode: any(each[0] == f"{mode}.public.last" for each in theirs()), problem, 300)
-        broker.reader(f"{mode}.public.last").at_least(1, ours[modes.index(mode)])
+        last = broker.reader(f"{mode}.public.last")
+        lab.until(lambda last=last: runs() and last.poll(), problem)
     return theirs(), read_topics(broker)
 
 

@@ -2,7 +2,11 @@ package import ApusConnectData
 
 extension ConnectPlugin<any SourceTask> {
     package static var postgresCapture: [Self] {
-        [Self("io.debezium.connector.postgresql.PostgresConnector") { CaptureTask(CaptureSettings($0)) }]
+        [
+            Self("io.debezium.connector.postgresql.PostgresConnector") {
+                CaptureTask(CaptureSettings($0))
+            }
+        ]
     }
 }
 
@@ -21,13 +25,20 @@ private final class CaptureTask: SourceTask {
     }
 
     func check(_ offsets: SourceOffsets) throws {
-        guard offsets.entries.allSatisfy({ $0.partition == CapturePosition.partition(settings.prefix) }) else {
-            throw ConnectError(.settings, "the only partition is {\"server\":\"\(settings.prefix)\"}")
+        guard
+            offsets.entries.allSatisfy({
+                $0.partition == CapturePosition.partition(settings.prefix)
+            })
+        else {
+            throw ConnectError(
+                .settings, "the only partition is {\"server\":\"\(settings.prefix)\"}")
         }
         _ = try CapturePosition(offsets, prefix: settings.prefix)
     }
 
-    func read(after offsets: SourceOffsets, into output: any SourceOutput, _ context: any ConnectorContext)
+    func read(
+        after offsets: SourceOffsets, into output: any SourceOutput, _ context: any ConnectorContext
+    )
         async throws
     {
         let stored = try CapturePosition(offsets, prefix: settings.prefix)
@@ -51,13 +62,19 @@ private final class CaptureTask: SourceTask {
     }
 
     /// It needs neither a slot nor a publication.
-    private func copyOnly(_ server: CaptureServer, _ progress: CaptureProgress, after stored: CapturePosition?)
+    private func copyOnly(
+        _ server: CaptureServer, _ progress: CaptureProgress, after stored: CapturePosition?
+    )
         async throws
     {
         let choice = try await CaptureChoice(server, viaRoot: settings.publishesViaRoot)
-        let orders = choice.targets.flatMap { target in target.stores.map { CopyOrder(target: target.table, store: $0) } }
-            .filter { stored?.tables?.entries[$0.store.id] == nil }
-        let hollow = choice.hollow.map { "\($0.name) is partitioned; choose its partitions, or set publish.via.partition.root=true" }
+        let orders = choice.targets.flatMap { target in
+            target.stores.map { CopyOrder(target: target.table, store: $0) }
+        }
+        .filter { stored?.tables?.entries[$0.store.id] == nil }
+        let hollow = choice.hollow.map {
+            "\($0.name) is partitioned; choose its partitions, or set publish.via.partition.root=true"
+        }
         try CapturePublication.refuse(hollow + orders.compactMap { $0.obstacle(role: server.role) })
         progress.position = stored ?? progress.position
         try await TableCopy(server, progress, snapshot: nil).run(orders)
@@ -65,9 +82,13 @@ private final class CaptureTask: SourceTask {
 
     private func explained(_ error: PostgresError) -> ConnectError {
         // The stream has reached a change from before the publication.
-        if error.code == "42704" { return settings.gap("the slot \(settings.slot) is older than its publication: \(error)") }
+        if error.code == "42704" {
+            return settings.gap("the slot \(settings.slot) is older than its publication: \(error)")
+        }
         // The catalog's functions fail if a table is dropped while they run.
-        if error.code == "42P01" || error.code == "XX000" && error.message.hasPrefix("cache lookup failed") {
+        if error.code == "42P01"
+            || error.code == "XX000" && error.message.hasPrefix("cache lookup failed")
+        {
             return ConnectError(.outage, "a table has been dropped meanwhile: \(error)")
         }
         return error.connectError("cannot capture \(settings.login.address)")

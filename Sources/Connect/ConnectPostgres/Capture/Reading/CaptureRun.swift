@@ -1,5 +1,6 @@
 internal import ApusConnectData
 internal import ApusEvents
+internal import ApusJSONText
 internal import ApusPrimitives
 
 /// One run of capture on its two connections. Used by one task.
@@ -33,7 +34,8 @@ final class CaptureRun {
         let confirmed = try await slot.check(continuing: stored?.lsn)
         let findings = try await publication.review(continuing: stored, hasSlot: confirmed != nil)
         if stored == nil, settings.snapshotMode.copies {
-            try CapturePublication.refuse(findings.orders.compactMap { $0.obstacle(role: server.role) })
+            try CapturePublication.refuse(
+                findings.orders.compactMap { $0.obstacle(role: server.role) })
         }
         progress.position = stored ?? CapturePosition(lsn: confirmed ?? 0)
         progress.position.system = identity.system
@@ -45,10 +47,13 @@ final class CaptureRun {
         let orders = uncopied(findings.orders)
         var firstCopy: TableCopy?
         if confirmed == nil {
-            context.inform("creates the replication slot \(settings.slot), which waits for open transactions")
+            context.inform(
+                "creates the replication slot \(settings.slot), which waits for open transactions")
             let (lsn, snapshot) = try await slot.create()
             progress.position.lsn = lsn
-            if !orders.isEmpty { firstCopy = try await TableCopy(server, progress, snapshot: snapshot) }
+            if !orders.isEmpty {
+                firstCopy = try await TableCopy(server, progress, snapshot: snapshot)
+            }
         } else if stored == nil {
             context.warn(
                 "the replication slot \(settings.slot) exists already, and is read from where it is; no other connector "
@@ -72,14 +77,18 @@ final class CaptureRun {
         var pause: Int64 = 500
         var hasNews = true
         while true {
-            let copied = try await slot.stream.perform { try $0.readCopy(upTo: 256 << 10, withinMilliseconds: 100) }
+            let copied = try await slot.stream.perform {
+                try $0.readCopy(upTo: 256 << 10, withinMilliseconds: 100)
+            }
             try await changes.handle(copied.messages)
             if copied.hasEnded { throw PostgresError(message: "the server has ended the stream") }
             // Whatever changes the catalog also moves the log, of which the server tells.
             hasNews = hasNews || !copied.messages.isEmpty
             let start = runtime.now
-            guard start.milliseconds(since: lastReview) >= (hasNews ? pause : max(pause, 10_000)) else { continue }
-            let findings = try await publication.review(continuing: progress.position, hasSlot: true)
+            guard start.milliseconds(since: lastReview) >= (hasNews ? pause : max(pause, 10_000))
+            else { continue }
+            let findings = try await publication.review(
+                continuing: progress.position, hasSlot: true)
             context.noteRetained(bytes: try await slot.retainedBytes())
             // Reviews take about a fiftieth of the time, however many tables there are.
             pause = min(max(runtime.now.milliseconds(since: start) * 50, 500), 30_000)
@@ -97,18 +106,23 @@ final class CaptureRun {
         var entries: [UInt32: UInt32] = [:]
         var orders: [CopyOrder] = []
         for order in published {
-            if progress.position.tables.map({ $0.entries[order.store.id] == order.entry }) != false {
+            if progress.position.tables.map({ $0.entries[order.store.id] == order.entry }) != false
+            {
                 entries[order.store.id] = order.entry
             } else if !settings.snapshotMode.copies {
                 entries[order.store.id] = order.entry
-                context.warn("\(order.store.name) is captured from now on; snapshot.mode leaves out the rows that it has")
+                context.warn(
+                    "\(order.store.name) is captured from now on; snapshot.mode leaves out the rows that it has"
+                )
             } else if let obstacle = order.obstacle(role: server.role) {
                 progress.warnings.warn(obstacle)
             } else {
                 orders.append(order)
             }
         }
-        if entries != progress.position.tables?.entries { progress.position.tables = CopiedTables(entries) }
+        if entries != progress.position.tables?.entries {
+            progress.position.tables = CopiedTables(entries)
+        }
         return orders
     }
 
@@ -125,7 +139,9 @@ final class CaptureRun {
                     AND granted AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
                 """, ids
             ).map { $0.text("virtualtransaction") }
-            if writers == nil, !now.isEmpty { context.inform("waits for open transactions before it copies tables") }
+            if writers == nil, !now.isEmpty {
+                context.inform("waits for open transactions before it copies tables")
+            }
             writers = writers?.intersection(now) ?? Set(now)
             if writers == [] { break }
             try await runtime.sleep(milliseconds: 100)
@@ -141,8 +157,11 @@ final class CaptureRun {
         var last: (lsn: Int64, time: MonotonicTime)?
         while true {
             let lsn = committed()?[partition]?["lsn"]?.int64 ?? 0
-            if last.map({ $0.lsn != lsn || runtime.now.milliseconds(since: $0.time) >= 1000 }) != false {
-                let status = ReplicationMessage.status(confirming: lsn, wallMilliseconds: runtime.wallTime)
+            if last.map({ $0.lsn != lsn || runtime.now.milliseconds(since: $0.time) >= 1000 })
+                != false
+            {
+                let status = ReplicationMessage.status(
+                    confirming: lsn, wallMilliseconds: runtime.wallTime)
                 try await slot.stream.perform(isInterruptible: false) { try $0.writeCopy(status) }
                 last = (lsn, runtime.now)
             }

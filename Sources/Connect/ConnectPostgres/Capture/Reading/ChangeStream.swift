@@ -1,4 +1,5 @@
 internal import ApusConnectData
+internal import ApusEvents
 internal import ApusPrimitives
 
 /// Turns the stream's messages into records, and moves the position with them. Used by one task.
@@ -42,13 +43,16 @@ final class ChangeStream {
             try await handle(ReplicationMessage(bytes, rows: &rows))
             if progress.output.isFull { try await send() }
         }
-        if hasMoved, isUrgent || progress.context.host.runtime.now >= nextQuietSend { try await send() }
+        if hasMoved, isUrgent || progress.context.host.runtime.now >= nextQuietSend {
+            try await send()
+        }
     }
 
     private nonisolated(nonsending) func send() async throws {
         hasMoved = false
         isUrgent = false
-        nextQuietSend = progress.context.host.runtime.now.adding(milliseconds: progress.settings.quietMilliseconds)
+        nextQuietSend = progress.context.host.runtime.now.adding(
+            milliseconds: progress.settings.quietMilliseconds)
         try await progress.send()
     }
 
@@ -62,9 +66,12 @@ final class ChangeStream {
             // A server that is shutting down waits until all that it has sent is confirmed.
             if wantsReply, hasMoved { isUrgent = true }
         case .begin(let lsn, let commit, let micros, let id):
-            if let partial = progress.position.partial, partial.commit != commit { throw differentTransaction }
+            if let partial = progress.position.partial, partial.commit != commit {
+                throw differentTransaction
+            }
             let source = ChangeSource(
-                transaction: Int64(id), micros: micros, lsn: lsn, lastCommit: progress.position.lastCommit)
+                transaction: Int64(id), micros: micros, lsn: lsn,
+                lastCommit: progress.position.lastCommit)
             transaction = Transaction(commit: commit, source: source)
         case .origin(let name, let lsn): transaction?.source.origin = (name, lsn)
         case .commit(let end): try await commit(at: end)
@@ -77,7 +84,9 @@ final class ChangeStream {
         case .truncate(let ids, let lsn):
             let source = try await beginChange(at: lsn)
             for id in ids {
-                if let table = try table(id, for: .truncate) { try await progress.records.add(.truncate, table, source) }
+                if let table = try table(id, for: .truncate) {
+                    try await progress.records.add(.truncate, table, source)
+                }
             }
             endChange()
         }
@@ -86,15 +95,22 @@ final class ChangeStream {
     private nonisolated(nonsending) func describe(_ relation: CapturedRelation) async throws {
         defer { typeNames = [:] }
         guard tables.count < Self.mostTables else {
-            throw ConnectError(.outage, "the stream starts again, to forget tables that have been dropped")
+            throw ConnectError(
+                .outage, "the stream starts again, to forget tables that have been dropped")
         }
-        guard progress.settings.chooses(relation.name) else { return tables[relation.id] = .some(nil) }
-        let shape = try await catalog.shape(of: relation, earlier: tables[relation.id]??.shape, typeNames: typeNames)
+        guard progress.settings.chooses(relation.name) else {
+            tables[relation.id] = .some(nil)
+            return
+        }
+        let shape = try await catalog.shape(
+            of: relation, earlier: tables[relation.id]??.shape, typeNames: typeNames)
         tables[relation.id] = try CapturedTable(shape, progress.settings, progress.warnings)
     }
 
     /// nil if the change is left out.
-    private func table(_ id: UInt32, for operation: CaptureSettings.Operation) throws -> CapturedTable? {
+    private func table(_ id: UInt32, for operation: CaptureSettings.Operation) throws
+        -> CapturedTable?
+    {
         guard let table = tables[id] else { throw Self.disorder }
         return progress.settings.skipped.contains { $0 == operation } ? nil : table
     }
@@ -103,9 +119,13 @@ final class ChangeStream {
         _ operation: CaptureSettings.Operation, _ table: CapturedTable, _ source: ChangeSource
     ) async throws {
         let before = rows.hasOld ? try table.oldRow(rows.old) : nil
-        if operation == .delete { return try await progress.records.add(.delete, table, before: before, source) }
+        if operation == .delete {
+            return try await progress.records.add(.delete, table, before: before, source)
+        }
         let after = try table.row(rows.new, old: rows.old)
-        if operation == .create { return try await progress.records.add(.create, table, after: after, source) }
+        if operation == .create {
+            return try await progress.records.add(.create, table, after: after, source)
+        }
         try await progress.records.addUpdate(table, before: before, after: after, source)
     }
 
@@ -113,7 +133,9 @@ final class ChangeStream {
         guard var current = transaction else { throw Self.disorder }
         progress.records.isReplaying = current.changes < progress.position.partial?.changes ?? 0
         // The record of the beginning goes with the first change, so that the count covers it.
-        if current.changes == 0 { try await progress.records.addBoundary(isEnd: false, current.source) }
+        if current.changes == 0 {
+            try await progress.records.addBoundary(isEnd: false, current.source)
+        }
         current.source.lsn = lsn
         return current.source
     }
@@ -145,6 +167,7 @@ final class ChangeStream {
     }
 
     private var differentTransaction: ConnectError {
-        progress.settings.gap("the server has not sent again the transaction in which the connector stopped")
+        progress.settings.gap(
+            "the server has not sent again the transaction in which the connector stopped")
     }
 }

@@ -1,4 +1,5 @@
 internal import ApusConnectData
+internal import ApusEvents
 internal import ApusPrimitives
 
 /// Copies tables in one snapshot, and notes each in the position when all its rows are added. Used by one task.
@@ -26,10 +27,14 @@ final class TableCopy {
     private var count = 0
 
     /// Begins the transaction, in an exported snapshot or else in a new one.
-    init(_ server: CaptureServer, _ progress: CaptureProgress, snapshot: String?) async throws {
+    nonisolated(nonsending) init(
+        _ server: CaptureServer, _ progress: CaptureProgress, snapshot: String?
+    ) async throws {
         self.server = server
         self.progress = progress
-        let adoption = snapshot.map { "SET TRANSACTION SNAPSHOT \(PostgresName.replicationLiteral($0));" } ?? ""
+        let adoption =
+            snapshot.map { "SET TRANSACTION SNAPSHOT \(PostgresName.replicationLiteral($0));" }
+            ?? ""
         let row = try await server.connection.catalogRow(
             """
             BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; \(adoption)
@@ -43,12 +48,14 @@ final class TableCopy {
     /// Ends the transaction.
     nonisolated(nonsending) func run(_ orders: [CopyOrder]) async throws {
         let names = orders.prefix(5).map { "\($0.store.name)" }.joined(separator: ", ")
-        progress.context.inform("copies \(orders.count.counted("table")): \(names)\(orders.count > 5 ? ", …" : "")")
+        progress.context.inform(
+            "copies \(orders.count.counted("table")): \(names)\(orders.count > 5 ? ", …" : "")")
         for order in orders {
             do { try await copy(order) } catch let error as PostgresError {
                 // The next attempt finds a table or a column that has been dropped or renamed meanwhile.
                 let mayPass = error.isOutage || ["42P01", "42703", "3F000"].contains(error.code)
-                throw ConnectError(mayPass ? .outage : .failure, "cannot copy \(order.store.name): \(error)")
+                throw ConnectError(
+                    mayPass ? .outage : .failure, "cannot copy \(order.store.name): \(error)")
             }
             ended.append(order)
         }
@@ -66,24 +73,33 @@ final class TableCopy {
         let unchanged = try await server.connection.catalogRows(
             "SELECT FROM pg_class WHERE oid = $1 AND oid = $2::regclass AND relfilenode = pg_relation_filenode(oid)",
             "\(order.store.id)", store)
-        if unchanged.isEmpty { throw PostgresError(message: "it has been rewritten since the copy began") }
+        if unchanged.isEmpty {
+            throw PostgresError(message: "it has been rewritten since the copy began")
+        }
         let catalog = CaptureCatalog(server: server, warnings: progress.warnings)
         let shape = try await catalog.shape(
             of: catalog.relation(order.target.id, order.target.name, published: order.columns))
         let table = try CapturedTable(shape, progress.settings, progress.warnings)
         let used = table.usedColumns
-        let columns = shape.columns.enumerated().map { used.contains($0) ? PostgresName.quoted($1.name) : "NULL" }
+        let columns = shape.columns.enumerated().map {
+            used.contains($0) ? PostgresName.quoted($1.name) : "NULL"
+        }
         let filter = order.rowFilter.map { " WHERE \($0)" } ?? ""
         try await server.connection.run(
-            "COPY (SELECT \(columns.joined(separator: ", ")) FROM ONLY \(store)\(filter)) TO STDOUT")
+            "COPY (SELECT \(columns.joined(separator: ", ")) FROM ONLY \(store)\(filter)) TO STDOUT"
+        )
         var cells: [CapturedCell] = []
         while true {
-            let copied = try await server.connection.perform { try $0.readCopy(upTo: 256 << 10, withinMilliseconds: 1000) }
+            let copied = try await server.connection.perform {
+                try $0.readCopy(upTo: 256 << 10, withinMilliseconds: 1000)
+            }
             for line in copied.messages {
                 if !columns.isEmpty { CapturedCell.split(copied: line, into: &cells) }
                 let isFirst = held?.target != order.target.id
                 try await release(before: order.target.id)
-                held = Held(table: table, row: try table.row(cells), target: order.target.id, isFirstOfTable: isFirst)
+                held = Held(
+                    table: table, row: try table.row(cells), target: order.target.id,
+                    isFirstOfTable: isFirst)
                 if progress.output.isFull { try await send() }
             }
             if copied.hasEnded { break }
@@ -102,7 +118,8 @@ final class TableCopy {
                 : count == 0
                     ? "first"
                     : next != held.target
-                        ? "last_in_data_collection" : held.isFirstOfTable ? "first_in_data_collection" : "true"
+                        ? "last_in_data_collection"
+                        : held.isFirstOfTable ? "first_in_data_collection" : "true"
             try await progress.records.add(.read, held.table, after: held.row, source)
             count += 1
         }

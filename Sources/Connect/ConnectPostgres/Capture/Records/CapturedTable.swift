@@ -61,27 +61,34 @@ final class CapturedTable {
         var unknown: [String] = []
         for (index, column) in shape.columns.enumerated()
         where settings.columns.allows("\(shape.name).\(column.name)") {
-            if let codec = CaptureCodec(column.type, settings.format, moneyDigits: shape.moneyDigits) {
+            if let codec = CaptureCodec(
+                column.type, settings.format, moneyDigits: shape.moneyDigits)
+            {
                 fields.append(field(index, codec, settings.format))
             } else {
-                unknown.append("\(column.name) (\(column.type.name)\(column.type.isArray ? "[]" : ""))")
+                unknown.append(
+                    "\(column.name) (\(column.type.name)\(column.type.isArray ? "[]" : ""))")
             }
         }
         valueCount = fields.count
         for index in keyColumns(settings) {
             if !fields.contains(where: { $0.column == index }) {
-                let codec = CaptureCodec(shape.columns[index].type, settings.format, moneyDigits: shape.moneyDigits)
-                fields.append(field(index, codec ?? .text(settings.format), settings.format))
+                let codec = CaptureCodec(
+                    shape.columns[index].type, settings.format, moneyDigits: shape.moneyDigits)
+                fields.append(
+                    field(index, codec ?? .text(.string, settings.format), settings.format))
             }
             key += fields.firstIndex { $0.column == index }.map { [$0] } ?? []
         }
         guard fields.map(\.name).exactSet.count == fields.count else {
             throw ConnectError(
                 .failure,
-                "two columns of \(shape.name) get the same field name; set field.name.adjustment.mode=avro_unicode")
+                "two columns of \(shape.name) get the same field name; set field.name.adjustment.mode=avro_unicode"
+            )
         }
         if !unknown.isEmpty {
-            let advice = settings.format.includesUnknownTypes ? "" : "; see include.unknown.datatypes"
+            let advice =
+                settings.format.includesUnknownTypes ? "" : "; see include.unknown.datatypes"
             warnings.warn(
                 "these columns of \(shape.name) are left out because of their types: "
                     + unknown.joined(separator: ", ") + advice)
@@ -99,7 +106,9 @@ final class CapturedTable {
         try row(cells) { index, problem in
             let column = fields[index].column
             if case .null = cells[column] { return .null }
-            if column < old.count, case .text(let text) = old[column] { return read(text, index, &problem) }
+            if column < old.count, case .text(let text) = old[column] {
+                return read(text, index, &problem)
+            }
             if fields[index].codec.placeholder.isNull {
                 warn(
                     of: index,
@@ -117,7 +126,8 @@ final class CapturedTable {
             if !field.isIdentity, key.contains(index) {
                 warn(
                     of: index,
-                    "is in the key, but deletions lack it; run ALTER TABLE \(shape.name.quoted) REPLICA IDENTITY FULL")
+                    "is in the key, but deletions lack it; run ALTER TABLE \(shape.name.quoted) REPLICA IDENTITY FULL"
+                )
             }
             if field.isIdentity || field.schema.isOptional { return .null }
             return field.schema.parts.defaultValue ?? field.codec.zero
@@ -126,22 +136,30 @@ final class CapturedTable {
 
     /// Whether an update has changed the key, as far as its old row shows.
     func changesKey(from old: Row, to new: Row) -> Bool {
-        guard case .structure(let before) = old.key, case .structure(let after) = new.key else { return false }
+        guard case .structure(let before) = old.key, case .structure(let after) = new.key else {
+            return false
+        }
         return key.indices.contains { fields[key[$0]].isIdentity && before[$0] != after[$0] }
     }
 
     /// - Parameter missing: gives the value of a field whose cell has no text.
-    private func row(_ cells: [CapturedCell], missing: (Int, inout String?) -> ConnectValue) throws -> Row {
+    private func row(_ cells: [CapturedCell], missing: (Int, inout String?) -> ConnectValue) throws
+        -> Row
+    {
         guard cells.count == shape.columns.count else {
             throw ConnectError(
-                .failure, "a row of \(shape.name) has \(cells.count) columns instead of \(shape.columns.count)")
+                .failure,
+                "a row of \(shape.name) has \(cells.count) columns instead of \(shape.columns.count)"
+            )
         }
         var row = Row()
         var values: [ConnectValue] = []
         values.reserveCapacity(fields.count)
         for index in fields.indices {
             let value =
-                if case .text(let text) = cells[fields[index].column] { read(text, index, &row.problem) } else {
+                if case .text(let text) = cells[fields[index].column] {
+                    read(text, index, &row.problem)
+                } else {
                     missing(index, &row.problem)
                 }
             if value.isNull, !fields[index].schema.isOptional, row.problem == nil {
@@ -149,7 +167,9 @@ final class CapturedTable {
                     $0.isOptional = true
                     $0.defaultValue = nil
                 }
-            } else if fields[index].needsElements, case .array(let elements) = value, elements.contains(.null) {
+            } else if fields[index].needsElements, case .array(let elements) = value,
+                elements.contains(.null)
+            {
                 fields[index].needsElements = false
                 loosen(index) { $0.element = $0.element?.with { $0.isOptional = true } }
             }
@@ -166,7 +186,8 @@ final class CapturedTable {
         do {
             let value = try fields[index].codec.read(text, &loss)
             switch loss {
-            case .dimensions?: warn(of: index, "has arrays of several dimensions, which are written as flat ones")
+            case .dimensions?:
+                warn(of: index, "has arrays of several dimensions, which are written as flat ones")
             case .value?:
                 warn(
                     of: index,
@@ -182,7 +203,8 @@ final class CapturedTable {
     }
 
     private func warn(of index: Int, _ predicate: String) {
-        warnings.warn("the column \(shape.name).\(shape.columns[fields[index].column].name) \(predicate)")
+        warnings.warn(
+            "the column \(shape.name).\(shape.columns[fields[index].column].name) \(predicate)")
     }
 
     // MARK: Schemas
@@ -194,7 +216,8 @@ final class CapturedTable {
             $0.defaultValue = column.defaultExpression.flatMap(codec.defaultValue)
         }
         return Field(
-            column: index, name: format.fieldNames.adjusted(column.name, keepsDots: false), codec: codec,
+            column: index, name: format.fieldNames.adjusted(column.name, keepsDots: false),
+            codec: codec,
             isIdentity: column.isIdentity, schema: schema,
             needsElements: schema.kind == .array && schema.element?.isOptional == false)
     }
@@ -209,7 +232,9 @@ final class CapturedTable {
             chosen += matching.filter { !chosen.contains($0) }
         }
         guard chosen.isEmpty else { return chosen }
-        return shape.key.compactMap { name in shape.columns.firstIndex { $0.name.exact == name.exact } }
+        return shape.key.compactMap { name in
+            shape.columns.firstIndex { $0.name.exact == name.exact }
+        }
     }
 
     private func loosen(_ index: Int, _ change: (inout ConnectSchema.Parts) -> Void) {
@@ -220,9 +245,12 @@ final class CapturedTable {
     private func buildSchemas() {
         let all = fields.map { ConnectSchema.Field($0.name, $0.schema) }
         keySchema =
-            key.isEmpty ? nil : ConnectSchema(.structure, name: schemaName + ".Key", fields: key.map { all[$0] })
+            key.isEmpty
+            ? nil
+            : ConnectSchema(.structure, name: schemaName + ".Key", fields: key.map { all[$0] })
         let value = ConnectSchema(
-            .structure, isOptional: true, name: schemaName + ".Value", fields: Array(all.prefix(valueCount)))
+            .structure, isOptional: true, name: schemaName + ".Value",
+            fields: Array(all.prefix(valueCount)))
         envelopeSchema = CaptureSchemas.envelope(schemaName + ".Envelope", of: value)
     }
 }

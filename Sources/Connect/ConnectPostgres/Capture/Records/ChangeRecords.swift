@@ -39,7 +39,8 @@ final class ChangeRecords {
         self.output = output
         self.runtime = runtime
         let id = UUID128.random(runtime.world.random)
-        var digits = [id.high, id.low].map { String(UInt128($0) + 1 << 64, radix: 16).dropFirst() }.joined()[...]
+        var digits = [id.high, id.low].map { String(UInt128($0) + 1 << 64, radix: 16).dropFirst() }
+            .joined()[...]
         let run = [8, 4, 4, 4, 12].map { count in
             defer { digits = digits.dropFirst(count) }
             return digits.prefix(count)
@@ -50,12 +51,15 @@ final class ChangeRecords {
         ]
         headers =
             settings.writesContextHeaders
-            ? facts.map { ConnectHeader("__debezium.context." + $0, ConnectDatum(.string, .string($1))) } : []
+            ? facts.map {
+                ConnectHeader("__debezium.context." + $0, ConnectDatum(.string, .string($1)))
+            } : []
     }
 
     /// Adds one record, and after a deletion its tombstone.
     nonisolated(nonsending) func add(
-        _ operation: CaptureSettings.Operation, _ table: CapturedTable, before: Row? = nil, after: Row? = nil,
+        _ operation: CaptureSettings.Operation, _ table: CapturedTable, before: Row? = nil,
+        after: Row? = nil,
         _ source: ChangeSource, header: ConnectHeader? = nil
     ) async throws {
         let order = settings.writesTransactions && operation != .read ? count(table, source) : .null
@@ -63,13 +67,17 @@ final class ChangeRecords {
         let now = runtime.wallTime
         let envelope: [ConnectValue] = [
             before?.value ?? .null, after?.value ?? .null, block(source, table.shape.name), order,
-            .string(operation.rawValue), .integer(now), .integer(now &* 1000), .integer(now &* 1_000_000),
+            .string(operation.rawValue), .integer(now), .integer(now &* 1000),
+            .integer(now &* 1_000_000),
         ]
         var record = ConnectRecord(
-            topic: table.topic, key: (after ?? before).map { ConnectDatum(table.keySchema, $0.key) } ?? .null,
+            topic: table.topic,
+            key: (after ?? before).map { ConnectDatum(table.keySchema, $0.key) } ?? .null,
             value: ConnectDatum(table.envelopeSchema, .structure(envelope)),
             headers: header.map { [$0] + headers } ?? headers)
-        if let problem = after?.problem ?? before?.problem { return try await output.reject(record, because: problem) }
+        if let problem = after?.problem ?? before?.problem {
+            return try await output.reject(record, because: problem)
+        }
         try await output.add(record)
         guard operation == .delete, settings.writesTombstones else { return }
         record.value = .null
@@ -77,7 +85,9 @@ final class ChangeRecords {
     }
 
     /// An update of the key becomes a deletion and a creation, each with the other's key in a header.
-    nonisolated(nonsending) func addUpdate(_ table: CapturedTable, before: Row?, after: Row, _ source: ChangeSource)
+    nonisolated(nonsending) func addUpdate(
+        _ table: CapturedTable, before: Row?, after: Row, _ source: ChangeSource
+    )
         async throws
     {
         guard let before, table.changesKey(from: before, to: after) else {
@@ -94,9 +104,12 @@ final class ChangeRecords {
     nonisolated(nonsending) func addBoundary(isEnd: Bool, _ source: ChangeSource) async throws {
         guard settings.writesTransactions else { return }
         let id = Self.id(of: source)
-        let tables = counts.sorted { $0.key < $1.key }.map { ConnectValue.structure([.string($0.text), .integer($1)]) }
+        let tables = counts.sorted { $0.key < $1.key }.map {
+            ConnectValue.structure([.string($0.text), .integer($1)])
+        }
         let value: [ConnectValue] = [
-            .string(isEnd ? "END" : "BEGIN"), id, isEnd ? .integer(total) : .null, isEnd ? .array(tables) : .null,
+            .string(isEnd ? "END" : "BEGIN"), id, isEnd ? .integer(total) : .null,
+            isEnd ? .array(tables) : .null,
             .integer(source.micros / 1000),
         ]
         total = 0
@@ -109,7 +122,9 @@ final class ChangeRecords {
                 value: ConnectDatum(CaptureSchemas.transactionValue, .structure(value))))
     }
 
-    private static func id(of source: ChangeSource) -> ConnectValue { .string("\(source.transaction):\(source.lsn)") }
+    private static func id(of source: ChangeSource) -> ConnectValue {
+        .string("\(source.transaction):\(source.lsn)")
+    }
 
     private func count(_ table: CapturedTable, _ source: ChangeSource) -> ConnectValue {
         let name = table.shape.name.description.exact
@@ -132,9 +147,12 @@ final class ChangeRecords {
         sequence += String(source.lsn)
         sequence += "\"]"
         return .structure([
-            .string(Self.version), .string("postgresql"), .string(settings.prefix), .integer(source.micros / 1000),
-            .string(source.snapshot), .string(settings.login.database), .string(sequence), .integer(source.micros),
-            .integer(source.micros &* 1000), .string(name.schema), .string(name.table), .integer(source.transaction),
+            .string(Self.version), .string("postgresql"), .string(settings.prefix),
+            .integer(source.micros / 1000),
+            .string(source.snapshot), .string(settings.login.database), .string(sequence),
+            .integer(source.micros),
+            .integer(source.micros &* 1000), .string(name.schema), .string(name.table),
+            .integer(source.transaction),
             .integer(source.lsn), .null, source.origin.map { .string($0.name) } ?? .null,
             source.origin.map { .integer($0.lsn) } ?? .null,
         ])

@@ -34,10 +34,13 @@ struct CaptureCatalog {
     /// The columns that the stream has for a table.
     ///
     /// - Parameter published: the names that the publication lists, if the server can say.
-    func relation(_ id: UInt32, _ name: CapturedName, published: [String]?) async throws -> CapturedRelation {
+    nonisolated(nonsending) func relation(_ id: UInt32, _ name: CapturedName, published: [String]?)
+        async throws -> CapturedRelation
+    {
         let sendsGenerated = published != nil && server.version >= 180_000
         let sent = try await attributes(id).filter {
-            (sendsGenerated || !$0.isGenerated) && published?.contains(exactly: $0.column.name) != false
+            (sendsGenerated || !$0.isGenerated)
+                && published?.contains(exactly: $0.column.name) != false
         }
         var relation = CapturedRelation(id: id, name: name, columns: sent.map(\.column))
         relation.isIdentifiedByIndex = relation.columns.contains(where: \.isIdentity)
@@ -47,29 +50,39 @@ struct CaptureCatalog {
     /// - Parameters:
     ///   - earlier: the table's last shape, for what the catalog has lost.
     ///   - typeNames: the names that the stream has given to types.
-    func shape(of relation: CapturedRelation, earlier: CapturedShape? = nil, typeNames: [UInt32: String] = [:])
+    nonisolated(nonsending) func shape(
+        of relation: CapturedRelation, earlier: CapturedShape? = nil,
+        typeNames: [UInt32: String] = [:]
+    )
         async throws -> CapturedShape
     {
         let attributes = try await attributes(relation.id)
         let types = try await types(of: relation)
         let stored = attributes.filter { !$0.isGenerated }
-        var shape = CapturedShape(name: relation.name, columns: [], key: [], moneyDigits: server.moneyDigits)
+        var shape = CapturedShape(
+            name: relation.name, columns: [], key: [], moneyDigits: server.moneyDigits)
         var oldNames: [ExactString: String] = [:]
         for (index, sent) in relation.columns.enumerated() {
             var column = CapturedShape.Column(
-                name: sent.name, type: Self.type(of: sent, types, typeNames), isIdentity: sent.isIdentity)
+                name: sent.name, type: Self.type(of: sent, types, typeNames),
+                isIdentity: sent.isIdentity)
             // A column that has been renamed since is in the same place.
             let renamed = stored.dropFirst(index).first.flatMap { attribute in
                 attribute.column.type != sent.type
-                    || relation.columns.contains { $0.name.exact == attribute.column.name.exact } ? nil : attribute
+                    || relation.columns.contains { $0.name.exact == attribute.column.name.exact }
+                    ? nil : attribute
             }
-            if let attribute = attributes.first(where: { $0.column.name.exact == sent.name.exact }) ?? renamed {
+            if let attribute = attributes.first(where: { $0.column.name.exact == sent.name.exact })
+                ?? renamed
+            {
                 oldNames[attribute.column.name] = sent.name
                 if attribute.column.name.exact == sent.name.exact {
                     column.isOptional = attribute.isOptional
-                    column.defaultExpression = attribute.column.type == sent.type ? attribute.defaultExpression : nil
+                    column.defaultExpression =
+                        attribute.column.type == sent.type ? attribute.defaultExpression : nil
                 }
-            } else if let known = earlier?.columns.first(where: { $0.name.exact == sent.name.exact }) {
+            } else if let known = earlier?.columns.first(where: { $0.name.exact == sent.name.exact }
+            ) {
                 column.isOptional = known.isOptional
                 column.defaultExpression = known.defaultExpression
             }
@@ -77,7 +90,9 @@ struct CaptureCatalog {
             shape.columns.append(column)
         }
         let listed = try await key(of: relation.id).map { oldNames[$0] }
-        shape.key = attributes.isEmpty || listed.contains(nil) ? earlier?.key ?? [] : listed.compactMap(\.self)
+        shape.key =
+            attributes.isEmpty || listed.contains(nil)
+            ? earlier?.key ?? [] : listed.compactMap(\.self)
         if relation.isIdentifiedByIndex {
             // A deletion has only these columns, so no other key would name its row.
             let identity = relation.columns.filter(\.isIdentity).map(\.name)
@@ -90,7 +105,7 @@ struct CaptureCatalog {
         return shape
     }
 
-    private func attributes(_ table: UInt32) async throws -> [Attribute] {
+    private nonisolated(nonsending) func attributes(_ table: UInt32) async throws -> [Attribute] {
         try await server.connection.catalogRows(
             """
             SELECT attname, atttypid, atttypmod, attnotnull, attgenerated <> '' AS generated,
@@ -105,14 +120,15 @@ struct CaptureCatalog {
             Attribute(
                 column: .init(
                     name: $0.text("attname"), type: $0.id("atttypid"),
-                    modifier: Int32(clamping: $0.number("atttypmod")), isIdentity: $0.flag("identifies")),
+                    modifier: Int32(clamping: $0.number("atttypmod")),
+                    isIdentity: $0.flag("identifies")),
                 isOptional: !$0.flag("attnotnull"), isGenerated: $0.flag("generated"),
                 defaultExpression: $0["expression"])
         }
     }
 
     /// The columns of the identity's index, or else of the primary key, or else of a unique index.
-    private func key(of table: UInt32) async throws -> [String] {
+    private nonisolated(nonsending) func key(of table: UInt32) async throws -> [String] {
         try await server.connection.catalogRows(
             """
             SELECT ARRAY(SELECT attname FROM unnest(indkey[:indnkeyatts - 1]) WITH ORDINALITY k (number, place)
@@ -124,7 +140,9 @@ struct CaptureCatalog {
     }
 
     /// The columns' types, with those that they are made of.
-    private func types(of relation: CapturedRelation) async throws -> [UInt32: CatalogRow] {
+    private nonisolated(nonsending) func types(of relation: CapturedRelation) async throws
+        -> [UInt32: CatalogRow]
+    {
         let rows = try await server.connection.catalogRows(
             """
             WITH RECURSIVE used (id) AS (SELECT unnest($1::oid[])
@@ -139,7 +157,8 @@ struct CaptureCatalog {
     private static func type(
         of column: CapturedRelation.Column, _ types: [UInt32: CatalogRow], _ names: [UInt32: String]
     ) -> CapturedType {
-        var type = CapturedType(name: names[column.type] ?? "", kind: .dropped, modifier: column.modifier)
+        var type = CapturedType(
+            name: names[column.type] ?? "", kind: .dropped, modifier: column.modifier)
         var id = column.type
         for _ in types.indices {
             guard let row = types[id] else { break }

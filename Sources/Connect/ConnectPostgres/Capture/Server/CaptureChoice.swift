@@ -43,9 +43,12 @@ struct CaptureChoice {
             """
         ).map {
             Table(
-                id: $0.id("oid"), name: CapturedName(schema: $0.text("nspname"), table: $0.text("relname")),
-                isPartitioned: $0.flag("partitioned"), parent: $0.id("parent"), isLogged: $0.flag("logged"),
-                hasIdentity: $0.flag("identified"), isReadable: $0.flag("readable"), hidesRows: $0.flag("hides"))
+                id: $0.id("oid"),
+                name: CapturedName(schema: $0.text("nspname"), table: $0.text("relname")),
+                isPartitioned: $0.flag("partitioned"), parent: $0.id("parent"),
+                isLogged: $0.flag("logged"),
+                hasIdentity: $0.flag("identified"), isReadable: $0.flag("readable"),
+                hidesRows: $0.flag("hides"))
         }
         let byID = Dictionary(all.map { ($0.id, $0) }) { first, _ in first }
         let chosen = Set(all.filter { server.settings.chooses($0.name) }.map(\.id))
@@ -53,9 +56,12 @@ struct CaptureChoice {
         var uncovered: Set<UInt32> = []
         var covered: Set<UInt32> = []
         for table in all {
-            let line = sequence(first: table) { byID[$0.parent] }.prefix(1000).filter { chosen.contains($0.id) }
+            let line = sequence(first: table) { byID[$0.parent] }.prefix(1000).filter {
+                chosen.contains($0.id)
+            }
             if viaRoot, let top = line.last {
-                targets[top.id, default: Target(table: top)].stores += table.isPartitioned ? [] : [table]
+                targets[top.id, default: Target(table: top)].stores +=
+                    table.isPartitioned ? [] : [table]
             } else if !table.isPartitioned, chosen.contains(table.id) {
                 targets[table.id] = Target(table: table, stores: [table])
                 covered.formUnion(line.map(\.id))
@@ -83,10 +89,12 @@ struct CopyOrder {
     /// Why it cannot be copied, and what to do.
     func obstacle(role: String) -> String? {
         if !store.isReadable {
-            return "\(store.name) cannot be copied; run GRANT USAGE ON SCHEMA \(PostgresName.quoted(store.name.schema)) "
+            return
+                "\(store.name) cannot be copied; run GRANT USAGE ON SCHEMA \(PostgresName.quoted(store.name.schema)) "
                 + "TO \(role), and GRANT SELECT ON \(store.name.quoted) TO \(role)"
         }
         return store.hidesRows
-            ? "row-level security would hide rows of \(store.name) from its copy; run ALTER ROLE \(role) BYPASSRLS" : nil
+            ? "row-level security would hide rows of \(store.name) from its copy; run ALTER ROLE \(role) BYPASSRLS"
+            : nil
     }
 }

@@ -5,12 +5,15 @@ internal import ApusJSONText
 enum CaptureLSN {
     static func parse(_ text: some StringProtocol) -> Int64? {
         let halves = text.split(separator: "/").map { UInt32($0, radix: 16) }
-        guard halves.count == 2, let high = halves[0], let low = halves[1], high < 1 << 31 else { return nil }
+        guard halves.count == 2, let high = halves[0], let low = halves[1], high < 1 << 31 else {
+            return nil
+        }
         return Int64(high) << 32 | Int64(low)
     }
 
     static func text(_ lsn: Int64) -> String {
-        [lsn >> 32, lsn & 0xffff_ffff].map { String($0, radix: 16, uppercase: true) }.joined(separator: "/")
+        [lsn >> 32, lsn & 0xffff_ffff].map { String($0, radix: 16, uppercase: true) }.joined(
+            separator: "/")
     }
 }
 
@@ -41,12 +44,14 @@ struct CapturePosition {
         func number(_ name: String) throws -> Int64? {
             guard let value = offset[name], !value.isNull else { return nil }
             guard let number = value.int64, number >= 0 else {
-                throw ConnectError(.settings, "the offset's \(name) must be a whole number from 0 on")
+                throw ConnectError(
+                    .settings, "the offset's \(name) must be a whole number from 0 on")
             }
             return number
         }
         guard let lsn = try number("lsn") else {
-            throw ConnectError(.settings, "the offset needs lsn, a position in PostgreSQL's log as a number")
+            throw ConnectError(
+                .settings, "the offset needs lsn, a position in PostgreSQL's log as a number")
         }
         self.lsn = lsn
         lastCommit = try number("lsn_commit")
@@ -67,7 +72,8 @@ struct CapturePosition {
     func offsets(prefix: String) -> SourceOffsets {
         var members = JSONMembers()
         let numbers: KeyValuePairs = [
-            "lsn": lsn, "lsn_commit": lastCommit, "changes": partial?.changes, "changes_of": partial?.commit,
+            "lsn": lsn, "lsn_commit": lastCommit, "changes": partial?.changes,
+            "changes_of": partial?.commit,
             "timeline": timeline, "publication": publication,
         ]
         for (name, number) in numbers { members[name] = number.map { .integer($0) } }
@@ -90,7 +96,8 @@ struct CopiedTables {
     init(_ entries: [UInt32: UInt32] = [:]) {
         self.entries = entries
         let pairs = entries.sorted { $0.key < $1.key }.map { (Int64($0), Int64($1)) }
-        text = zip([(0, 0)] + pairs, pairs).map { "\($1.0 - $0.0):\($1.1 - $0.1)" }.joined(separator: " ")
+        text = zip([(0, 0)] + pairs, pairs).map { "\($1.0 - $0.0):\($1.1 - $0.1)" }.joined(
+            separator: " ")
     }
 
     init(parsing text: String) throws {
@@ -98,9 +105,12 @@ struct CopiedTables {
         var table: UInt32 = 0
         var entry: UInt32 = 0
         for pair in text.split(separator: " ") {
-            let steps = pair.split(separator: ":").compactMap { Int64($0).map(UInt32.init(truncatingIfNeeded:)) }
+            let steps = pair.split(separator: ":").compactMap {
+                Int64($0).map(UInt32.init(truncatingIfNeeded:))
+            }
             guard steps.count == 2 else {
-                throw ConnectError(.settings, "the offset's tables are damaged; leave them as they were, or out")
+                throw ConnectError(
+                    .settings, "the offset's tables are damaged; leave them as they were, or out")
             }
             table &+= steps[0]
             entry &+= steps[1]

@@ -25,18 +25,22 @@ struct CapturePublication {
     private var title: String { "the publication \(settings.publication)" }
 
     /// - Parameter position: nil at the first start.
-    func review(continuing position: CapturePosition?, hasSlot: Bool) async throws -> Findings {
+    nonisolated(nonsending) func review(continuing position: CapturePosition?, hasSlot: Bool)
+        async throws -> Findings
+    {
         var found = try await describe()
         if found == nil, !hasSlot {
             try await create()
             found = try await describe()
         }
         // The server decodes each change with the publication as it was then.
-        guard let publication = found, position?.publication ?? publication.number("oid") == publication.number("oid")
+        guard let publication = found,
+            position?.publication ?? publication.number("oid") == publication.number("oid")
         else {
             throw settings.gap(
                 "\(title) is missing, or is not the one that the slot \(settings.slot) has been read with; if "
-                    + "publication.name was changed or another connector has that slot, correct the settings")
+                    + "publication.name was changed or another connector has that slot, correct the settings"
+            )
         }
         try requireOperations(of: publication)
         let choice = try await CaptureChoice(server, viaRoot: publication.flag("via_root"))
@@ -51,11 +55,18 @@ struct CapturePublication {
             if !table.isLogged {
                 warnings.warn("\(table.name) is not captured, because it is unlogged")
             } else if members.entries[table.id] != nil {
-                problems.append("\(title) gives the changes of \(table.name) under another table's name; choose that one")
+                problems.append(
+                    "\(title) gives the changes of \(table.name) under another table's name; choose that one"
+                )
             } else if !mayAdd {
-                let problem = "\(title) lacks \(table.name); run \(addition(of: table)), or exclude the table"
+                let problem =
+                    "\(title) lacks \(table.name); run \(addition(of: table)), or exclude the table"
                 // Without a list, somebody else's publication says which tables are wanted.
-                if settings.tables.included.isEmpty { warnings.warn(problem) } else { problems.append(problem) }
+                if settings.tables.included.isEmpty {
+                    warnings.warn(problem)
+                } else {
+                    problems.append(problem)
+                }
             } else if let problem = identityProblem(target) {
                 problems.append(problem)
             } else {
@@ -90,7 +101,7 @@ struct CapturePublication {
         throw ConnectError(.failure, problems.prefix(5).joined(separator: ". ") + more)
     }
 
-    private func describe() async throws -> CatalogRow? {
+    private nonisolated(nonsending) func describe() async throws -> CatalogRow? {
         try await connection.catalogRows(
             """
             SELECT oid, puballtables, pubinsert, pubupdate, pubdelete, pubtruncate,
@@ -101,39 +112,56 @@ struct CapturePublication {
     }
 
     /// The published tables by their quoted names, and the entries of those that the publication names itself.
-    private func members(of publication: CatalogRow) async throws
+    private nonisolated(nonsending) func members(of publication: CatalogRow) async throws
         -> (tables: [ExactString: CatalogRow], entries: [UInt32: UInt32])
     {
         let limits = server.version >= 150_000 ? ", attnames AS columns, rowfilter AS filter" : ""
         let tables = try await connection.catalogRows(
-            "SELECT schemaname, tablename\(limits) FROM pg_publication_tables WHERE pubname = $1", settings.publication
-        ).map { (CapturedName(schema: $0.text("schemaname"), table: $0.text("tablename")).quoted.exact, $0) }
+            "SELECT schemaname, tablename\(limits) FROM pg_publication_tables WHERE pubname = $1",
+            settings.publication
+        ).map {
+            (
+                CapturedName(schema: $0.text("schemaname"), table: $0.text("tablename")).quoted
+                    .exact, $0
+            )
+        }
         let entries = try await connection.catalogRows(
-            "SELECT prrelid, oid FROM pg_publication_rel WHERE prpubid = $1", publication.text("oid")
+            "SELECT prrelid, oid FROM pg_publication_rel WHERE prpubid = $1",
+            publication.text("oid")
         ).map { ($0.id("prrelid"), $0.id("oid")) }
         return (Dictionary(tables) { first, _ in first }, Dictionary(entries) { first, _ in first })
     }
 
-    private func create() async throws {
+    private nonisolated(nonsending) func create() async throws {
         let coversAll = settings.publicationMode == .allTables
         let statement =
             "CREATE PUBLICATION \(name)" + (coversAll ? " FOR ALL TABLES" : "")
             + (settings.publishesViaRoot ? " WITH (publish_via_partition_root = true)" : "")
         let byHand = "run CREATE PUBLICATION \(name) FOR TABLE … as the tables' owner"
         guard settings.publicationMode != .disabled else {
-            throw ConnectError(.failure, "\(title) does not exist, and publication.autocreate.mode is disabled; \(byHand)")
+            throw ConnectError(
+                .failure,
+                "\(title) does not exist, and publication.autocreate.mode is disabled; \(byHand)")
         }
         let choice = try await CaptureChoice(server, viaRoot: settings.publishesViaRoot)
         if settings.publicationMode != .noTables {
-            try Self.refuse(hollowProblems(choice, exists: false) + choice.targets.compactMap(identityProblem))
+            try Self.refuse(
+                hollowProblems(choice, exists: false) + choice.targets.compactMap(identityProblem))
         }
-        if coversAll, let keyless = choice.all.first(where: { !$0.hasIdentity && !$0.isPartitioned && $0.isLogged }) {
+        if coversAll,
+            let keyless = choice.all.first(where: {
+                !$0.hasIdentity && !$0.isPartitioned && $0.isLogged
+            })
+        {
             throw ConnectError(
                 .failure,
                 "a publication of all tables would make updates and deletions fail in \(keyless.name), which has no "
                     + "replica identity; set publication.autocreate.mode=filtered")
         }
-        do { try await connection.run("\(statement); COMMENT ON PUBLICATION \(name) IS '\(Self.mark)'") } catch let error
+        do {
+            try await connection.run(
+                "\(statement); COMMENT ON PUBLICATION \(name) IS '\(Self.mark)'")
+        } catch let error
             as PostgresError where !error.isOutage
         {
             // Another connector may have created it just now.
@@ -150,20 +178,28 @@ struct CapturePublication {
     ///
     /// A transaction that writes to the table while it is added would be neither in the stream nor in the copy. So
     /// writers are excluded for a moment. A new slot waits for them by itself.
-    private func add(_ table: CaptureChoice.Table, excludesWriters: Bool) async throws -> ConnectError? {
-        let lock = "SET LOCAL lock_timeout = '200ms'; LOCK \(table.isPartitioned ? "" : "ONLY ")\(table.name.quoted) IN SHARE MODE"
+    private nonisolated(nonsending) func add(_ table: CaptureChoice.Table, excludesWriters: Bool)
+        async throws -> ConnectError?
+    {
+        let lock =
+            "SET LOCAL lock_timeout = '200ms'; LOCK \(table.isPartitioned ? "" : "ONLY ")\(table.name.quoted) IN SHARE MODE"
         do {
             // The statements are one transaction. The first wait blocks no writer, and outlasts an automatic vacuum.
             try await connection.run(
-                "SET LOCAL lock_timeout = '2s'; \(addition(of: table))" + (excludesWriters ? "; \(lock)" : ""))
+                "SET LOCAL lock_timeout = '2s'; \(addition(of: table))"
+                    + (excludesWriters ? "; \(lock)" : ""))
             return nil
         } catch let error as PostgresError where !error.code.isEmpty {
             // Another connector has added it, or it has been dropped.
             if ["42710", "23505", "42P01"].contains(error.code) { return nil }
             return error.isOutage
-                ? ConnectError(.outage, "\(table.name) is added to \(title) once no long transaction uses it: \(error)")
+                ? ConnectError(
+                    .outage,
+                    "\(table.name) is added to \(title) once no long transaction uses it: \(error)")
                 : ConnectError(
-                    .failure, "cannot add \(table.name) to \(title): \(error); run \(addition(of: table)) as a superuser")
+                    .failure,
+                    "cannot add \(table.name) to \(title): \(error); run \(addition(of: table)) as a superuser"
+                )
         }
     }
 

@@ -81,7 +81,9 @@ struct CaptureServer: Sendable {
     func connectForReplication(_ host: ConnectHost) async throws -> PostgresConnection {
         if isStandby {
             throw ConnectError(
-                .outage, "\(settings.login.address) is a standby; promote it, or set database.hostname to the primary")
+                .outage,
+                "\(settings.login.address) is a standby; promote it, or set database.hostname to the primary"
+            )
         }
         guard hasLogicalLog else {
             throw ConnectError(
@@ -90,7 +92,9 @@ struct CaptureServer: Sendable {
                     + "and restart the connector")
         }
         let stream: PostgresConnection
-        do { stream = try await PostgresConnection(settings.login, host, isReplication: true) } catch let error
+        do {
+            stream = try await PostgresConnection(settings.login, host, isReplication: true)
+        } catch let error
             as ConnectError where !mayReplicate
         {
             throw ConnectError(.failure, "\(error); run ALTER ROLE \(role) REPLICATION")

@@ -12,7 +12,9 @@ struct CaptureSlot: Sendable {
     private var title: String { "the replication slot \(settings.slot)" }
 
     /// Returns the server's identity. Throws unless its history has the position.
-    func identify(continuing position: CapturePosition?) async throws -> (system: String, timeline: Int64) {
+    func identify(continuing position: CapturePosition?) async throws -> (
+        system: String, timeline: Int64
+    ) {
         let row = try await stream.catalogRow("IDENTIFY_SYSTEM")
         let identity = (system: row.text("systemid"), timeline: row.number("timeline"))
         guard let position else { return identity }
@@ -24,7 +26,9 @@ struct CaptureSlot: Sendable {
         }
         var end = CaptureLSN.parse(row.text("xlogpos"))
         if let timeline = position.timeline, timeline != identity.timeline {
-            end = timeline < identity.timeline ? try await self.end(of: timeline, before: identity.timeline) : nil
+            end =
+                timeline < identity.timeline
+                ? try await self.end(of: timeline, before: identity.timeline) : nil
         }
         let reached = position.partial?.commit ?? position.lsn
         guard let end, position.partial == nil ? reached <= end : reached < end else {
@@ -40,13 +44,17 @@ struct CaptureSlot: Sendable {
     private func end(of timeline: Int64, before current: Int64) async throws -> Int64? {
         let history = try await stream.catalogRow("TIMELINE_HISTORY \(current)").text("content")
         let lines = history.split(separator: "\n").map { $0.split(separator: "\t") }
-        return lines.first { $0.count > 1 && Int64($0[0]) == timeline }.flatMap { CaptureLSN.parse($0[1]) }
+        return lines.first { $0.count > 1 && Int64($0[0]) == timeline }.flatMap {
+            CaptureLSN.parse($0[1])
+        }
     }
 
     /// Returns the slot's position, or nil if there is neither a slot nor a position of the connector.
     ///
     /// - Parameter isHeld: whether this connector's stream has begun.
-    @discardableResult func check(continuing lsn: Int64?, isHeld: Bool = false) async throws -> Int64? {
+    @discardableResult func check(continuing lsn: Int64?, isHeld: Bool = false) async throws
+        -> Int64?
+    {
         guard let slot = try await describe() else {
             guard lsn != nil else { return nil }
             throw settings.gap(
@@ -69,7 +77,8 @@ struct CaptureSlot: Sendable {
             throw ConnectError(
                 .outage,
                 "\(title) is in use by the server's process \(process). If that is left from an earlier run, the "
-                    + "server ends it after wal_sender_timeout. If it serves another connector, \(remedy)")
+                    + "server ends it after wal_sender_timeout. If it serves another connector, \(remedy)"
+            )
         }
         guard let confirmed = CaptureLSN.parse(slot.text("confirmed_flush_lsn")) else {
             throw ConnectError(.outage, "\(title) is still being created")
@@ -86,10 +95,12 @@ struct CaptureSlot: Sendable {
     /// It waits for the transactions that are open. The snapshot can be imported until the stream begins.
     func create() async throws -> (lsn: Int64, snapshot: String) {
         let options =
-            server.version >= 170_000 ? "(SNAPSHOT 'export', FAILOVER \(settings.asksForFailover))" : "EXPORT_SNAPSHOT"
+            server.version >= 170_000
+            ? "(SNAPSHOT 'export', FAILOVER \(settings.asksForFailover))" : "EXPORT_SNAPSHOT"
         do {
             let row = try await stream.catalogRow(
-                "CREATE_REPLICATION_SLOT \(PostgresName.quoted(settings.slot)) LOGICAL pgoutput \(options)")
+                "CREATE_REPLICATION_SLOT \(PostgresName.quoted(settings.slot)) LOGICAL pgoutput \(options)"
+            )
             guard let lsn = CaptureLSN.parse(row.text("consistent_point")) else {
                 throw ConnectError(.failure, "the server has given no position for \(title)")
             }
@@ -97,7 +108,8 @@ struct CaptureSlot: Sendable {
         } catch let error as PostgresError {
             // Another connector may have created it just now.
             throw ConnectError(
-                error.isOutage || error.code == "42710" ? .outage : .failure, "cannot create \(title): \(error)")
+                error.isOutage || error.code == "42710" ? .outage : .failure,
+                "cannot create \(title): \(error)")
         }
     }
 

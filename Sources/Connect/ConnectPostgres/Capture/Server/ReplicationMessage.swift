@@ -38,7 +38,9 @@ enum ReplicationMessage {
     init(_ bytes: Bytes, rows: inout Rows) throws {
         var reader = ByteReader(bytes)
         do { self = try Self.read(&reader, &rows) } catch {
-            throw ConnectError(.failure, "the server has sent a message of replication that cannot be read: \(error)")
+            throw ConnectError(
+                .failure,
+                "the server has sent a message of replication that cannot be read: \(error)")
         }
     }
 
@@ -54,7 +56,8 @@ enum ReplicationMessage {
         switch try letter(&reader) {
         case "B":
             return .begin(
-                lsn: lsn, commit: try reader.readInt64(), micros: try reader.readInt64() &+ epochMicros,
+                lsn: lsn, commit: try reader.readInt64(),
+                micros: try reader.readInt64() &+ epochMicros,
                 transaction: try reader.readUInt32())
         case "O":
             let lsn = try reader.readInt64()
@@ -69,7 +72,8 @@ enum ReplicationMessage {
             return .type(id, name: try name(&reader))
         case "I": return .change(.create, table: try change(&reader, &rows, hasNew: true), lsn: lsn)
         case "U": return .change(.update, table: try change(&reader, &rows, hasNew: true), lsn: lsn)
-        case "D": return .change(.delete, table: try change(&reader, &rows, hasNew: false), lsn: lsn)
+        case "D":
+            return .change(.delete, table: try change(&reader, &rows, hasNew: false), lsn: lsn)
         case "T":
             let count = try reader.readUInt32()
             try reader.skip(1)
@@ -81,13 +85,15 @@ enum ReplicationMessage {
 
     private static func relation(_ reader: inout ByteReader) throws -> CapturedRelation {
         var relation = CapturedRelation(
-            id: try reader.readUInt32(), name: CapturedName(schema: try name(&reader), table: try name(&reader)))
+            id: try reader.readUInt32(),
+            name: CapturedName(schema: try name(&reader), table: try name(&reader)))
         let isFull = try letter(&reader) == "f"
         for _ in 0..<(try reader.readUInt16()) {
             let isIdentity = try reader.readInt8() & 1 == 1
             relation.columns.append(
                 .init(
-                    name: try name(&reader), type: try reader.readUInt32(), modifier: try reader.readInt32(),
+                    name: try name(&reader), type: try reader.readUInt32(),
+                    modifier: try reader.readInt32(),
                     isIdentity: isIdentity))
         }
         relation.isIdentifiedByIndex = !isFull && relation.columns.contains(where: \.isIdentity)
@@ -95,7 +101,9 @@ enum ReplicationMessage {
     }
 
     /// Returns the table.
-    private static func change(_ reader: inout ByteReader, _ rows: inout Rows, hasNew: Bool) throws -> UInt32 {
+    private static func change(_ reader: inout ByteReader, _ rows: inout Rows, hasNew: Bool) throws
+        -> UInt32
+    {
         let table = try reader.readUInt32()
         rows.old.removeAll(keepingCapacity: true)
         rows.new.removeAll(keepingCapacity: true)
@@ -130,7 +138,9 @@ enum ReplicationMessage {
 
     private static func name(_ reader: inout ByteReader) throws -> String {
         var bytes: [UInt8] = []
-        while case let byte = UInt8(bitPattern: try reader.readInt8()), byte != 0 { bytes.append(byte) }
+        while case let byte = UInt8(bitPattern: try reader.readInt8()), byte != 0 {
+            bytes.append(byte)
+        }
         return String(decoding: bytes, as: UTF8.self)
     }
 

@@ -1,4 +1,5 @@
 internal import ApusConnectData
+internal import ApusPrimitives
 
 /// Regular expressions with commas between them. They match whole names, in any case of letters.
 struct CapturePatterns: Sendable {
@@ -28,7 +29,9 @@ struct CapturePatterns: Sendable {
                 parts.append("")
                 continue
             }
-            if !isEscaped { depth += "([{".contains(character) ? 1 : ")]}".contains(character) ? -1 : 0 }
+            if !isEscaped {
+                depth += "([{".contains(character) ? 1 : ")]}".contains(character) ? -1 : 0
+            }
             isEscaped = !isEscaped && character == "\\"
             parts[parts.count - 1].append(character)
         }

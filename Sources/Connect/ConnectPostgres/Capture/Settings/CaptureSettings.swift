@@ -1,4 +1,5 @@
 internal import ApusConnectData
+internal import ApusPrimitives
 
 /// The settings of Debezium's `PostgresConnector`.
 struct CaptureSettings: Sendable {
@@ -61,23 +62,31 @@ struct CaptureSettings: Sendable {
         where !text.utf16.allSatisfy(Self.fitsTopic) {
             settings.refuse(name, "it may have only letters, digits, '.', '_' and '-'")
         }
-        slot = settings.optionalText("slot.name", "The replication slot; debezium by default.") ?? "debezium"
-        if slot.utf8.count > 63 || !slot.utf8.allSatisfy({ $0 &- 0x61 < 26 || $0 &- 0x30 < 10 || $0 == 0x5f }) {
+        slot =
+            settings.optionalText("slot.name", "The replication slot; debezium by default.")
+            ?? "debezium"
+        if slot.utf8.count > 63
+            || !slot.utf8.allSatisfy({ $0 &- 0x61 < 26 || $0 &- 0x30 < 10 || $0 == 0x5f })
+        {
             settings.refuse("slot.name", "it may have 63 small letters, digits and underscores")
         }
         asksForFailover = settings.flag(
-            "slot.failover", default: true, "Whether standbys may keep the slot, from PostgreSQL 17.")
-        publication = settings.text("publication.name", default: "dbz_publication", "The publication.")
+            "slot.failover", default: true,
+            "Whether standbys may keep the slot, from PostgreSQL 17.")
+        publication = settings.text(
+            "publication.name", default: "dbz_publication", "The publication.")
         if !(1...63).contains(publication.utf8.count) {
             settings.refuse("publication.name", "it must have 1 to 63 bytes")
         }
         publicationMode = settings.choice(
             "publication.autocreate.mode", default: .filtered, "What a new publication covers.")
-        altersAnyPublication = publicationMode == .filtered && settings.has("publication.autocreate.mode")
+        altersAnyPublication =
+            publicationMode == .filtered && settings.has("publication.autocreate.mode")
         publishesViaRoot = settings.flag(
             "publish.via.partition.root", default: false,
             "Whether a new publication gives a partition's changes as its parent's.")
-        snapshotMode = settings.choice("snapshot.mode", default: .initial, "When tables are copied.")
+        snapshotMode = settings.choice(
+            "snapshot.mode", default: .initial, "When tables are copied.")
         schemas = CaptureFilter(settings, "schema", named: "SCHEMA")
         tables = CaptureFilter(settings, "table", named: "SCHEMA.TABLE")
         columns = CaptureFilter(settings, "column", named: "SCHEMA.TABLE.COLUMN")
@@ -99,7 +108,8 @@ struct CaptureSettings: Sendable {
         Self.readNeedless(settings)
         if snapshotMode == .whenNeeded {
             settings.notice(
-                "snapshot.mode=when_needed works as initial, because a new copy would hide lost deletions")
+                "snapshot.mode=when_needed works as initial, because a new copy would hide lost deletions"
+            )
         }
     }
 
@@ -141,8 +151,10 @@ struct CaptureSettings: Sendable {
         login.user = settings.requiredText("user", "A role with REPLICATION.")
         login.password = settings.secret("password", "The role's password.")
         login.database = settings.requiredText("dbname", "The database to capture.")
-        login.sslMode = settings.choice("sslmode", default: .prefer, "Whether TLS is used and checked.")
-        login.rootCertificateFile = settings.path("sslrootcert", "The authorities to trust, as PEM.")
+        login.sslMode = settings.choice(
+            "sslmode", default: .prefer, "Whether TLS is used and checked.")
+        login.rootCertificateFile = settings.path(
+            "sslrootcert", "The authorities to trust, as PEM.")
         login.certificateFile = settings.path("sslcert", "The client's certificate, as PEM.")
         login.keyFile = settings.path("sslkey", "The client's key.")
         login.keyPassword = settings.secret("sslpassword", "The key's password.")
@@ -152,7 +164,8 @@ struct CaptureSettings: Sendable {
     private static func keys(_ settings: SettingsReader) -> [(CapturePatterns, [CapturePatterns])] {
         let name = "message.key.columns"
         let text = settings.optionalText(name, "Other keys, as SCHEMA.TABLE:COLUMN,COLUMN;…") ?? ""
-        return text.split(separator: ";").filter { !$0.allSatisfy(\.isWhitespace) }.compactMap { entry in
+        return text.split(separator: ";").filter { !$0.allSatisfy(\.isWhitespace) }.compactMap {
+            entry in
             let halves = entry.split(separator: ":").map(String.init)
             guard halves.count == 2 else {
                 settings.refuse(name, "each entry must be SCHEMA.TABLE:COLUMN,COLUMN")
@@ -160,27 +173,34 @@ struct CaptureSettings: Sendable {
             }
             return (
                 CapturePatterns(halves[0], of: name, settings),
-                halves[1].split(separator: ",").map { CapturePatterns(String($0), of: name, settings) }
+                halves[1].split(separator: ",").map {
+                    CapturePatterns(String($0), of: name, settings)
+                }
             )
         }
     }
 
     private static func skipped(_ settings: SettingsReader) -> [Operation] {
         let name = "skipped.operations"
-        let text = settings.text(name, default: "t", "Which of c, u, d and t are left out, or none.")
+        let text = settings.text(
+            name, default: "t", "Which of c, u, d and t are left out, or none.")
         let words = ConfigurationText.list(text.lowercased()).filter { !["", "none"].contains($0) }
         let operations = words.compactMap(Operation.init).filter { $0 != .read }
-        if operations.count < words.count { settings.refuse(name, "it may list c, u, d and t, or be none") }
+        if operations.count < words.count {
+            settings.refuse(name, "it may list c, u, d and t, or be none")
+        }
         return operations
     }
 
     /// Those that tune Debezium, that its connector for PostgreSQL ignores too, or that ask for what Apus does anyway.
     private static func readNeedless(_ settings: SettingsReader) {
         settings.allowOnly(
-            "plugin.name", "pgoutput", "decoderbufs", "wal2json", "wal2json_rds", "wal2json_streaming",
+            "plugin.name", "pgoutput", "decoderbufs", "wal2json", "wal2json_rds",
+            "wal2json_streaming",
             "wal2json_rds_streaming")
         if let plugin = settings.peek("plugin.name"), plugin.lowercased() != "pgoutput" {
-            settings.notice("plugin.name has no effect here: changes are read with PostgreSQL's own pgoutput")
+            settings.notice(
+                "plugin.name has no effect here: changes are read with PostgreSQL's own pgoutput")
         }
         settings.allowOnly("topic.naming.strategy", "io.debezium.schema.SchemaTopicNamingStrategy")
         settings.allowOnly("topic.transaction", "transaction")
@@ -192,17 +212,24 @@ struct CaptureSettings: Sendable {
         settings.allowOnly(
             "replica.identity.autoset.values", advice: "run ALTER TABLE … REPLICA IDENTITY once")
         settings.ignore(
-            "schema.history.*", "database.history", "database.history.*", "heartbeat.*", "topic.heartbeat.*",
+            "schema.history.*", "database.history", "database.history.*", "heartbeat.*",
+            "topic.heartbeat.*",
             "poll.interval.ms", "max.batch.size", "max.queue.size", "max.queue.size.in.bytes",
-            "snapshot.fetch.size", "snapshot.max.threads", "snapshot.delay.ms", "snapshot.lock.timeout.ms",
-            "snapshot.locking.mode", "snapshot.isolation.mode", "streaming.delay.ms", "query.fetch.size",
-            "incremental.snapshot.*", "slot.max.retries", "slot.retry.delay.ms", "slot.drop.on.stop",
+            "snapshot.fetch.size", "snapshot.max.threads", "snapshot.delay.ms",
+            "snapshot.lock.timeout.ms",
+            "snapshot.locking.mode", "snapshot.isolation.mode", "streaming.delay.ms",
+            "query.fetch.size",
+            "incremental.snapshot.*", "slot.max.retries", "slot.retry.delay.ms",
+            "slot.drop.on.stop",
             "slot.drop_on_stop", "status.update.interval.ms", "retriable.restart.connector.wait.ms",
             "errors.max.retries", "schema.refresh.mode", "include.schema.changes", "include.query",
             "custom.metric.tags", "topic.cache.size", "database.tcpKeepAlive", "database.server.id",
-            "database.include.list", "database.whitelist", "database.exclude.list", "database.schema",
-            "database.allowPublicKeyRetrieval", "database.connectionTimeZone", "database.serverTimezone",
-            "database.query.timeout.ms", "connect.timeout.ms", "connect.keep.alive", "offset.storage",
+            "database.include.list", "database.whitelist", "database.exclude.list",
+            "database.schema",
+            "database.allowPublicKeyRetrieval", "database.connectionTimeZone",
+            "database.serverTimezone",
+            "database.query.timeout.ms", "connect.timeout.ms", "connect.keep.alive",
+            "offset.storage",
             "offset.storage.*", "message.prefix.exclude.list", "bigint.unsigned.handling.mode")
     }
 }

@@ -18,7 +18,8 @@ extension CaptureCodec {
             guard type.modifier >= 4 else { return decimal(scale: nil, precision: nil, format) }
             // The scale has eleven bits, with a sign.
             let packed = Int(type.modifier) - 4
-            return decimal(scale: ((packed & 0x7ff) ^ 0x400) - 0x400, precision: packed >> 16, format)
+            return decimal(
+                scale: ((packed & 0x7ff) ^ 0x400) - 0x400, precision: packed >> 16, format)
         case "money":
             var codec = decimal(scale: format.moneyScale, precision: nil, format)
             codec.computedDefault = nil
@@ -26,9 +27,11 @@ extension CaptureCodec {
             codec.read = { [read = codec.read] text, loss in
                 let bytes = text.array
                 let sign = bytes.contains { "-(".utf8.contains($0) } ? "-" : ""
-                let digits = Array(sign.utf8) + bytes.filter { $0 &- 0x30 < 10 } + "e-\(moneyDigits)".utf8
+                let digits =
+                    Array(sign.utf8) + bytes.filter { $0 &- 0x30 < 10 } + "e-\(moneyDigits)".utf8
                 guard let number = ConnectDecimal(digits)?.rescaled(to: format.moneyScale) else {
-                    throw ConnectError(.record, "set money.fraction.digits to \(moneyDigits), as the server has")
+                    throw ConnectError(
+                        .record, "set money.fraction.digits to \(moneyDigits), as the server has")
                 }
                 return try read(Bytes(number.description), &loss)
             }
@@ -37,25 +40,34 @@ extension CaptureCodec {
         }
     }
 
-    private static func integer(_ kind: ConnectSchema.Kind, computedDefault: String? = "0") -> Self {
+    private static func integer(_ kind: ConnectSchema.Kind, computedDefault: String? = "0") -> Self
+    {
         Self(ConnectSchema(kind), zero: .integer(0), computedDefault: computedDefault) {
             .integer(try CapturedText.integer($0))
         }
     }
 
     private static var double: Self {
-        Self(ConnectSchema(.double), zero: .double(0), computedDefault: "0") { .double(try CapturedText.real($0)) }
+        Self(ConnectSchema(.double), zero: .double(0), computedDefault: "0") {
+            .double(try CapturedText.real($0))
+        }
     }
 
     private static func decimal(scale: Int?, precision: Int?, _ format: CaptureFormat) -> Self {
-        let nonFinite = ["NaN": "NAN", "Infinity": "POSITIVE_INFINITY", "-Infinity": "NEGATIVE_INFINITY"]
+        let nonFinite = [
+            "NaN": "NAN", "Infinity": "POSITIVE_INFINITY", "-Infinity": "NEGATIVE_INFINITY",
+        ]
         /// nil for NaN and the infinities.
         func finite(_ text: Bytes) throws -> ConnectDecimal? {
             if let number = ConnectDecimal(text.array) {
-                guard let scaled = number.rescaled(to: scale ?? number.scale) else { throw CapturedText.malformed }
+                guard let scaled = number.rescaled(to: scale ?? number.scale) else {
+                    throw CapturedText.malformed
+                }
                 return scaled
             }
-            guard nonFinite[try CapturedText.string(text)] != nil else { throw CapturedText.malformed }
+            guard nonFinite[try CapturedText.string(text)] != nil else {
+                throw CapturedText.malformed
+            }
             return nil
         }
         let zero = Bytes([0])
@@ -70,21 +82,27 @@ extension CaptureCodec {
             return codec
         case (.precise, let scale?):
             let schema = ConnectSchema(.decimal, scale: scale).with { parts in
-                if let precision { parts.parameters.append(.init("connect.decimal.precision", "\(precision)")) }
+                if let precision {
+                    parts.parameters.append(.init("connect.decimal.precision", "\(precision)"))
+                }
             }
             return Self(schema, zero: .bytes(zero), computedDefault: "0") {
-                try (shortUnscaled($0, scale: scale) ?? finite($0)?.unscaled).map(ConnectValue.bytes) ?? .null
+                try (shortUnscaled($0, scale: scale) ?? finite($0)?.unscaled).map(
+                    ConnectValue.bytes) ?? .null
             }
         case (.precise, nil):
             let schema = named(.structure, "data.VariableScaleDecimal").with {
                 $0.doc = "Variable scaled decimal"
-                $0.fields = [.init("scale", ConnectSchema(.int32)), .init("value", ConnectSchema(.bytes))]
+                $0.fields = [
+                    .init("scale", ConnectSchema(.int32)), .init("value", ConnectSchema(.bytes)),
+                ]
             }
             return Self(schema, zero: .structure([.integer(0), .bytes(zero)])) { text in
                 guard let number = try finite(text) else { return .null }
                 // Zeros at the end of the fraction are dropped.
                 var zeros = 0
-                while zeros < number.scale, zeros < text.count, text[text.count - 1 - zeros] == 0x30 { zeros += 1 }
+                while zeros < number.scale, zeros < text.count, text[text.count - 1 - zeros] == 0x30
+                { zeros += 1 }
                 let short = number.rescaled(to: number.scale - zeros) ?? number
                 return .structure([.integer(Int64(short.scale)), .bytes(short.unscaled)])
             }

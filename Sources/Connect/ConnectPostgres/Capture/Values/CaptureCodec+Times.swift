@@ -31,7 +31,8 @@ private struct Moment {
         micros = try Self.seconds(&text) * 1_000_000 + text.fraction()
         let sign: Int64 = text.skip("+") ? -1 : text.skip("-") ? 1 : 0
         if sign == 0 { return }
-        let shifted = (micros + sign * (try Self.seconds(&text)) * 1_000_000).floorDivided(by: microsInDay)
+        let shifted = (micros + sign * (try Self.seconds(&text)) * 1_000_000).floorDivided(
+            by: microsInDay)
         days += shifted.quotient
         micros = shifted.remainder
     }
@@ -127,7 +128,8 @@ private struct IntervalParts {
     /// A year counts as 365.25 days, and a month as a twelfth of that.
     var totalMicros: Int64 {
         if infinity != 0 { return infinity > 0 ? .max : .min }
-        let seconds = (years * 12 + months) * 2_629_800 + days * 86_400 + hours * 3600 + minutes * 60
+        let seconds =
+            (years * 12 + months) * 2_629_800 + days * 86_400 + hours * 3600 + minutes * 60
         return Int64(clamping: Int128(seconds) * 1_000_000 + Int128(micros))
     }
 
@@ -135,7 +137,8 @@ private struct IntervalParts {
         if infinity != 0 { return infinity > 0 ? "infinity" : "-infinity" }
         var fraction = String(1_000_000 + micros.magnitude % 1_000_000).dropFirst()
         while fraction.last == "0" { fraction.removeLast() }
-        let seconds = "\(micros < 0 ? "-" : "")\(micros.magnitude / 1_000_000)\(fraction.isEmpty ? "" : ".")\(fraction)"
+        let seconds =
+            "\(micros < 0 ? "-" : "")\(micros.magnitude / 1_000_000)\(fraction.isEmpty ? "" : ".")\(fraction)"
         return "P\(years)Y\(months)M\(days)DT\(hours)H\(minutes)M\(seconds)S"
     }
 }
@@ -152,18 +155,24 @@ extension CaptureCodec {
         case "timestamp": return timestamp(format.times, digits: digits)
         case "timestamptz":
             return Self(
-                named(.string, "time.ZonedTimestamp"), zero: .string("1970-01-01T00:00:00Z"), computedDefault: epoch
+                named(.string, "time.ZonedTimestamp"), zero: .string("1970-01-01T00:00:00Z"),
+                computedDefault: epoch
             ) { try Moment($0).text(digits: digits) }
         case "timetz":
             return Self(named(.string, "time.ZonedTime"), zero: .string("00:00:00Z")) {
                 try Moment($0, hasDate: false).text(hasDate: false)
             }
         case "interval" where format.intervals == .string:
-            return Self(named(.string, "time.Interval"), zero: .string("P0Y0M0DT0H0M0S"), computedDefault: "PT0S") {
+            return Self(
+                named(.string, "time.Interval"), zero: .string("P0Y0M0DT0H0M0S"),
+                computedDefault: "PT0S"
+            ) {
                 .string(try IntervalParts($0).text)
             }
         case "interval":
-            return Self(named(.int64, "time.MicroDuration"), zero: .integer(0), computedDefault: "PT0S") {
+            return Self(
+                named(.int64, "time.MicroDuration"), zero: .integer(0), computedDefault: "PT0S"
+            ) {
                 .integer(try IntervalParts($0).totalMicros)
             }
         default: return nil
@@ -172,7 +181,9 @@ extension CaptureCodec {
 
     private static func date(_ mode: CaptureFormat.Times) -> Self {
         if mode == .isostring {
-            return Self(named(.string, "time.IsoDate"), zero: .string("1970-01-01Z"), computedDefault: epoch) {
+            return Self(
+                named(.string, "time.IsoDate"), zero: .string("1970-01-01Z"), computedDefault: epoch
+            ) {
                 try Moment($0).text(hasTime: false)
             }
         }
@@ -186,16 +197,21 @@ extension CaptureCodec {
     private static func timeOfDay(_ mode: CaptureFormat.Times, digits: Int) -> Self {
         func counted(_ schema: ConnectSchema, perSecond: Int64) -> Self {
             Self(schema, zero: .integer(0), computedDefault: "00:00:00") {
-                try Moment($0, hasDate: false).count(perSecond: perSecond).map(ConnectValue.integer) ?? .null
+                try Moment($0, hasDate: false).count(perSecond: perSecond).map(ConnectValue.integer)
+                    ?? .null
             }
         }
         switch mode {
         case .isostring:
-            return Self(named(.string, "time.IsoTime"), zero: .string("00:00:00Z"), computedDefault: "00:00:00") {
+            return Self(
+                named(.string, "time.IsoTime"), zero: .string("00:00:00Z"),
+                computedDefault: "00:00:00"
+            ) {
                 try Moment($0, hasDate: false).text(hasDate: false)
             }
         case .connect: return counted(ConnectSchema(.time), perSecond: 1000)
-        case .adaptive where digits <= 3: return counted(named(.int32, "time.Time"), perSecond: 1000)
+        case .adaptive where digits <= 3:
+            return counted(named(.int32, "time.Time"), perSecond: 1000)
         case .nanoseconds: return counted(named(.int64, "time.NanoTime"), perSecond: 1_000_000_000)
         default: return counted(named(.int64, "time.MicroTime"), perSecond: 1_000_000)
         }
@@ -212,17 +228,20 @@ extension CaptureCodec {
                 }
                 if isNano { return .integer(moment.infinity > 0 ? .max : .min) }
                 // These are the numbers that Debezium has for the infinities.
-                let millis: Int64 = moment.infinity > 0 ? 9_223_372_036_825_200 : -9_223_372_036_832_400
+                let millis: Int64 =
+                    moment.infinity > 0 ? 9_223_372_036_825_200 : -9_223_372_036_832_400
                 return .integer(millis * (perSecond / 1000))
             }
         }
         switch mode {
         case .isostring:
             return Self(
-                named(.string, "time.IsoTimestamp"), zero: .string("1970-01-01T00:00:00Z"), computedDefault: epoch
+                named(.string, "time.IsoTimestamp"), zero: .string("1970-01-01T00:00:00Z"),
+                computedDefault: epoch
             ) { try Moment($0).text() }
         case .connect: return counted(ConnectSchema(.timestamp), perSecond: 1000)
-        case .nanoseconds: return counted(named(.int64, "time.NanoTimestamp"), perSecond: 1_000_000_000)
+        case .nanoseconds:
+            return counted(named(.int64, "time.NanoTimestamp"), perSecond: 1_000_000_000)
         case _ where digits <= 3 && mode != .microseconds:
             return counted(named(.int64, "time.Timestamp"), perSecond: 1000)
         default: return counted(named(.int64, "time.MicroTimestamp"), perSecond: 1_000_000)

@@ -70,19 +70,24 @@ struct CaptureCodec {
             if lacking.contains(type.name) { return nil }
             let isEnumeration = codec.schema.name == "io.debezium.data.Enum"
             codec = codec.array(
-                hasOptionalElements: known != nil && !isEnumeration && type.name != "tsvector", format)
+                hasOptionalElements: known != nil && !isEnumeration && type.name != "tsvector",
+                format)
         }
         if type.isDomain { codec.computedDefault = nil }
         self = codec
     }
 
-    static func named(_ kind: ConnectSchema.Kind, _ name: String, _ parameters: ConnectSchema.Parameter...)
+    static func named(
+        _ kind: ConnectSchema.Kind, _ name: String, _ parameters: ConnectSchema.Parameter...
+    )
         -> ConnectSchema
     {
         ConnectSchema(kind, name: "io.debezium." + name, version: 1, parameters: parameters)
     }
 
-    static func text(_ schema: ConnectSchema = .string, computedDefault: String? = nil, _ format: CaptureFormat)
+    static func text(
+        _ schema: ConnectSchema, computedDefault: String? = nil, _ format: CaptureFormat
+    )
         -> Self
     {
         var codec = Self(schema, zero: .string(""), computedDefault: computedDefault) {
@@ -92,14 +97,18 @@ struct CaptureCodec {
         return codec
     }
 
-    private static func scalar(_ type: CapturedType, _ format: CaptureFormat, moneyDigits: Int) -> Self? {
+    private static func scalar(_ type: CapturedType, _ format: CaptureFormat, moneyDigits: Int)
+        -> Self?
+    {
         switch type.kind {
         case .base:
-            return number(type, format, moneyDigits: moneyDigits) ?? time(type, format) ?? other(type, format)
+            return number(type, format, moneyDigits: moneyDigits) ?? time(type, format)
+                ?? other(type, format)
         case .enumeration(let labels):
-            let schema = named(.string, "data.Enum", .init("allowed", labels.joined(separator: ",")))
+            let schema = named(
+                .string, "data.Enum", .init("allowed", labels.joined(separator: ",")))
             return text(schema, computedDefault: "", format)
-        case .dropped: return text(format)
+        case .dropped: return text(.string, format)
         case .other: return nil
         }
     }
@@ -109,17 +118,20 @@ struct CaptureCodec {
         case "bool": return boolean
         case "bit" where type.modifier == 1:
             return boolean
-        case "text", "varchar", "bpchar": return text(computedDefault: "", format)
-        case "char", "name", "citext", "inet", "cidr", "macaddr", "macaddr8", "int4range", "int8range",
+        case "text", "varchar", "bpchar": return text(.string, computedDefault: "", format)
+        case "char", "name", "citext", "inet", "cidr", "macaddr", "macaddr8", "int4range",
+            "int8range",
             "numrange", "daterange", "tsrange", "tstzrange":
-            return text(format)
-        case "json", "jsonb": return text(named(.string, "data.Json"), computedDefault: "{}", format)
+            return text(.string, format)
+        case "json", "jsonb":
+            return text(named(.string, "data.Json"), computedDefault: "{}", format)
         case "xml": return text(named(.string, "data.Xml"), computedDefault: "", format)
         case "ltree": return text(named(.string, "data.Ltree"), format)
         case "tsvector": return text(named(.string, "data.Tsvector"), format)
         case "uuid":
             var codec = text(
-                named(.string, "data.Uuid"), computedDefault: "00000000-0000-0000-0000-000000000000", format)
+                named(.string, "data.Uuid"),
+                computedDefault: "00000000-0000-0000-0000-000000000000", format)
             // Debezium derives it from the usual placeholder, for arrays.
             codec.placeholder = .string("b68a35a7-17ad-35b3-af2a-ae46edb4545a")
             return codec
@@ -127,7 +139,9 @@ struct CaptureCodec {
         case "bit", "varbit":
             let length = type.modifier < 0 ? Int32.max : type.modifier
             let schema = named(.bytes, "data.Bits", .init("length", "\(length)"))
-            var codec = Self(schema, zero: .bytes(.empty), computedDefault: "0") { .bytes(CapturedText.bits($0)) }
+            var codec = Self(schema, zero: .bytes(.empty), computedDefault: "0") {
+                .bytes(CapturedText.bits($0))
+            }
             codec.placeholder = .bytes(Bytes(format.placeholder))
             return codec
         case "hstore": return hstore(format)
@@ -142,16 +156,21 @@ struct CaptureCodec {
         }
     }
 
-    private static func binary(_ format: CaptureFormat, _ decode: @escaping (Bytes) throws -> Bytes) -> Self {
+    private static func binary(_ format: CaptureFormat, _ decode: @escaping (Bytes) throws -> Bytes)
+        -> Self
+    {
         let digits = Array("0123456789abcdef".utf8)
         let isText = format.binary != .bytes
-        var codec = Self(ConnectSchema(isText ? .string : .bytes), zero: isText ? .string("") : .bytes(.empty)) {
+        var codec = Self(
+            ConnectSchema(isText ? .string : .bytes), zero: isText ? .string("") : .bytes(.empty)
+        ) {
             let bytes = try decode($0)
             switch format.binary {
             case .bytes: return .bytes(bytes)
             case .base64: return .string(try CapturedText.string(Base64.encode(bytes: bytes)))
             case .base64URL:
-                return .string(Base64.encodeURL(bytes) + repeatElement("=", count: (3 - bytes.count % 3) % 3))
+                return .string(
+                    Base64.encodeURL(bytes) + repeatElement("=", count: (3 - bytes.count % 3) % 3))
             case .hex:
                 let text = bytes.array.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }
                 return .string(String(decoding: text, as: UTF8.self))
@@ -164,14 +183,16 @@ struct CaptureCodec {
     private static func hstore(_ format: CaptureFormat) -> Self {
         func value(_ pairs: [(key: String, value: String?)]) -> ConnectValue {
             guard format.hstores == .json else {
-                return .map(pairs.map { ConnectEntry(.string($0), $1.map(ConnectValue.string) ?? .null) })
+                return .map(
+                    pairs.map { ConnectEntry(.string($0), $1.map(ConnectValue.string) ?? .null) })
             }
             let members = JSONMembers(pairs.map { ($0, JSONValue.optional($1)) })
             return .string(JSONValue.object(members).bytes().text ?? "")
         }
         let schema =
             format.hstores == .json
-            ? named(.string, "data.Json") : ConnectSchema(.map, key: .string, element: .optionalString)
+            ? named(.string, "data.Json")
+            : ConnectSchema(.map, key: .string, element: .optionalString)
         var codec = Self(schema, zero: value([])) { value(try CapturedText.hstore($0)) }
         codec.placeholder = value([(format.placeholder, format.placeholder)])
         return codec
@@ -196,7 +217,9 @@ struct CaptureCodec {
             ]
         }
         return Self(schema, zero: value(0, 0)) {
-            let numbers = try CapturedText.string($0).split { "(,)".contains($0) }.compactMap { Double($0) }
+            let numbers = try CapturedText.string($0).split { "(,)".contains($0) }.compactMap {
+                Double($0)
+            }
             guard numbers.count == 2 else { throw CapturedText.malformed }
             return value(numbers[0], numbers[1])
         }
@@ -204,7 +227,8 @@ struct CaptureCodec {
 
     private func array(hasOptionalElements: Bool, _ format: CaptureFormat) -> Self {
         var codec = self
-        codec.schema = ConnectSchema(.array, element: schema.with { $0.isOptional = hasOptionalElements })
+        codec.schema = ConnectSchema(
+            .array, element: schema.with { $0.isOptional = hasOptionalElements })
         codec.zero = .array([])
         codec.computedDefault = nil
         codec.read = { [read] text, loss in
@@ -243,7 +267,8 @@ struct CaptureCodec {
             text = bytes
         } else {
             let word = expression.drop { $0 == "(" }.prefix { $0 != " " && $0 != ":" }
-            let isComputed = word.contains("(") || word.hasPrefix("CURRENT_") || word.hasPrefix("LOCAL")
+            let isComputed =
+                word.contains("(") || word.hasPrefix("CURRENT_") || word.hasPrefix("LOCAL")
             guard isComputed, word.first != "'" else { return nil }
             text = Array(computedDefault.utf8)
         }

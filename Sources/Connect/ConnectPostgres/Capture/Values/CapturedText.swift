@@ -3,7 +3,9 @@ internal import ApusPrimitives
 
 /// Reads PostgreSQL's text of a value from left to right. What does not fit is an error of the record.
 struct CapturedText {
-    static var malformed: ConnectError { ConnectError(.record, "the server's text does not fit the type") }
+    static var malformed: ConnectError {
+        ConnectError(.record, "the server's text does not fit the type")
+    }
 
     private let bytes: Bytes
     private(set) var index = 0
@@ -112,7 +114,9 @@ struct CapturedText {
         var text = CapturedText(bytes)
         var pairs: [(key: String, value: String?)] = []
         while !text.isAtEnd {
-            guard let key = try text.element(), text.skip("="), text.skip(">") else { throw malformed }
+            guard let key = try text.element(), text.skip("="), text.skip(">") else {
+                throw malformed
+            }
             pairs.append((try string(key), try text.element().map(string)))
             _ = text.skip(",") && text.skip(" ")
         }
@@ -124,7 +128,8 @@ struct CapturedText {
         guard bytes.count >= start, (bytes.count - start) % 2 == 0 else { throw malformed }
         var writer = ByteWriter(capacity: bytes.count / 2)
         for index in stride(from: start, to: bytes.count, by: 2) {
-            guard let high = bytes[index].hexadecimalValue, let low = bytes[index + 1].hexadecimalValue
+            guard let high = bytes[index].hexadecimalValue,
+                let low = bytes[index + 1].hexadecimalValue
             else { throw malformed }
             writer.write(high << 4 | low)
         }
