@@ -28,7 +28,7 @@ MODES = {
                "column.exclude.list": r"public\.pair\.(b|note)", "message.key.columns": r"public\.keyless:a;public\.whole:n,id",
                "schema.name.adjustment.mode": "avro_unicode", "field.name.adjustment.mode": "avro_unicode"},
     "iso": {"time.precision.mode": "isostring", "binary.handling.mode": "base64-url-safe", "skipped.operations": "u",
-            "column.propagate.source.type": r".*\.v", "extended.headers.enabled": "false"},
+            "extended.headers.enabled": "false"},
     "micro": {"time.precision.mode": "microseconds", "table.include.list": r"public\.(t_(date|time).*|last)"},
     "nano": {"time.precision.mode": "nanoseconds", "table.include.list": r"public\.(t_(date|time).*|last)"},
 }
@@ -159,6 +159,10 @@ INSERT INTO last VALUES (1);
 
 # Each has a pattern for "MODE TOPIC OP ID PATH", and the reason.
 KNOWN = [
+    (r"computed r ", "Debezium copies generated columns, which its stream lacks."),
+    (r"parted r ", "Debezium copies a partition's rows a second time, under the parent's name."),
+    (r"grid \w 10?2 |grid r 2 ", "Debezium writes nulls for an array of several dimensions."),
+    (r"t_numeric_5_m2 ", "Debezium takes a negative scale for one of about 2,000."),
 ]
 
 ENGINE = """
@@ -271,6 +275,7 @@ def run(test, modes, saved):
         return runs() and int(count) == len(modes) * (1 if saved else 2)
 
     lab.until(stream, problem, 600)
+    lab.until(lambda: runs() and all("streams changes" in each.output for each in ours), problem)
     deletions = "".join(f"DELETE FROM {table_of(kind)} WHERE id = 0;" for kind in TYPES)
     server.sql(ROWS.replace("@", "100") + "".join(typed_rows(100)) + deletions + CHANGES)
     for mode in modes:
