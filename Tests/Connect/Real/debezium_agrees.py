@@ -28,6 +28,7 @@ MODES = {
                "column.exclude.list": r"public\.pair\.(b|note)", "message.key.columns": r"public\.keyless:a;public\.whole:n,id",
                "schema.name.adjustment.mode": "avro_unicode", "field.name.adjustment.mode": "avro_unicode"},
     "iso": {"time.precision.mode": "isostring", "binary.handling.mode": "base64-url-safe", "skipped.operations": "u",
+            "column.propagate.source.type": r".*\.(v|id)", "datatype.propagate.source.type": r".*\._?text",
             "extended.headers.enabled": "false"},
     "micro": {"time.precision.mode": "microseconds", "table.include.list": r"public\.(t_(date|time).*|last)"},
     "nano": {"time.precision.mode": "nanoseconds", "table.include.list": r"public\.(t_(date|time).*|last)"},
@@ -161,8 +162,22 @@ INSERT INTO last VALUES (1);
 KNOWN = [
     (r"computed r ", "Debezium copies generated columns, which its stream lacks."),
     (r"parted r ", "Debezium copies a partition's rows a second time, under the parent's name."),
-    (r"grid \w 10?2 |grid r 2 ", "Debezium writes nulls for an array of several dimensions."),
+    (r"micro .* r 0 .*/snapshot$", "Debezium marks no row as the first if the first table is empty."),
+    (r"grid . (2|102) ", "Debezium writes nulls for an array of several dimensions."),
+    (r"t_(bit_1|bit_10|box) .*(/fields|/before|/after)$", "Arrays of bits and boxes, always null in Debezium, are left out."),
+    (r"t_(numeric\w*|mood|ltree|tsvector) .*/a(/items/optional)?$|^text .*t_(?!hstore).*/a(/items/optional)?$",
+     "Debezium writes null for an array of ltree, and for one with NaN or a null that its schema does not allow."),
+    (r"t_time\w* .*/a/0$", "In arrays, Debezium drops parts of a second, takes 24:00 for 0:00, and uses the Julian calendar."),
+    (r"t_date . (4|14|114|1?[01]?[89]) .*/(v|a/0)$|^iso .*t_timestamp\w* . (10|11|110|111) ",
+     "Debezium copies a date BC as AD, and makes arbitrary days of the infinities."),
+    (r"^nano .*t_timestamp\w* (d|tombstone) ", "Debezium fails at a deletion that lacks a required nanosecond timestamp."),
     (r"t_numeric_5_m2 ", "Debezium takes a negative scale for one of about 2,000."),
+    (r"t_interval . (6|106) |t_real . (3|10|103|110) ", "Debezium rounds long intervals, and spells the least real 1.4E-45."),
+    (r"t_hstore .*/after/|^text .*t_circle .*/after/", "An hstore's order and an unknown type's text are PostgreSQL's, not Java's."),
+    (r"t_name c ", "Debezium streams null for the type name."),
+    (r"defaults .*/(joined|b)$", "Debezium takes a part of an expression with operators for the default."),
+    (r"large u .*/(b|us/0)$", "Debezium has no placeholder in Base64, and derives that of UUIDs from the setting."),
+    (r"^double .*pair (r |.*/key/schema/fields/b/optional)", "Debezium cannot copy a table whose key has an excluded column."),
 ]
 
 ENGINE = """

@@ -140,15 +140,18 @@ class Records(Capturing):
         more = {"provide.transaction.metadata": "true"}
         self.fails("max.message.bytes", more)
         self.sql("DELETE FROM orders WHERE id IN (1, 900)")
+        connector = self.streaming(more)
+        lab.until(lambda: self.changes(1, connector).count(None) == 2, "both tombstones")
+        self.stop(connector)
         # The rows of a COPY share their positions, and those of the first transaction lie before the second's.
         commit = self.transaction(f"COPY orders FROM PROGRAM 'seq -f %g,x 1001 1500' CSV; INSERT INTO orders {rows}(1501, 2000) n")
         self.sql("INSERT INTO orders VALUES (0, '')")
         commit()
         self.fails("max.message.bytes", more)
-        before = len(self.records(2500, None))
+        lab.until(lambda: ("c", {"id": 1001, "note": "x"}) in self.changes(1, None), "a part of the transaction")
         connector = self.streaming(more | {"errors.tolerance": "all"})
-        lab.until(lambda: self.changes(before + 1, connector)[-1][1]["id"] == 2000, "the last row")
-        values = [value for each in self.records(0, connector) if (value := lab.payload(each.value()))]
+        lab.until(lambda: self.changes(1, connector)[-1] == ("c", {"id": 2000, "note": "x"}), "the last row")
+        values = [value for each in self.records(1, connector) if (value := lab.payload(each.value()))]
         streamed = [each for each in values if each["op"] != "r"]
         self.assertEqual({each["after"]["id"] for each in values if each["op"] == "r"}, set(range(1, 1001)) - {900})
         self.assertEqual([(each["after"] or each["before"])["id"] for each in streamed],

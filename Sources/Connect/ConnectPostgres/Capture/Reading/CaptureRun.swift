@@ -106,6 +106,11 @@ final class CaptureRun {
         var entries: [UInt32: UInt32] = [:]
         var orders: [CopyOrder] = []
         for order in published {
+            if let entry = progress.position.tables?.entries[order.store.id], entry != order.entry {
+                progress.warnings.warn(
+                    "\(order.target.name) has been out of the publication, so its topic may lack deletions"
+                )
+            }
             if progress.position.tables.map({ $0.entries[order.store.id] == order.entry }) != false
             {
                 entries[order.store.id] = order.entry

@@ -52,6 +52,9 @@ final class TableCopy {
             "copies \(orders.count.counted("table")): \(names)\(orders.count > 5 ? ", …" : "")")
         for order in orders {
             do { try await copy(order) } catch let error as PostgresError {
+                // The tables before it need not be copied again.
+                try await release(before: order.target.id)
+                try await send()
                 // The next attempt finds a table or a column that has been dropped or renamed meanwhile.
                 let mayPass = error.isOutage || ["42P01", "42703", "3F000"].contains(error.code)
                 throw ConnectError(

@@ -10,6 +10,8 @@ struct CapturedShape {
         var isIdentity = false
         var isOptional = true
         var defaultExpression: String?
+
+        var isSerial: Bool { defaultExpression?.hasPrefix("nextval(") == true }
     }
 
     let name: CapturedName
@@ -64,7 +66,7 @@ final class CapturedTable {
             if let codec = CaptureCodec(
                 column.type, settings.format, moneyDigits: shape.moneyDigits)
             {
-                fields.append(field(index, codec, settings.format))
+                fields.append(field(index, codec, settings))
             } else {
                 unknown.append(
                     "\(column.name) (\(column.type.name)\(column.type.isArray ? "[]" : ""))")
@@ -76,7 +78,7 @@ final class CapturedTable {
                 let codec = CaptureCodec(
                     shape.columns[index].type, settings.format, moneyDigits: shape.moneyDigits)
                 fields.append(
-                    field(index, codec ?? .text(.string, settings.format), settings.format))
+                    field(index, codec ?? .text(.string, settings.format), settings))
             }
             key += fields.firstIndex { $0.column == index }.map { [$0] } ?? []
         }
@@ -209,14 +211,19 @@ final class CapturedTable {
 
     // MARK: Schemas
 
-    private func field(_ index: Int, _ codec: CaptureCodec, _ format: CaptureFormat) -> Field {
+    private func field(_ index: Int, _ codec: CaptureCodec, _ settings: CaptureSettings) -> Field {
         let column = shape.columns[index]
+        let source = column.type.sourceParameters(column: column.name, isSerial: column.isSerial)
+        let isDescribed =
+            settings.describedColumns.matches("\(shape.name).\(column.name)")
+            || settings.describedTypes.matches("\(shape.name).\(source[0].value)")
         let schema = codec.schema.with {
+            if isDescribed { $0.parameters += source }
             $0.isOptional = column.isOptional
             $0.defaultValue = column.defaultExpression.flatMap(codec.defaultValue)
         }
         return Field(
-            column: index, name: format.fieldNames.adjusted(column.name, keepsDots: false),
+            column: index, name: settings.format.fieldNames.adjusted(column.name, keepsDots: false),
             codec: codec,
             isIdentity: column.isIdentity, schema: schema,
             needsElements: schema.kind == .array && schema.element?.isOptional == false)

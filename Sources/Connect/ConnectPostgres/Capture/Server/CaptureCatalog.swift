@@ -159,6 +159,7 @@ struct CaptureCatalog {
     ) -> CapturedType {
         var type = CapturedType(
             name: names[column.type] ?? "", kind: .dropped, modifier: column.modifier)
+        type.declaredName = types[column.type]?["typname"] ?? type.name
         var id = column.type
         for _ in types.indices {
             guard let row = types[id] else { break }

@@ -42,6 +42,9 @@ struct CaptureSettings: Sendable {
     let snapshotMode: SnapshotMode
     let tables: CaptureFilter
     let columns: CaptureFilter
+    /// The columns and the types whose fields have parameters about their source.
+    let describedColumns: CapturePatterns
+    let describedTypes: CapturePatterns
     let skipped: [Operation]
     let writesTombstones: Bool
     let writesTransactions: Bool
@@ -90,6 +93,11 @@ struct CaptureSettings: Sendable {
         schemas = CaptureFilter(settings, "schema", named: "SCHEMA")
         tables = CaptureFilter(settings, "table", named: "SCHEMA.TABLE")
         columns = CaptureFilter(settings, "column", named: "SCHEMA.TABLE.COLUMN")
+        describedColumns = CapturePatterns(
+            settings, "column.propagate.source.type",
+            "Each SCHEMA.TABLE.COLUMN whose schema names its type.")
+        describedTypes = CapturePatterns(
+            settings, "datatype.propagate.source.type", "Likewise, each SCHEMA.TABLE.TYPE.")
         keys = Self.keys(settings)
         skipped = Self.skipped(settings)
         writesTombstones = settings.flag(

@@ -15,11 +15,8 @@ extension CaptureCodec {
             }
         case "float8": return double
         case "numeric":
-            guard type.modifier >= 4 else { return decimal(scale: nil, precision: nil, format) }
-            // The scale has eleven bits, with a sign.
-            let packed = Int(type.modifier) - 4
             return decimal(
-                scale: ((packed & 0x7ff) ^ 0x400) - 0x400, precision: packed >> 16, format)
+                scale: type.numericLimits?.scale, precision: type.numericLimits?.precision, format)
         case "money":
             var codec = decimal(scale: format.moneyScale, precision: nil, format)
             codec.computedDefault = nil

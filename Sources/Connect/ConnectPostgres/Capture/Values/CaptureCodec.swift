@@ -21,6 +21,8 @@ struct CapturedType {
     var isDomain = false
     /// If it is an array, the other properties are its elements'.
     var isArray = false
+    /// The name of the column's own type, which may be a domain or an array.
+    var declaredName = ""
 }
 
 /// How the values of one type become those of a field, as Debezium has it.
