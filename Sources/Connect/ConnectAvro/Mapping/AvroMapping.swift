@@ -68,8 +68,9 @@ struct SchemaWalk {
     private var depth = 0
     private var types = 0
 
-    mutating func enter() throws(ConnectError) {
-        types += 1
+    /// - Parameter extra: how many more types the work for this one counts as.
+    mutating func enter(extra: Int = 0) throws(ConnectError) {
+        types += 1 + extra
         guard depth < Self.mostDepth, types <= Self.mostTypes else {
             throw ConnectError(
                 .record,

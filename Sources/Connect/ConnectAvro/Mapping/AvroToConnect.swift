@@ -29,9 +29,12 @@ struct AvroToConnect {
     }
 
     private mutating func draft(of index: AvroSchema.Index) throws -> Draft {
-        try walk.enter()
-        defer { walk.leave() }
         let type = avro[index]
+        // Each use of a type copies its symbols and its properties.
+        let properties = type.parts.notes.properties
+        let size = properties.isEmpty ? 0 : JSONValue.object(properties).bytes().count
+        try walk.enter(extra: type.parts.symbols.count + size / 256)
+        defer { walk.leave() }
         var draft: Draft
         switch type.kind {
         case .union: return try union(type)
@@ -41,7 +44,7 @@ struct AvroToConnect {
         default: draft = (try Self.scalar(type).parts, Self.scalar)
         }
         annotate(&draft.parts, by: type)
-        if let json = type.parts.notes.properties["connect.default"],
+        if let json = properties["connect.default"],
             let preset = try? avro.value(of: json, as: index, budget: &budget)
         {
             draft.parts.defaultValue = draft.convert(preset)
