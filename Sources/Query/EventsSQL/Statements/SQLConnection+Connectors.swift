@@ -26,10 +26,18 @@ extension SQLConnection {
             let existing = ConnectorOutcome.unchanged(message: "Connector \(name) already exists")
             if mayExist, try await connect.has(name) { return (existing, []) }
             do {
-                let info = try await connect.create(name, settings.withKeyTransforms)
-                let type = info["type"]?.text ?? direction.rawValue
-                let warning = "\(name) is a \(type) connector, because its class decides that"
-                return (.created(name, info: info), type == direction.rawValue ? [] : [warning])
+                var (sent, warnings) = (settings.withKeyTransforms, [String]())
+                // As in ksqlDB, the statement's name wins. Connect would refuse two names.
+                if let other = settings["name"], other.exact != name.exact {
+                    sent.pairs.removeAll { $0.name == "name" }
+                    warnings.append("the setting name is ignored; the connector is called \(name)")
+                }
+                let info = try await connect.create(name, sent)
+                if let type = info["type"]?.text, type != direction.rawValue {
+                    warnings.append(
+                        "\(name) is a \(type) connector, because its class decides that")
+                }
+                return (.created(name, info: info), warnings)
             } catch let problem as SQLConnectorProblem where mayExist && problem.status == 409 {
                 guard try await connect.has(name) else { throw problem }
                 return (existing, [])
@@ -78,13 +86,16 @@ extension SQLConnectors {
 }
 
 extension ConnectorCommand.Settings {
+    fileprivate subscript(name: String) -> String? {
+        pairs.first { $0.name.exact == name.exact }?.value
+    }
+
     /// ksqlDB gives the JDBC source a setting `key`, which names the column that becomes each record's key.
     fileprivate var withKeyTransforms: Self {
-        func value(_ name: String) -> String? { pairs.first { $0.name.exact == name.exact }?.value }
-        guard value("connector.class") == "io.confluent.connect.jdbc.JdbcSourceConnector",
-            let column = value("key")
+        guard self["connector.class"] == "io.confluent.connect.jdbc.JdbcSourceConnector",
+            let column = self["key"]
         else { return self }
-        let chain = [value("transforms") ?? "", "ksqlCreateKey", "ksqlExtractString"]
+        let chain = [self["transforms"] ?? "", "ksqlCreateKey", "ksqlExtractString"]
         var result = self
         result.pairs.removeAll { ["key", "transforms"].contains(exactly: $0.name) }
         result.pairs += [
