@@ -69,6 +69,7 @@ import Testing
         ("CREATE SINK CONNECTOR a WITH ('a'=1, \"a\"=2)", "given twice"),
         ("CREATE SINK CONNECTOR a WITH (tasks.max=1)", "put the name of a setting in quotes"),
         ("DROP CONNECTOR my-sink", "put a name with - in backticks"),
+        ("DESCRIBE CONNECTOR 'out'", "bare or in backticks"),
         ("DROP CONNECTOR ``", "the name of a connector"),
     ]
 
@@ -92,6 +93,20 @@ import Testing
         var shown = SQLStatement.quotablePart(of: text)
         do { shown += "\(try SQLStatement.parse(text))" } catch { shown += error.message }
         #expect(!shown.contains("Zq") && !shown.contains("$"), "\(shown)")
+    }
+
+    @Test("a quote that an earlier statement leaves open does not bring a password into the error")
+    func openQuote() {
+        let text = #"SET 'a; CREATE SINK CONNECTOR a WITH ("password"='Zq', "b"='c);"#
+        let error = #expect(throws: SQLError.self) { try SQLStatement.parse(text) }
+        #expect(error?.message.hasSuffix("check that the quote on line 1 is closed") == true)
+    }
+
+    @Test("an error still quotes a query of Debezium's records")
+    func quotedQuery() {
+        let text = "SELECT source->connector, source, connector, class FROM changes WHERE"
+        #expect(SQLStatement.quotablePart(of: text) == text)
+        #expect(SQLStatement.mayHoldSecrets("create Sink\r\n\tCONNECTOR a"))
     }
 
     @Test("streams and tables can still be called connector and connectors")

@@ -40,12 +40,29 @@ package enum ConnectorCommand: Sendable {
 extension SQLStatement {
     /// Whether a script seems to create a connector, so that no part of it may be quoted. It need not parse.
     package static func mayHoldSecrets(_ script: String) -> Bool {
-        let words = script.utf8.map(Name.folded).split { !(0x61...0x7a).contains($0) && $0 != 0x5f }
-        return zip(words, words.dropFirst()).contains { first, second in
-            first.elementsEqual("connector".utf8) && second.elementsEqual("class".utf8)
-                || second.elementsEqual("connector".utf8)
-                    && ["create", "source", "sink"].contains { first.elementsEqual($0.utf8) }
+        ["connector.class", "create connector", "source connector", "sink connector"].contains(
+            where: phrases(of: script))
+    }
+
+    /// Returns a function that tells whether the text has a phrase, in any case and with any spaces between its words.
+    private static func phrases(of text: String) -> (String) -> Bool {
+        let words = text.utf8.map(Name.folded).split { $0 <= 0x20 }
+        let plain = Array(words.joined(separator: [0x20]))
+        return { plain.firstRange(of: $0.utf8) != nil }
+    }
+
+    /// The error without the token that it quotes, if a quote that was left open may have made that token of a password.
+    static func withoutSecrets(_ error: SQLError, among tokens: [Token]) -> SQLError {
+        let open = tokens.first { token in
+            [.string, .quotedName].contains(token.kind)
+                && (token.place.line, token.place.column) <= (error.line, error.column)
+                && ["create source connector", "create sink connector"].contains(
+                    where: phrases(of: token.text))
         }
+        guard let open else { return error }
+        return SQLError(
+            "this is not expected here; check that the quote on line \(open.place.line) is closed",
+            at: TextPlace(line: error.line, column: error.column))
     }
 
     /// What an error may repeat of a script that does not parse. Where its quotes end is then unknown.

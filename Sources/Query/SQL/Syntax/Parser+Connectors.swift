@@ -21,7 +21,8 @@ extension Parser {
             return .drop(try connectorName(), mayBeMissing: mayBeMissing)
         }
         // Without a name after it, CONNECTOR is itself the name of a stream, a table or a topic.
-        let isNamed = [.word, .quotedName].contains(peek(2).kind) && peek(2).keyword != "EXTENDED"
+        let isNamed =
+            [.word, .quotedName, .string].contains(peek(2).kind) && peek(2).keyword != "EXTENDED"
         return isNamed && take("DESCRIBE", "CONNECTOR") ? .describe(try connectorName()) : nil
     }
 

@@ -47,7 +47,9 @@ package struct SQLStatement: Sendable {
                 at: TextPlace(line: error.line, column: error.column))
         }
         var parser = Parser(tokens, parameters: parameters)
-        return try parser.statements(in: Array(text.unicodeScalars))
+        do throws(SQLError) { return try parser.statements(in: Array(text.unicodeScalars)) } catch {
+            throw withoutSecrets(error, among: tokens)
+        }
     }
 
     /// Whether a prompt should ask for another line, because a statement, a quote or a comment is unfinished.
