@@ -92,6 +92,7 @@ const resultViews = new Map(
     connector_info: r => el('p.notice.good', `Created connector ${r.info.name}`),
     drop_connector: r => el('p.notice.good', `Dropped connector ${r.connectorName}`),
     connector_list: r => table(r.connectors, connectorColumns, 'No connectors.'),
+    connector_description: connectorDescription,
     streams: r => sourceTable(r.streams),
     tables: r => sourceTable(r.tables),
     queries: r => queryTable(r.queries),

@@ -8,6 +8,9 @@ function connectorState({ state, errors }) {
   return badge('running', errors.length ? 'warn' : 'good');
 }
 
+/** @param {string} text */
+const warningLine = text => el('div.warn', `${text}`);
+
 /** @type {Record<string, (connector: Connector) => Content>} */
 const connectorColumns = {
   Connector: c => [
@@ -17,13 +20,23 @@ const connectorColumns = {
     el('div.note', c.className, c.workers.length > 0 && ` on ${c.workers.join(', ')}`),
     // A trace of Kafka Connect goes on with the stack.
     c.errors.map(text => el('div.bad', text.split('\n')[0])),
-    c.warnings.map(text => el('div.warn', text)),
+    c.warnings.map(warningLine),
   ],
   State: connectorState,
   'Records.number': c => count(c.records),
   'Set aside.number.wide': c => count(c.setAside),
   'Retained.number.wide': c => size(c.retainedBytes ?? -1),
 };
+
+/** The status is another server's JSON, so each part is made text. @param {Decoded} result */
+const connectorDescription = ({ connectorClass, status, topics }) => [
+  facts({ Connector: `${status.name}`, Class: connectorClass, Topics: topics.map(topicLink) }),
+  table([status.connector, ...status.tasks].filter(Boolean), {
+    Part: (/** @type {Decoded} */ p) => (p.id == null ? 'connector' : `task ${p.id}`),
+    State: p => [`${p.state}`, p.trace && el('pre', `${p.trace}`), p.warnings?.map(warningLine)],
+    'Worker.wide': p => `${p.worker_id}`,
+  }),
+];
 
 /** @param {HTMLElement} view */
 function connectorsView(view) {
