@@ -73,6 +73,9 @@ package final class ConnectEndpoint: Sendable {
         let outcome = Promise<Result<HTTPReply, HTTPFailure>>()
         client.send(call) { outcome.finish(.success($0)) }
         switch try await outcome.value {
+        // Only the path of a single connector can be missing. A registry's 404 looks like one of Connect.
+        case .success(let reply) where reply.status == 404 && !target.hasPrefix("/connectors/"):
+            throw unexpectedResponse
         case .success(let reply): return (try json(of: reply), reply.fields["warning"])
         case .failure(let failure):
             let doubt = method == "GET" ? "" : "; SHOW CONNECTORS tells whether this took effect"

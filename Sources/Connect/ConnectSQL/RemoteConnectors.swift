@@ -13,11 +13,7 @@ package struct RemoteConnectors: SQLConnectors {
     let authorization: Secret?
 
     package func names() async throws -> [String] {
-        do { return try await list("/connectors").compactMap(\.text) } catch let problem
-            as SQLConnectorProblem where problem.status == 404
-        {
-            throw endpoint.unexpectedResponse
-        }
+        try await list("/connectors").compactMap(\.text)
     }
 
     package func create(_ name: String, _ settings: ConnectorCommand.Settings) async throws

@@ -167,9 +167,14 @@ struct SQLCommand: ClusterCommand {
         }
         sql.session.followsFromStart = followsFromStart
         sql.connectorsAdvice = ConnectAddress.advice
-        // The variable may be meant for another program, so it must not fail a script without connectors.
         if text == nil || statements?.contains(where: { $0.connectorCommand != nil }) == true {
-            sql.connectors = try ConnectAddress.connectors(at: connectURL, shell)
+            // The variable may be meant for another program, so it fails only statements about connectors.
+            do throws(UsageError) {
+                sql.connectors = try ConnectAddress.connectors(at: connectURL, shell)
+            } catch {
+                guard connectURL == nil else { throw error }
+                sql.connectorsAdvice = error.reason
+            }
         }
         // One task fetches and adds up, and cannot keep more threads busy.
         sql.session.threads = min(PosixProcess.processorCount, 8)

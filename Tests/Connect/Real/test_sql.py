@@ -73,9 +73,11 @@ class Statements(Lab):
         gateway = SQLGateway(self, broker, f"connect.file.dirs={folder}")
         text = "'value.converter'='org.apache.kafka.connect.storage.StringConverter'"
         source = f"""CREATE SOURCE CONNECTOR IF NOT EXISTS reader WITH (
-            "connector.class"='{SOURCE}', 'file'='{folder}/in', 'topic'='lines', 'tasks.max'=1, {text});"""
+            "connector.class"='{SOURCE}', 'file'='{folder}/in', 'topic'='lines', 'tasks.max'=1, {text},
+            'name'='other');"""
         created = gateway.ask(source)
         self.assertEqual((created["@type"], created["info"]["name"]), ("connector_info", "READER"))
+        self.assertIn("name is ignored", created["warnings"][0]["message"])
         self.assertEqual(gateway.ask(source)["@type"], "warning_entity")
         self.assertEqual(gateway.send(source.replace("IF NOT EXISTS", ""))[1]["error_code"], 40001)
         broker.reader("lines").at_least(2, gateway)
@@ -140,9 +142,19 @@ class Statements(Lab):
             ([CREATE.replace("x.Y", "bad"), "--connect", url], 2, "Invalid value ******"),
             ([CREATE, "--connect", f"ftp://me:{PASSWORD}@127.0.0.1"], 2, "--connect must look like"),
             (["DROP CONNECTOR IF EXISTS a", "--connect", url + "/other"], 1, "check the URL"),
+            (["SHOW CONNECTORS", "--connect", url + "/other"], 1, "check the URL"),
+            ([CREATE, "--connect", url + "/other"], 1, "check the URL"),
             (["DROP CONNECTOR `a/b c`", "--connect", url.replace("//", "//admin:admin%2Dword@")], 0, '"s" stays'),
         ]
         for words, code, text in cases:
             done = broker.apus("sql", *words)
             self.assertTrue(done.returncode == code and text in done.stderr and PASSWORD not in done.stderr, done)
         self.assertEqual(asked[-1][2], basic("admin")["Authorization"])
+
+    def test_a_variable_for_another_program_fails_only_statements_about_connectors_at_the_prompt(self):
+        broker, (keyboard, terminal) = Broker(self), os.openpty()
+        self.addCleanup(os.close, keyboard)
+        self.addCleanup(os.close, terminal)
+        os.write(keyboard, b"SHOW CONNECTORS;\nSELECT 6 * 7;\nexit\n")
+        done = broker.apus("sql", stdin=terminal, env={**os.environ, "CONNECT_URL": "127.0.0.1:0"})
+        self.assertTrue("42" in done.stdout and "CONNECT_URL must look like" in done.stderr, done)
