@@ -444,10 +444,10 @@ def connectors_are_listed_and_stay_text(stage: Any, page: Any) -> None:
         stage.look("connectors")
         page.choose("Query")
         run(page, f"DESCRIBE CONNECTOR `{MARKUP}`; DESCRIBE CONNECTOR broken;")
-        page.sees(MARKUP, "task 0", "FAILED")
-        assert "orders" in texts(page, "td pre")[0]
+        page.sees(MARKUP, "Task 0 is RUNNING", "Task 0 is FAILED")
+        assert "orders" in texts(page, "main pre")[0]
         assert not texts(page, "main img")
-        stage.look("described connectors")
+        stage.look("connectors-described")
 
 
 def queries_run_with_the_rights_of_the_user(stage: Any, page: Any) -> None:

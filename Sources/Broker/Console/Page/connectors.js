@@ -30,12 +30,16 @@ const connectorColumns = {
 
 /** The status is another server's JSON, so each part is made text. @param {Decoded} result */
 const connectorDescription = ({ connectorClass, status, topics }) => [
-  facts({ Connector: `${status.name}`, Class: connectorClass, Topics: topics.map(topicLink) }),
-  table([status.connector, ...status.tasks].filter(Boolean), {
-    Part: (/** @type {Decoded} */ p) => (p.id == null ? 'connector' : `task ${p.id}`),
-    State: p => [`${p.state}`, p.trace && el('pre', `${p.trace}`), p.warnings?.map(warningLine)],
-    'Worker.wide': p => `${p.worker_id}`,
+  facts({
+    Connector: `${status.name}`,
+    Class: connectorClass,
+    Topics: topics.map((/** @type {string} */ t) => [topicLink(t), ' ']),
   }),
+  [status.connector, ...status.tasks].filter(Boolean).map(p => [
+    el('p', `${p.id == null ? 'The connector' : `Task ${p.id}`} is ${p.state} on ${p.worker_id}.`),
+    p.trace && el('pre', `${p.trace}`),
+    p.warnings?.map(warningLine),
+  ]),
 ];
 
 /** @param {HTMLElement} view */
