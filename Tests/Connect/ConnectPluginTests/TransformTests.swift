@@ -173,11 +173,21 @@ private struct TransformSamples {
             ),
             ("MaskField$Value", ["fields": "a"], "tombstone", #"{"payload":null,"schema":null}"#),
             ("EventRouter", [:], "truncate", "dropped"),
+            (unwrap, [:], "deleteBare", #""name":"shop.Value"},"payload":null}"#),
+            (unwrap, ["delete.handling.mode": "rewrite"], "deleteBare", "fails"),
         ]
         for (type, settings, record, expected) in cases {
             let ours = try samples.outcome(type, settings, of: record)
             #expect(ours.contains(expected), "\(type) \(settings.compact) on \(record)")
         }
+    }
+
+    @Test("a connector says so if an older setting drops deletions without naming them")
+    func droppedDeletions() throws {
+        let reader = SettingsReader(
+            ConnectSettings([("drop.tombstones", "true")]), host: ConnectHost())
+        _ = ConnectPlugins.transforms.first { $0.isNamed("ExtractNewRecordState") }?.make(reader)
+        #expect(reader.notices.first?.hasPrefix("deletions are dropped") == true)
     }
 
     @Test("a usual chain unwraps, routes and rekeys changes, and its predicate spares deletions")

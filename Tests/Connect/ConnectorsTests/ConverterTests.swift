@@ -60,6 +60,43 @@ import Testing
         #expect(throws: ConnectError.self) { try json.decode(Bytes(text), of: record, topic: "t") }
     }
 
+    @Test("a short record cannot stand for a huge value by missing fields or defaults")
+    func sparse() throws {
+        let long = String(repeating: "x", count: 100_000)
+        let cases = [
+            (#"{"type":"string","default":"\#(long)"}"#, "null"),
+            (
+                #"{"type":"struct","fields":[{"type":"int8","optional":true,"field":"\#(long)"}]}"#,
+                "{}"
+            ),
+        ]
+        for (items, element) in cases {
+            func decode(_ count: Int) throws {
+                let payload = repeatElement(element, count: count).joined(separator: ",")
+                let text = #"{"schema":{"type":"array","items":\#(items)},"payload":[\#(payload)]}"#
+                _ = try converter("Json").decode(Bytes(text), of: record, topic: "t")
+            }
+            try decode(10)
+            #expect(throws: ConnectError.self) { try decode(1000) }
+        }
+    }
+
+    @Test("BinaryDataConverter passes bytes and tombstones, and gives the rest to its delegate")
+    func binary() throws {
+        let data = [
+            ConnectDatum(ConnectSchema(.bytes), .bytes(Bytes("raw"))), .null,
+            ConnectDatum(.string, .string("a")),
+        ]
+        let delegating = try converter(
+            "io.debezium.converters.ByteBufferConverter",
+            "delegate.converter.type=JsonConverter\ndelegate.converter.type.schemas.enable=false")
+        let texts = try data.map { try delegating.encode($0, topic: "t")?.text }
+        #expect(texts == ["raw", nil, #""a""#])
+        #expect(throws: ConnectError.self) {
+            try converter("BinaryData").encode(data[2], topic: "t")
+        }
+    }
+
     @Test("a number has Java's bytes") func numbers() throws {
         let integer = try converter("IntegerConverter")
         let bytes = try integer.encode(ConnectDatum(nil, .integer(-2)), topic: "t")

@@ -45,6 +45,7 @@ OUTBOX = struct(
     "shop.outbox.Value", True, id="string", aggregatetype="string", aggregateid="string", payload=TEXT, type=TEXT,
     at=typed("int64", name="io.debezium.time.MicroTimestamp"), part="int32",
 )
+ZONED = struct("shop.outbox.Value", True, id="string", at=typed("string", name="io.debezium.time.ZonedTimestamp"))
 
 
 def change(op, before, after, row=ROW):
@@ -93,12 +94,17 @@ RECORDS = {
     "nullRow": record(ROW, None),
     "create": change("c", None, {"id": 7, "note": None, "kind": "big"}),
     "delete": change("d", {"id": 7, "note": None, "kind": "old"}, None),
+    "deleteBare": change("d", None, None),
+    "update": change("u", {"id": 7, "note": "a", "kind": "old"}, {"id": 7, "note": None, "kind": None}),
     "truncate": change("t", None, None),
     "event": event('{"a":1,"b":{"c":[1.5],"n":null,"e":[]},"l":[{"x":3000000000},{"x":4000000000}]}'),
     "eventUneven": event('[{"x":1},null,{"x":2.5,"y":true}]'),
     "eventText": event("{oops"),
     "eventMixed": event('{"a":[1,"x"]}'),
     "eventEmpty": event(" "),
+    "eventNull": event(None),
+    "eventSpaced": event(' { "a" : 1.10, "b" : {} }\n'),
+    "eventZoned": change("r", None, {"id": "e1", "at": "2024-02-29T13:05:09.250123+01:00"}, ZONED),
     "eventUpdate": event("{}", "u"),
     "eventDelete": event("{}", "d"),
 }
@@ -211,6 +217,12 @@ ExtractNewRecordState | route.by.field=kind | create delete
 ExtractNewRecordState | route.by.field=note | create
 ExtractNewRecordState | route.by.field=note;delete.tombstone.handling.mode=rewrite | create delete
 ExtractNewRecordState | route.by.field=id | create
+ExtractNewRecordState | add.headers=op | update
+ExtractNewRecordState | delete.tombstone.handling.mode=rewrite;add.fields=op | update
+ExtractNewRecordState | delete.tombstone.handling.mode=delete-to-tombstone | truncate
+EventRouter | table.field.event.type=type;debezium.expand.json.payload=true | event eventNull
+EventRouter | table.expand.json.payload=true | eventSpaced eventNull eventEmpty
+EventRouter | table.field.event.key=id;table.field.event.payload=id;route.by.field=id;table.field.event.timestamp=at | eventZoned
 EventRouter | | event eventEmpty eventUpdate eventDelete tombstone row create
 EventRouter | table.op.invalid.behavior=fatal | eventUpdate
 EventRouter | table.expand.json.payload=true | event eventText eventMixed

@@ -59,7 +59,10 @@ extension ConnectSchema {
         }
         if kind == .structure { parts.fields = try Self.fields(json["fields"]?.elements) }
         if let preset = json["default"], !preset.isNull {
-            parts.defaultValue = try JSONDecoding().value(of: preset, as: ConnectSchema(parts))
+            // A schema may have thousands of defaults, so each gets little room.
+            var room = 16 << 10
+            parts.defaultValue = try JSONDecoding().value(
+                of: preset, as: ConnectSchema(parts), room: &room)
         }
         self.init(parts)
     }

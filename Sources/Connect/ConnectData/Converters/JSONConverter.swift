@@ -44,7 +44,8 @@ final class JSONConverter: RecordConverter {
         encoding.replacesNullWithDefault = settings.flag(
             "replace.null.with.default", default: true, "Whether a null field gets its default.")
         decoding.replacesNullWithDefault = encoding.replacesNullWithDefault
-        settings.ignore("schemas.cache.size")
+        // Outbox configurations often keep the settings of `BinaryDataConverter`.
+        settings.ignore("schemas.cache.size", "delegate.converter.*")
     }
 
     func encode(_ datum: ConnectDatum, topic: String) throws -> Bytes? {

@@ -3,7 +3,15 @@ internal import ApusPrimitives
 
 /// Reads a payload as Kafka's `JsonConverter` does. That one turns a value of the wrong type into 0 or null, and this one
 /// refuses it.
+///
+/// Bound: missing fields and defaults let a short text stand for a huge value, so what they add is limited.
 package struct JSONDecoding: Sendable {
+    /// What a missing field takes in memory, apart from its name.
+    private static let fieldBytes = 32
+
+    /// The most that missing fields and defaults may add to one payload.
+    private static let mostAddedBytes = 64 << 20
+
     package var replacesNullWithDefault = true
 
     package init() {}
@@ -11,14 +19,30 @@ package struct JSONDecoding: Sendable {
     package func value(of json: JSONValue, as schema: ConnectSchema?) throws(ConnectError)
         -> ConnectValue
     {
+        var room = Self.mostAddedBytes
+        return try value(of: json, as: schema, room: &room)
+    }
+
+    /// - Parameter room: how many bytes missing fields and defaults may still add.
+    func value(of json: JSONValue, as schema: ConnectSchema?, room: inout Int) throws(ConnectError)
+        -> ConnectValue
+    {
         guard let schema else { return Self.value(withoutSchema: json) }
         if json.isNull {
+            // A transform may fill in the default, even if this does not.
+            room -= Self.sizeOfDefault(schema)
+            guard room >= 0 else {
+                throw ConnectError(
+                    .record,
+                    "its missing fields and defaults would make it too large; write smaller records"
+                )
+            }
             if replacesNullWithDefault, let preset = schema.parts.defaultValue { return preset }
             if schema.isOptional { return .null }
             throw ConnectError(
                 .record, "the value is null or missing, but its schema is not optional")
         }
-        guard let value = try present(json, as: schema) else {
+        guard let value = try present(json, as: schema, room: &room) else {
             throw ConnectError(
                 .record,
                 "the value is \(json.kind) that does not fit the type \(schema.kind.rawValue)")
@@ -40,7 +64,19 @@ package struct JSONDecoding: Sendable {
         }
     }
 
-    private func present(_ json: JSONValue, as schema: ConnectSchema) throws(ConnectError)
+    private static func sizeOfDefault(_ schema: ConnectSchema) -> Int {
+        guard let preset = schema.parts.defaultValue else { return 0 }
+        switch preset {
+        case .string(let text): return text.utf8.count
+        case .bytes(let bytes): return bytes.count
+        case .array, .map, .structure:
+            return (try? JSONEncoding().bytes(of: ConnectDatum(schema, preset)))?.count ?? 0
+        default: return 0
+        }
+    }
+
+    private func present(_ json: JSONValue, as schema: ConnectSchema, room: inout Int)
+        throws(ConnectError)
         -> ConnectValue?
     {
         switch schema.kind {
@@ -61,16 +97,18 @@ package struct JSONDecoding: Sendable {
             guard let elements = json.elements else { return nil }
             return .array(
                 try elements.map { each throws(ConnectError) in
-                    try value(of: each, as: schema.element)
+                    try value(of: each, as: schema.element, room: &room)
                 })
-        case .map: return try entries(of: json, as: schema).map(ConnectValue.map)
+        case .map: return try entries(of: json, as: schema, room: &room).map(ConnectValue.map)
         case .structure:
             guard let members = json.members else { return nil }
             var values: [ConnectValue] = []
             values.reserveCapacity(schema.fields.count)
             for field in schema.fields {
+                let member = members[field.name]
+                if member == nil { room -= Self.fieldBytes + field.name.utf8.count }
                 do {
-                    values.append(try value(of: members[field.name] ?? .null, as: field.schema))
+                    values.append(try value(of: member ?? .null, as: field.schema, room: &room))
                 } catch {
                     throw error.within(field: field.name)
                 }
@@ -84,7 +122,8 @@ package struct JSONDecoding: Sendable {
             ?? json.text.flatMap { ["NaN", "Infinity", "-Infinity"].contains($0) ? $0 : nil }
     }
 
-    private func entries(of json: JSONValue, as schema: ConnectSchema) throws(ConnectError)
+    private func entries(of json: JSONValue, as schema: ConnectSchema, room: inout Int)
+        throws(ConnectError)
         -> [ConnectEntry]?
     {
         let pairs =
@@ -93,8 +132,8 @@ package struct JSONDecoding: Sendable {
         guard let pairs, pairs.allSatisfy({ $0.count == 2 }) else { return nil }
         return try pairs.map { pair throws(ConnectError) in
             ConnectEntry(
-                try value(of: pair[0], as: schema.parts.key),
-                try value(of: pair[1], as: schema.element))
+                try value(of: pair[0], as: schema.parts.key, room: &room),
+                try value(of: pair[1], as: schema.element, room: &room))
         }
     }
 }

@@ -4,6 +4,15 @@ internal import LogCore
 extension ConnectPlugin<any RecordConverter> {
     /// The converters that need no registry. The first is the default.
     package static var plainConverters: [Self] {
+        let debezium = "io.debezium.converters."
+        return kafkaConverters + [
+            Self(debezium + "BinaryDataConverter", debezium + "ByteBufferConverter") {
+                BinaryDataConverter($0, delegates: kafkaConverters)
+            }
+        ]
+    }
+
+    private static var kafkaConverters: [Self] {
         let converters = "org.apache.kafka.connect.converters."
         let numbers: [(String, ConnectSchema.Kind)] = [
             ("Short", .int16), ("Integer", .int32), ("Long", .int64), ("Float", .float),
@@ -52,6 +61,45 @@ private final class BytesConverter: RecordConverter {
 
     func decode(_ bytes: Bytes?, of _: LogRecord, topic _: String) -> ConnectDatum {
         ConnectDatum(schema, bytes.map(ConnectValue.bytes) ?? .null)
+    }
+}
+
+/// Debezium's converter for an outbox's payloads. Bytes pass as they are, and a delegate writes the rest, such as heartbeats.
+private final class BinaryDataConverter: RecordConverter {
+    private static let setting = "delegate.converter.type"
+
+    private let plain = BytesConverter()
+    private let delegate: (any RecordConverter)?
+
+    init(_ settings: SettingsReader, delegates: [ConnectPlugin<any RecordConverter>]) {
+        let name = settings.optionalText(Self.setting, "The converter for all that is not bytes.")
+        let plugin = name.flatMap { name in delegates.first { $0.isNamed(name) } }
+        let own = settings.scoped(Self.setting + ".")
+        delegate = plugin?.make(own)
+        if name != nil, plugin == nil {
+            settings.refuse(
+                Self.setting, "it must be one of Kafka's own converters, such as JsonConverter")
+            _ = own.all(beginningWith: "")
+        }
+        own.ignore("schemas.enable")
+    }
+
+    func encode(_ datum: ConnectDatum, topic: String) throws -> Bytes? {
+        if case .bytes(let bytes) = datum.value, datum.schema?.logical == nil { return bytes }
+        if datum.value.isNull, delegate == nil || datum.schema?.kind ?? .bytes == .bytes {
+            return nil
+        }
+        guard let delegate else {
+            throw ConnectError(
+                .record,
+                "BinaryDataConverter takes only plain bytes; for \(datum.value.kind) of this type, set its \(Self.setting)"
+            )
+        }
+        return try delegate.encode(datum, topic: topic)
+    }
+
+    func decode(_ bytes: Bytes?, of record: LogRecord, topic: String) -> ConnectDatum {
+        plain.decode(bytes, of: record, topic: topic)
     }
 }
 

@@ -47,6 +47,11 @@ final class ExtractNewRecordState: RecordTransform {
                 "delete.handling.mode", default: Deletion.drop, "What becomes of deletions.")
             keepsTombstones = !settings.flag(
                 "drop.tombstones", default: true, "Whether tombstones are dropped.")
+            if !keepsTombstones, !settings.has("delete.handling.mode") {
+                settings.notice(
+                    "deletions are dropped, as in Debezium 2; \(settings.prefix)\(current)=tombstone keeps them"
+                )
+            }
         } else {
             settings.ignore("delete.handling.mode", "drop.tombstones")
             deletion =
@@ -83,8 +88,17 @@ final class ExtractNewRecordState: RecordTransform {
         let isDeletion = parts[plan.after].isNull
         let index = isDeletion ? plan.before : plan.after
         var row = ConnectDatum(schema.fields[index].schema, parts[index])
-        // The event of a truncation has no row at all.
-        if row.value.isNull || isDeletion && deletion == .drop { return nil }
+        if isDeletion, deletion == .drop { return nil }
+        if row.value.isNull {
+            // The event of a truncation has no row either.
+            guard envelope["op"]?.value.text == "d" else { return nil }
+            guard deletion == .nullRow, routeField == nil else {
+                throw ConnectError(
+                    .record,
+                    "the deletion lacks its old row; use delete.tombstone.handling.mode=tombstone, without route.by.field"
+                )
+            }
+        }
         for place in plan.headers {
             record.headers.append(
                 ConnectHeader(
@@ -92,7 +106,9 @@ final class ExtractNewRecordState: RecordTransform {
                     ConnectDatum(place.field.schema, place.value(in: envelope.value))))
         }
         // Debezium fills in defaults only where it adds `__deleted`. It routes a deletion without them.
-        var values = try row.fieldValues(withDefaults: withDefaults && deletion == .rewrite)
+        var values =
+            row.value.isNull
+            ? [] : try row.fieldValues(withDefaults: withDefaults && deletion == .rewrite)
         if routeField != nil, !isDeletion { row.value = .structure(values) }
         if let topic = try topic(of: row) { record.topic = topic }
         if isDeletion, deletion == .nullRow {

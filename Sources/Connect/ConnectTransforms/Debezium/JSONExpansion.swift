@@ -4,7 +4,7 @@ internal import ApusPrimitives
 
 /// Turns the JSON text of an outbox's payload into a struct, whose schema it infers. Every part of that is optional.
 ///
-/// Payloads of the same shape share one schema. Bound: it keeps 256 shapes, and the JSON parser bounds the depth.
+/// Payloads of the same shape share one schema. Bound: it keeps 256 shapes. The JSON parser bounds the depth, and `JSONDecoding` the missing members.
 struct JSONExpansion {
     private struct Member: Hashable {
         let name: [UInt8]
@@ -35,11 +35,12 @@ struct JSONExpansion {
     mutating func expand(_ text: String) -> ConnectDatum? {
         guard text.utf8.first == UInt8(ascii: "{") || text.utf8.first == UInt8(ascii: "["),
             let json = try? JSONValue(parsing: text), let shape = Self.shape(of: json),
-            let schema = schemas[shape] ?? schema(of: shape, named: name)
+            let schema = schemas[shape] ?? schema(of: shape, named: name),
+            let value = try? JSONDecoding().value(of: json, as: schema)
         else { return nil }
         if schemas.count >= 256 { schemas = [:] }
         schemas[shape] = schema
-        return ConnectDatum(schema, Self.value(of: json, as: schema))
+        return ConnectDatum(schema, value)
     }
 
     private static func shape(of json: JSONValue) -> Shape? {
@@ -112,17 +113,6 @@ struct JSONExpansion {
                 }
             }
             return ConnectSchema(.structure, isOptional: true, name: name, fields: fields)
-        }
-    }
-
-    private static func value(of json: JSONValue, as schema: ConnectSchema) -> ConnectValue {
-        switch json {
-        case .number where schema.kind == .double: .double(json.double ?? .nan)
-        case .array(let elements):
-            .array(elements.map { value(of: $0, as: schema.element ?? schema) })
-        case .object(let members):
-            .structure(schema.fields.map { value(of: members[$0.name] ?? .null, as: $0.schema) })
-        default: JSONDecoding.value(withoutSchema: json)
         }
     }
 }

@@ -71,7 +71,8 @@ struct OutboxSettings {
         settings.ignore("table.field.event.type", "tracing.*")
         // Debezium ignores these, and public configurations still have them.
         settings.ignore(
-            "table.field.event.payload.id", "table.field.payload", "table.field.timestamp")
+            "table.field.event.payload.id", "table.field.payload", "table.field.timestamp",
+            "debezium.expand.json.payload")
         if !failsOnUpdate {
             settings.notice(
                 "updates of the outbox's rows are dropped; \(settings.prefix)table.op.invalid.behavior=fatal makes them errors"
