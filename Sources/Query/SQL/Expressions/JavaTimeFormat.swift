@@ -24,5 +24,8 @@ package struct JavaTimeFormat {
         time.magnitude < 1 << 55 ? pattern.format(time, in: zone) : nil
     }
 
-    package func time(of text: String) -> Int64? { pattern.parse(text, in: zone) }
+    /// - Parameter now: for `SimpleDateFormat`, which takes a year of two digits for one of the last 80 years or the next 20.
+    package func time(of text: String, now: () -> Int64 = { 0 }) -> Int64? {
+        pattern.parse(text, in: zone, now: now)
+    }
 }
