@@ -39,6 +39,7 @@ class Transforms(Lab):
         self.broker.produce("b-a", [(None, {"at": True})])
         out = self.folder() / "out"
         sink = {"name": "out", "connector.class": "FileStreamSink", "topics": "b-a", "file": str(out)} | PLAIN_JSON
+        sink["key.converter"] = source["key.converter"]
         day = {"field": "at", "target.type": "string", "format": "yyyy-MM-dd", "unix.precision": "seconds"}
         sink |= chain(day=(KAFKA + "TimestampConverter$Value", day), place=(KAFKA + "InsertField$Value", {"offset.field": "n"}))
         done = self.broker.apus("connect", "run", self.file(json.dumps(sink), "a.json"), "--until-end")

@@ -88,6 +88,7 @@ RECORDS = {
         {"f": [1e10, 1e-5, 3.4028235e38, 16777216, 100], "d": [1e21, 1e-7, 0.001, 9999999.5, -0.0, 1.7976931348623157e308], "s": -1},
     ),
     "text": record(typed("string"), "42", key=(typed("int64"), TIME)),
+    "shortYear": record(None, "09-Feb-24"),
     "bare": record(None, 42, topic="aab"),
     "untimed": record(None, {"a": 1}, timestamp=None),
     "tombstone": record(None, None, key=ID),
@@ -185,6 +186,7 @@ TimestampConverter$Value | field=n;target.type=Timestamp;KEEP | numbers
 TimestampConverter$Value | field=id;target.type=string;format=yyyy-MM-dd'T'HH:mm:ss'Z' | map row
 TimestampConverter$Key | target.type=Date | text bare
 TimestampConverter$Key | target.type=string | text
+TimestampConverter$Value | target.type=unix;format=dd-MMM-yy | shortYear
 TimestampRouter | | row untimed
 TimestampRouter | topic.format=${timestamp}.${topic}.${timestamp};timestamp.format=YYYYMM | row
 ValueToKey | fields=note,id | row map tombstone numbers

@@ -21,11 +21,14 @@ struct SimpleDateFormat {
     private var pieces: [Piece] = []
     /// nil if the pattern has a week's year or a zone's name.
     private let reader: JavaTimeFormat?
+    /// It decides the century of a year with two digits.
+    private let clock: any Clock
 
     init(_ pattern: String, host: ConnectHost) throws {
         func format(_ text: String) throws -> JavaTimeFormat {
             try JavaTimeFormat(text, isSimpleDate: true, files: host.runtime.world.files)
         }
+        clock = host.runtime.world.clock
         reader = try? format(pattern)
         var rest = pattern.unicodeScalars[...]
         var plain = ""
@@ -70,7 +73,7 @@ struct SimpleDateFormat {
             throw ConnectError(
                 .record, "a text cannot be read with Y or z; use y and X in the format")
         }
-        guard let time = reader.time(of: text) else {
+        guard let time = reader.time(of: text, now: { clock.wall().rawValue }) else {
             throw ConnectError(.record, "the text is not a valid time in the format")
         }
         return time
