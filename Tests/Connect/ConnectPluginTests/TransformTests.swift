@@ -212,10 +212,10 @@ private struct TransformSamples {
         reader.refuseUnread()
         #expect(reader.problems.isEmpty)
         let samples = try TransformSamples()
-        let results = try ["create", "delete", "tombstone"].map { name in
-            try chain.apply(samples.record(name)).map {
-                "\($0.topic) \($0.key.javaText) \($0.value.javaText)"
-            }
+        let results = try ["create", "delete", "tombstone"].map { name -> String? in
+            var record = try samples.record(name)
+            return try chain.apply(to: &record)
+                ? "\(record.topic) \(record.key.javaText) \(record.value.javaText)" : nil
         }
         #expect(results == ["orders 7 Struct{id=7,kind=big}", "orders 7 null", nil])
     }

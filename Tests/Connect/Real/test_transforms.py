@@ -45,3 +45,14 @@ class Transforms(Lab):
         done = self.broker.apus("connect", "run", self.file(json.dumps(sink), "a.json"), "--until-end")
         self.assertEqual((done.returncode, out.read_text()), (1, "{at=2023-11-14, n=0}\n"), done.stderr)
         self.assertIn("the transform day: at: a time must be", done.stderr)
+
+    def test_a_dead_letter_of_a_source_keeps_what_was_masked_before_the_error(self):
+        source = {"name": "in", "connector.class": "FileStreamSource", "file": str(self.file("card4111\n")), "topic": "a",
+                  "errors.tolerance": "all", "errors.deadletterqueue.topic.name": "bad"}
+        source |= chain(
+            wrap=(KAFKA + "HoistField$Value", {"field": "card"}),
+            mask=(KAFKA + "MaskField$Value", {"fields": "card", "replacement": "x"}),
+            cast=(KAFKA + "Cast$Value", {"spec": "card:int32"}),
+        )
+        [letter] = self.broker.reader("bad").at_least(1, self.broker.connect(source))
+        self.assertEqual(letter.value(), b'{"card":"x"}')

@@ -112,11 +112,11 @@ final class PlannedSink: ConnectorSink, @unchecked Sendable {
         for event in batch {
             var stage = "VALUE_CONVERTER"
             do {
-                let decoded = try await RecordConversion.fulfilling {
+                var record = try await RecordConversion.fulfilling {
                     try plan.conversion.decode(event.raw, of: partition)
                 }
                 stage = "TRANSFORMATION"
-                if let record = try plan.transforms.apply(decoded) { records.append(record) }
+                if try plan.transforms.apply(to: &record) { records.append(record) }
             } catch let error as ConnectError where error.kind == .record {
                 guard context.toleratesErrors else {
                     rejection = RejectedEvent(event, because: error)

@@ -65,10 +65,9 @@ private final class SourcePipeline: SourceOutput {
 
     nonisolated(nonsending) func add(_ given: ConnectRecord) async throws {
         // A transform may have masked what no topic should have.
-        var latest = given
+        var record = given
         do {
-            guard let record = try plan.transforms.apply(given) else { return }
-            latest = record
+            guard try plan.transforms.apply(to: &record) else { return }
             let limits =
                 if let known = limits[record.topic] { known } else {
                     try await create(record.topic)
@@ -87,7 +86,7 @@ private final class SourcePipeline: SourceOutput {
             }
             pending.append(encoded, to: record.topic, partition: record.partition)
         } catch let error as ConnectError where error.kind == .record {
-            try await reject(latest, because: error.description)
+            try await reject(record, because: error.description)
         }
     }
 

@@ -73,18 +73,17 @@ struct TransformChain {
         for name in unlisted { settings.ignore(name) }
     }
 
-    /// Returns nil if the record is dropped.
-    func apply(_ record: ConnectRecord) throws(ConnectError) -> ConnectRecord? {
-        var record = record
+    /// Returns false if the record is dropped. After an error it is as the steps before have left it.
+    func apply(to record: inout ConnectRecord) throws(ConnectError) -> Bool {
         for step in steps where step.applies?(record) != false {
             do {
-                guard let changed = try step.transform.apply(record) else { return nil }
+                guard let changed = try step.transform.apply(record) else { return false }
                 record = changed
             } catch {
                 throw ConnectError(.record, "the transform \(step.alias): \(error)")
             }
         }
-        return record
+        return true
     }
 }
 
