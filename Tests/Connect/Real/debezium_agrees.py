@@ -162,7 +162,9 @@ INSERT INTO last VALUES (1);
 KNOWN = [
     (r"computed r ", "Debezium copies generated columns, which its stream lacks."),
     (r"parted r ", "Debezium copies a partition's rows a second time, under the parent's name."),
-    (r"micro .* r 0 .*/snapshot$", "Debezium marks no row as the first if the first table is empty."),
+    (r"^(micro|nano|iso) .*/sequence$", "The transaction before a change is the last that the server has sent."),
+    (r"^iso .*(t_numeric|defaults) r .*/parameters/", "Source types are named as in Debezium's stream, not as in its copy."),
+    (r"^(micro|nano) .* r 0 .*/snapshot$", "Debezium marks no row as the first if the first table is empty."),
     (r"grid . (2|102) ", "Debezium writes nulls for an array of several dimensions."),
     (r"t_(bit_1|bit_10|box) .*(/fields|/before|/after)$", "Arrays of bits and boxes, always null in Debezium, are left out."),
     (r"t_(numeric\w*|mood|ltree|tsvector) .*/a(/items/optional)?$|^text .*t_(?!hstore).*/a(/items/optional)?$",
@@ -274,7 +276,7 @@ def run(test, modes, saved):
         f"CREATE TABLE {table_of(kind)} (id int PRIMARY KEY, v {kind}, a {kind}[], r {kind} NOT NULL,"
         f" d {kind} DEFAULT {literal(values[0])});" for kind, values in TYPES.items()))
     server.sql(ROWS.replace("@", "0") + "".join(typed_rows(0)))
-    broker = lab.Broker(test)
+    broker = lab.Broker(test, "group.initial.rebalance.delay.ms=0")
     java, theirs = (None, lambda: saved) if saved else start_debezium(test, server, modes)
     ours = [broker.connect(settings_of(server, mode, "apus") | {"errors.tolerance": "all"}) for mode in modes]
 

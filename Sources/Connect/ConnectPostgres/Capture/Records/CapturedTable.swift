@@ -10,8 +10,6 @@ struct CapturedShape {
         var isIdentity = false
         var isOptional = true
         var defaultExpression: String?
-
-        var isSerial: Bool { defaultExpression?.hasPrefix("nextval(") == true }
     }
 
     let name: CapturedName
@@ -213,7 +211,7 @@ final class CapturedTable {
 
     private func field(_ index: Int, _ codec: CaptureCodec, _ settings: CaptureSettings) -> Field {
         let column = shape.columns[index]
-        let source = column.type.sourceParameters(column: column.name, isSerial: column.isSerial)
+        let source = column.type.sourceParameters(column: column.name)
         let isDescribed =
             settings.describedColumns.matches("\(shape.name).\(column.name)")
             || settings.describedTypes.matches("\(shape.name).\(source[0].value)")
@@ -251,10 +249,15 @@ final class CapturedTable {
 
     private func buildSchemas() {
         let all = fields.map { ConnectSchema.Field($0.name, $0.schema) }
+        let keyFields = key.map { index in
+            let plain = fields[index].codec.schema.parts.parameters
+            return ConnectSchema.Field(
+                fields[index].name, fields[index].schema.with { $0.parameters = plain })
+        }
         keySchema =
             key.isEmpty
             ? nil
-            : ConnectSchema(.structure, name: schemaName + ".Key", fields: key.map { all[$0] })
+            : ConnectSchema(.structure, name: schemaName + ".Key", fields: keyFields)
         let value = ConnectSchema(
             .structure, isOptional: true, name: schemaName + ".Value",
             fields: Array(all.prefix(valueCount)))
