@@ -17,8 +17,8 @@ class Command(Lab):
     def lines(self):
         return self.out.read_text().splitlines() if self.out.exists() else []
 
-    def run_to_end(self, settings, *words):
-        return self.broker.apus("connect", "run", self.file(json.dumps(settings), "a.json"), "--until-end", *words)
+    def run_to_end(self, settings):
+        return self.broker.apus("connect", "run", self.file(json.dumps(settings), "a.json"), "--until-end")
 
     def test_files_are_read_as_editors_save_them(self):
         self.broker.produce("t", [(None, "Zoë".encode())])
@@ -73,7 +73,7 @@ class Command(Lab):
         self.assertEqual((done.returncode, self.lines()), (0, ["1", "3"]), done.stderr)
         (letter,) = self.broker.reader("bad").at_least(1)
         self.assertEqual((letter.value(), dict(letter.headers())["__connect.errors.offset"]), (b"{", b"1"))
-        self.assertEqual(self.run_to_end(self.sink | STRINGS, "--reset").returncode, 0)
+        self.broker.apus("connect", "run", "--reset", self.file(json.dumps(self.sink), "a.json")).check_returncode()
         self.run_to_end(self.sink | STRINGS)
         self.assertEqual(self.lines(), ["1", "3", "1", "{", "3"])
 
@@ -86,3 +86,4 @@ class Command(Lab):
         self.broker.apus("topic", "alter", "t", "--config", "max.message.bytes=100000").check_returncode()
         process.start()
         self.assertEqual([len(payload(record.value())) for record in self.broker.reader("t").at_least(2, process)], [5000, 4])
+        self.assertIn("it is running", self.broker.apus("connect", "run", "--reset", process.command[3]).stderr)
