@@ -45,6 +45,11 @@ import Testing
                 "Kafka Connect"
             ),
             ("sink", url + "db/x?password=a&hush", "connection.url", "not supported"),
+            ("sink", url + "db/x?sslpassword=a&hush", "connection.url", "not supported"),
+            ("sink", url + "db/x&password=hush", "connection.url", "first parameter"),
+            ("sink", url + "db/x?user=a?password=hush", "connection.url", "first parameter"),
+            ("sink", url + "db/x?sslkey=/keys/a:hush", "connection.url", "colon"),
+            ("sink", url + "db/x?passfile=/hush", "connection.url", "not supported"),
             ("sink", url + "me:hush@db/x", "connection.url", "before the host"),
             ("sink", url + "db:99999/x", "connection.url", "port"),
             ("sink", url + "db/x?password=hush%", "connection.url", "%25"),
@@ -72,10 +77,33 @@ import Testing
         }
     }
 
+    @Test("a URL may name only the files that a gateway allows")
+    func files() {
+        var host = ConnectHost()
+        host.confinement = ConnectHost.Confinement()
+        for name in ["sslrootcert", "sslcert", "sslkey"] {
+            let url = "jdbc:postgresql://db/x?\(name)=/keys/a"
+            let settings = SettingsReader(ConnectSettings([("connection.url", url)]), host: host)
+            _ = SinkSettings(confluent: settings)
+            #expect(settings.problems.first?.text.contains("connect.file.dirs") == true)
+        }
+    }
+
+    @Test("null becomes its default only if the sink is asked for that")
+    func defaults() throws {
+        let field = ConnectSchema.string.with { $0.defaultValue = .string("new") }
+        let schema = ConnectSchema(.structure, fields: [.init("a", field)])
+        let record = ConnectRecord(topic: "t", value: ConnectDatum(schema, .structure([.null])))
+        let values = try ["", "replace.null.with.default=true"].flatMap {
+            try SinkChange(record, SinkSettings(confluent: reader($0))).values
+        }
+        #expect(values == [.null, .string("new")])
+    }
+
     @Test("a record's table, key and fields follow the settings")
     func changes() throws {
         let row = object(["id": .integer(1), "a": .null, "b": .null])
-        let source = object(["connector": .string("postgresql"), "table": .string("Orders")])
+        let source = object(["connector": .string("postgresql"), "table": .string("Or.ders")])
         let update = object(["op": .string("u"), "after": row, "source": source])
         let deletion = object(["op": .string("d"), "before": row, "source": source])
         let byValue = "primary.key.mode=record_value primary.key.fields=id"
@@ -85,7 +113,7 @@ import Testing
             ("field.include.list=S.t:b,other:a " + byValue, row, "write s_t 1 id,b"),
             ("field.include.list=other:a", row, "write s_t 0 id,a,b"),
             ("primary.key.mode=record_key primary.key.fields=k", update, "write s_t 1 k,id,a,b"),
-            ("collection.name.format=x.${source.table}", update, "write x.orders 0 id,a,b"),
+            ("collection.name.format=x.${source.table}", update, "write x.or_ders 0 id,a,b"),
             ("delete.enabled=true " + byValue, deletion, "delete s_t 1 id"),
         ]
         for (lines, value, expected) in cases {

@@ -235,7 +235,58 @@ class Tables(Lab):
         self.drain(CONFLUENT, more)
         self.assertEqual(self.sql("SELECT * FROM app.t"), "1|1970-01-01 09:00:00")
 
+    def test_a_captured_null_is_kept_if_the_warning_is_followed(self):
+        self.sql("CREATE TABLE a (id int PRIMARY KEY, \"select\" text DEFAULT 'new'); INSERT INTO a VALUES (1, NULL)")
+        keep = {"value.converter.replace.null.with.default": "false"}
+        source = self.broker.connect({**self.postgres.capture(self.name), "topic.prefix": self.name, "name": "capture",
+                                      "slot.name": self.name, **JSON, **keep})
+        self.broker.reader(self.name + ".public.a").at_least(1, source)
+        source.stop()
+        more = {**MIRROR, "schema.evolution": "basic", "topics": self.name + ".public.a"}
+        self.assertIn("may have been NULL", self.drain(DEBEZIUM, more))
+        self.assertNotIn("warning", self.drain(DEBEZIUM, {**more, **keep, "name": "kept", "table.name.format": "u"}))
+        self.assertEqual(self.sql("TABLE t; TABLE u"), "1|new\n1|")
+
+    def test_a_truncation_follows_deferred_checks_and_lost_offsets_are_noticed(self):
+        self.sql("CREATE TABLE p (id int PRIMARY KEY); INSERT INTO p VALUES (1), (2);"
+                 "CREATE TABLE t (id int PRIMARY KEY REFERENCES p DEFERRABLE INITIALLY DEFERRED)")
+        self.admin.create_topics([NewTopic(self.name, 2)])[self.name].result()
+        steps = [("c", 1), ("c", 1), ("t", 0)] * 10 + [("c", 2), ("c", 3)]
+        self.broker.produce(self.name, [change(op, {"id": INT}, {"id": key}) for op, key in steps], partition=0)
+        more = {**MIRROR, "truncate.enabled": "true"}
+        sink = self.start(DEBEZIUM, more)
+        sink.says("drop that constraint", 10)
+        sink.wait()
+        self.assertIn("a truncation and several partitions", sink.output)
+        self.sql("ALTER TABLE t DROP CONSTRAINT t_id_fkey")
+        self.drain(DEBEZIUM, more)
+        self.assertEqual(self.sql("TABLE t; DROP TABLE apus_connect_offsets"), "2\n3")
+        self.assertIn("the target has no offset", self.drain(DEBEZIUM, more))
+
+    def test_records_that_change_no_row_are_reported(self):
+        self.sql("CREATE TABLE t (id int PRIMARY KEY, n int)")
+        self.produce([({"id": 1}, {"id": 1, "n": 1}), ({"id": 1}, None)])
+        more = {**PLAIN_JSON, **MIRROR, "insert.mode": "update", "primary.key.mode": "record_value", "primary.key.fields": "id"}
+        said = self.drain(DEBEZIUM, more)
+        self.assertIn("an update has found no row", said)
+        self.assertIn("a tombstone is not applied", said)
+        own = {**more, "name": "own", "table.name.format": "public.apus_connect_offsets"}
+        self.assertIn("keeps its own offsets", self.drain(DEBEZIUM, own, code=1))
+
     # The polling source
+
+    def test_polling_maps_columns_and_names_a_table_that_it_cannot_read(self):
+        self.sql("""CREATE TABLE a ("order" int NOT NULL, "x""y" timestamptz NOT NULL, flag bit);
+                    INSERT INTO a VALUES (1, '2020-01-01', '1');
+                    CREATE FUNCTION f() RETURNS SETOF a LANGUAGE plpgsql AS 'BEGIN RETURN QUERY TABLE gone; END';
+                    CREATE VIEW v AS SELECT * FROM f()""")
+        source = self.start(SOURCE, {
+            **PLAIN_JSON, "mode": "timestamp+incrementing", "topic.prefix": self.name, "table.types": "TABLE,VIEW",
+            "table.include.list": "public.[av]", "timestamp.columns.mapping": '.*:[x"y]',
+            "incrementing.column.mapping": "other:id,.*:order", "poll.linger.ms": "0"})
+        source.says("cannot read the table public.v", 10)
+        row = payload(self.broker.reader(self.name + "a").at_least(1, source)[0].value())
+        self.assertEqual(row, {"order": 1, 'x"y': 1577836800000, "flag": True})
 
     def test_polling_has_confluents_schemas_and_notices_new_tables_and_columns(self):
         self.sql("CREATE TABLE a (id serial PRIMARY KEY, s int2, d numeric(6,2), w numeric(3), b bytea, day date,"

@@ -43,6 +43,12 @@ struct JDBCAddress: Sendable {
             parameters[try Self.decoded(name).lowercased()] = try Self.decoded(value)
         }
         try apply(parameters)
+        // Messages show these.
+        let shown = [login.host, login.database, login.user, schemas ?? ""]
+        if shown.contains(where: { $0.lowercased().contains("password=") }) {
+            throw ConnectError(
+                .settings, "write ? before its first parameter, and & before the others")
+        }
     }
 
     /// - Parameter zones: the names of the setting for the time zone, the newest first.
@@ -69,6 +75,12 @@ struct JDBCAddress: Sendable {
         if let mode = settings.optionalText("connection.sslmode", "Whether and how TLS is used.") {
             settings.checking("connection.sslmode") { try apply(["sslmode": mode]) }
         }
+        for path in [login.rootCertificateFile, login.certificateFile, login.keyFile].compactMap(
+            \.self)
+        {
+            _ = settings.checking("connection.url") { try settings.host.allowedPath(path) }
+        }
+        settings.allowOnly("date.calendar.system", "PROLEPTIC_GREGORIAN")
         settings.allowOnly("dialect.name", "PostgreSqlDatabaseDialect")
         settings.ignore("connection.attempts", "connection.backoff.ms")
     }
@@ -126,7 +138,12 @@ struct JDBCAddress: Sendable {
             case "currentschema": schemas = value
             case "sslrootcert": login.rootCertificateFile = value
             case "sslcert": login.certificateFile = value
-            case "sslkey": login.keyFile = value
+            case "sslkey":
+                // libpq would load what comes before a colon as a library of OpenSSL.
+                if value.utf8.contains(UInt8(ascii: ":")) {
+                    throw ConnectError(.settings, "sslkey must be a file whose path has no colon")
+                }
+                login.keyFile = value
             case "sslpassword": login.keyPassword = value
             case "sslmode":
                 guard let mode = PostgresLogin.SSLMode(rawValue: value.lowercased()) else {
@@ -140,7 +157,8 @@ struct JDBCAddress: Sendable {
             case _ where Self.harmless.contains(name): break
             default:
                 // After an ampersand that was not escaped, the name is a part of the password.
-                let shown = parameters["password"] == nil ? "the parameter \(name.prefix(40))" : nil
+                let hasSecret = parameters.keys.contains { $0.hasSuffix("password") }
+                let shown = hasSecret ? nil : "the parameter \(name.prefix(40))"
                 throw ConnectError(
                     .settings,
                     "\(shown ?? "one of its parameters") is not supported; Apus takes user, password, "

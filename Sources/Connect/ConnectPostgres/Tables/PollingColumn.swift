@@ -19,6 +19,7 @@ struct PollingColumn {
         case timestamp = 1114
         case zonedTimestamp = 1184
         case zonedTime = 1266
+        case bits = 1560
         case numeric = 1700
     }
 
@@ -47,7 +48,8 @@ struct PollingColumn {
             case .time?, .zonedTime?: ConnectSchema(.time)
             case .timestamp?, .zonedTimestamp?: ConnectSchema(.timestamp)
             case .numeric?: Self.numeric(modifier: Int(column.modifier), mapping)
-            case nil: .string
+            case .bits? where column.modifier == 1: ConnectSchema(.boolean)
+            case .bits?, nil: .string
             }
         schema = required.with { $0.isOptional = isOptional }
     }
@@ -84,7 +86,7 @@ struct PollingColumn {
         }
         switch schema.kind {
         case .string: return .string(text)
-        case .boolean: return .boolean(text == "t")
+        case .boolean: return .boolean(text == "t" || text == "1")
         case .float: return Float(text).map(ConnectValue.float)
         case .double: return Double(text).map(ConnectValue.double)
         case .bytes: return .bytes(Self.bytes(hexadecimal: text))

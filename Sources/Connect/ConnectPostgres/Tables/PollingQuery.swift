@@ -40,19 +40,27 @@ struct PollingQuery {
         }
         let checksValues = settings.requiresValues && !facts.isEmpty
         if settings.mode.hasTime {
+            let mapped = settings.columns(of: table, in: settings.timeMappings)
+            guard mapped != nil || !settings.timeColumns.isEmpty else {
+                throw ConnectError(.failure, "timestamp.columns.mapping has no entry for \(title)")
+            }
             time = try expression(
-                settings.timeColumns, "timestamp.column.name", checksValues, fits: \.isTime)
+                mapped ?? settings.timeColumns,
+                mapped == nil ? "timestamp.column.name" : "timestamp.columns.mapping",
+                checksValues, fits: \.isTime)
         }
         if settings.mode.hasNumber {
+            let mapped = settings.columns(of: table, in: settings.numberMappings)?.first
             guard
-                let name = settings.numberColumn
+                let name = mapped ?? settings.numberColumn
                     ?? columns.first(where: { facts[$0.name]?.isSerial == true })?.name
             else {
                 throw ConnectError(
                     .failure, "\(title) has no serial column; set incrementing.column.name")
             }
             number = try expression(
-                [name], "incrementing.column.name", checksValues, fits: \.isNumber)
+                [name], mapped == nil ? "incrementing.column.name" : "incrementing.column.mapping",
+                checksValues, fits: \.isNumber)
         }
     }
 

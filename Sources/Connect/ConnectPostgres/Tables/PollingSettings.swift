@@ -18,6 +18,9 @@ struct PollingSettings: Sendable {
         case eagerDouble = "best_fit_eager_double"
     }
 
+    /// The columns for the tables that a pattern matches.
+    typealias Mapping = (tables: NamePattern, columns: [String])
+
     /// JDBC's names for the kinds of relations, and PostgreSQL's letters.
     private static let kinds = [
         "TABLE": "r", "PARTITIONED TABLE": "p", "VIEW": "v", "MATERIALIZED VIEW": "m",
@@ -30,6 +33,9 @@ struct PollingSettings: Sendable {
     let numberColumn: String?
     /// The first that is not NULL counts.
     let timeColumns: [String]
+    /// These come before `numberColumn` and `timeColumns`.
+    let numberMappings: [Mapping]
+    let timeMappings: [Mapping]
     let topicPrefix: String
     let pollMilliseconds: Int
     let fetchRows: Int
@@ -54,8 +60,12 @@ struct PollingSettings: Sendable {
         }
         numberColumn = settings.optionalText(
             "incrementing.column.name", "The column whose numbers only grow.")
+        numberMappings = Self.mappings(
+            settings, "incrementing.column.mapping", "Incrementing columns, as PATTERN:column.")
+        timeMappings = Self.mappings(
+            settings, "timestamp.columns.mapping", "Timestamp columns, as PATTERN:[column|column].")
         timeColumns = settings.list(
-            "timestamp.column.name", isRequired: mode.hasTime,
+            "timestamp.column.name", isRequired: mode.hasTime && timeMappings.isEmpty,
             "The columns with the time of a row's last change.")
         topicPrefix = settings.text(
             "topic.prefix", default: "", "What comes before a table's name, or a query's topic.")
@@ -86,7 +96,31 @@ struct PollingSettings: Sendable {
         settings.ignore(
             "table.poll.interval.ms", "table.monitoring.startup.polling.limit.ms",
             "catalog.pattern",
-            "quote.sql.identifiers", "query.retry.attempts")
+            "quote.sql.identifiers", "query.retry.attempts", "max.buffer.size", "poll.linger.ms")
+    }
+
+    private static func mappings(
+        _ settings: SettingsReader, _ name: String, _ documentation: String
+    ) -> [Mapping] {
+        settings.list(name, documentation).compactMap { text in
+            let colon = text.lastIndex(of: ":") ?? text.endIndex
+            let columns = text[colon...].dropFirst().split(whereSeparator: "[|]".contains)
+            guard !columns.isEmpty, !settings.has("query") else {
+                settings.refuse(
+                    name,
+                    "each entry must have a pattern of tables, a colon and a column; a query has none"
+                )
+                return nil
+            }
+            let pattern = settings.checking(name) { try NamePattern(String(text[..<colon])) }
+            return pattern.map { ($0, columns.map { ConfigurationText.trim(String($0)) }) }
+        }
+    }
+
+    /// The columns of the first mapping that matches the table.
+    func columns(of table: TableName?, in mappings: [Mapping]) -> [String]? {
+        let names = table.map(spellings) ?? []
+        return mappings.first { mapping in names.contains { mapping.tables.matches($0) } }?.columns
     }
 
     private mutating func readTables(_ settings: SettingsReader) {

@@ -30,6 +30,8 @@ final class PollingSource: SourceTask {
     /// By the relations' titles. An equal schema is used again, because converters know schemas by identity.
     private var schemas: [ExactString: ConnectSchema] = [:]
     private var lastWarning: String?
+    /// The titles of the tables that the last poll could not find.
+    private var skipped: Set<ExactString> = []
 
     init(_ settings: PollingSettings) { self.settings = settings }
 
@@ -63,7 +65,7 @@ final class PollingSource: SourceTask {
             }
         } catch {
             await connection.close()
-            throw (error as? PostgresError)?.connectError(
+            throw (error as? PostgresError)?.tableError(
                 "cannot read \(settings.address.login.address)")
                 ?? error
         }
@@ -94,6 +96,7 @@ final class PollingSource: SourceTask {
             settings.query == nil ? try await list(connection, context) : [nil]
         let titles = tables.map(PollingQuery.title).exactSet
         schemas = schemas.filter { titles.contains($0.key) }
+        let skippedBefore = exchange(&skipped, with: [])
         for table in tables {
             let partition = Self.partition(of: table?.description)
             if offsets[partition] == nil, start != PollingPosition() {
@@ -108,9 +111,14 @@ final class PollingSource: SourceTask {
             } catch let error as PostgresError {
                 // A table may be dropped after it has been listed.
                 guard table != nil, error.code == "42P01" else {
-                    throw error.connectError("cannot read \(PollingQuery.title(table))")
+                    throw error.tableError("cannot read \(PollingQuery.title(table))")
                 }
                 try await connection.run("ROLLBACK")
+                let title = PollingQuery.title(table)
+                skipped.insert(title.exact)
+                if !skippedBefore.contains(title) {
+                    context.warn("cannot read \(title) for now: \(error)")
+                }
             }
         }
     }

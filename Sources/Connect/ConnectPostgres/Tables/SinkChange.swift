@@ -9,6 +9,13 @@ struct SinkChange {
         case write, delete, truncate
     }
 
+    /// What the settings leave out.
+    enum Omission {
+        case truncation, deletion
+        /// Only the envelope before it says which table or row is meant.
+        case tombstone
+    }
+
     struct Field: Hashable {
         let name: String
         let schema: ConnectSchema?
@@ -34,6 +41,8 @@ struct SinkChange {
         var keyCount = 0
     }
 
+    /// PostgreSQL's limit for a table.
+    private static let mostColumns = 1600
     private static let partitionSchema = ConnectSchema(.int32)
     private static let offsetSchema = ConnectSchema(.int64)
 
@@ -42,22 +51,23 @@ struct SinkChange {
     private(set) var values: [ConnectValue] = []
     /// The `source` of an envelope.
     private(set) var source: ConnectDatum?
-    /// nil unless the settings say that the record changes nothing. It is a sentence for the log, or empty.
-    private(set) var omission: String?
+    private(set) var isEnvelope = false
+    /// nil unless the settings say that the record changes nothing.
+    private(set) var omission: Omission?
 
     /// Throws an error of the record.
     init(_ record: ConnectRecord, _ settings: SinkSettings) throws(ConnectError) {
         var row = record.value
         if row.value.isNull {
             shape.action = .delete
-            // The deletion before the tombstone had what is missing here.
             if settings.namesTablesBySource
                 || settings.deletes && settings.keySource == .value
             {
-                omission = ""
+                omission = .tombstone
                 return
             }
         } else if let operation = Self.operation(ofEnvelope: row) {
+            isEnvelope = true
             source = row["source"]
             row = row[operation == "d" ? "before" : "after"] ?? .null
             switch operation {
@@ -65,7 +75,7 @@ struct SinkChange {
             case "d": shape.action = .delete
             case "t":
                 shape.action = .truncate
-                if !settings.truncates { omission = "truncations are not applied" }
+                if !settings.truncates { omission = .truncation }
                 return
             default: throw ConnectError(.record, "its op is not one of c, r, u, d and t")
             }
@@ -77,7 +87,7 @@ struct SinkChange {
                     "it is a tombstone or a deletion; set delete.enabled=true and pk.mode=record_key, or filter it out"
                 )
             }
-            omission = "deletions are not applied, because delete.enabled is false"
+            omission = .deletion
             return
         }
         try addKey(of: record, row: row, settings)
@@ -94,7 +104,10 @@ struct SinkChange {
                 throw ConnectError(
                     .record, "the table's name needs source.\(field), which only an envelope has")
             }
-            name = name.replacing("${source.\(field)}", with: text)
+            // A dot would choose another schema.
+            let bytes = text.utf8.map { $0 == UInt8(ascii: ".") ? UInt8(ascii: "_") : $0 }
+            name = name.replacing(
+                "${source.\(field)}", with: String(decoding: bytes, as: UTF8.self))
         }
         return settings.foldsNames ? TableName.folded(name) : name
     }
@@ -168,6 +181,9 @@ struct SinkChange {
             }
         }
         if found.isEmpty { throw ConnectError(.record, "it has no fields for the primary key") }
+        if found.count > Self.mostColumns {
+            throw ConnectError(.record, "its primary key has more fields than a table can have")
+        }
         for (name, datum) in found {
             if datum.value.isNull || settings.placeholder.matches(datum) {
                 throw ConnectError(.record, "the field \(name) of the primary key has no value")
@@ -196,7 +212,8 @@ struct SinkChange {
                 Field(
                     name: name, schema: datum.schema,
                     isUnavailable: settings.placeholder.matches(datum)))
-            values.append(datum.value)
+            let isReplaced = settings.replacesNull && datum.value.isNull
+            values.append(isReplaced ? datum.schema?.parts.defaultValue ?? .null : datum.value)
         }
         if values.isEmpty { throw ConnectError(.record, "it has no field to write") }
     }

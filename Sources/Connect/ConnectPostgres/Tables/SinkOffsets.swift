@@ -63,7 +63,7 @@ struct SinkOffsets {
                     + "GRANT SELECT, INSERT, UPDATE ON \(table.quoted) TO \(await user(of: connection))"
             )
         } catch let error as PostgresError {
-            throw error.sinkError("cannot keep offsets in \(table)")
+            throw error.tableError("cannot keep offsets in \(table)")
         }
     }
 
@@ -87,7 +87,7 @@ struct SinkOffsets {
                 [connector]
             ).rows
         } catch let error as PostgresError {
-            throw error.code == "42P01" ? lost : error.sinkError("cannot read \(table)")
+            throw error.code == "42P01" ? lost : error.tableError("cannot read \(table)")
         }
         let stored = Set(rows)
         for (partition, next) in durable
@@ -157,7 +157,7 @@ extension PostgresError {
     var isLostRace: Bool { ["23505", "42P07", "42710"].contains(code) }
 
     /// Like `connectError`, for a session that ends if it is idle in a transaction.
-    func sinkError(_ doing: String) -> ConnectError {
+    func tableError(_ doing: String) -> ConnectError {
         code == "25P03" ? ConnectError(.outage, "\(doing): \(self)") : connectError(doing)
     }
 }

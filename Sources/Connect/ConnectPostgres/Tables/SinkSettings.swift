@@ -31,6 +31,10 @@ struct SinkSettings: Sendable {
     private(set) var keyFields: [String] = []
     private(set) var deletes = false
     private(set) var truncates = false
+    /// Whether a null field gets its schema's default.
+    private(set) var replacesNull = false
+    /// Whether the converter has been told not to do that.
+    private(set) var converterKeepsNull = false
     private(set) var createsTables = false
     private(set) var addsColumns = false
     /// Whether names become lower case, as they do without quotes.
@@ -59,10 +63,12 @@ struct SinkSettings: Sendable {
             "fields.whitelist", "The value's fields to write. Empty means all.")
         readShared(settings)
         settings.allowOnly("date.timezone", "DB_TIMEZONE", "UTC")
-        settings.allowOnly("replace.null.with.default", "false")
+        replacesNull = settings.flag(
+            "replace.null.with.default", default: false, "Whether a null field gets its default.")
+        settings.allowOnly("timestamp.fields.list", advice: "use the transform TimestampConverter")
         settings.ignore(
             "max.retries", "retry.backoff.ms", "table.types", "mssql.use.merge.holdlock",
-            "trim.sensitive.log")
+            "trim.sensitive.log", "timestamp.precision.mode")
     }
 
     init(debezium settings: SettingsReader) {
@@ -127,6 +133,9 @@ struct SinkSettings: Sendable {
                     try TableName(parsing: name, database: database)
                 } ?? offsetsTable
         }
+        converterKeepsNull =
+            settings.peek("value.converter.replace.null.with.default")?.lowercased() == "false"
+            || settings.peek("value.converter.ignore.default.for.nullables")?.lowercased() == "true"
         settings.ignore("batch.size")
         check(settings)
     }

@@ -5,13 +5,19 @@ internal import ApusPrimitives
 ///
 /// Bound: it keeps the statements of `shapeLimit` shapes.
 final class SinkTable {
+    /// What the number of rows means that a statement reports.
+    enum Count {
+        case anything, updates
+        /// Rows that were inserted without a value that the source has withheld.
+        case insertionsWithGaps
+    }
+
     /// The statement for one shape of changes.
     struct Statement {
         let text: String
         /// For each parameter, the index of its field.
         let parameters: [(field: Int, value: SinkValue)]
-        /// Whether it counts a row only if it had to insert one without a value that the source has withheld.
-        let countsGaps: Bool
+        let count: Count
     }
 
     private static let shapeLimit = 256
@@ -131,8 +137,9 @@ final class SinkTable {
                 "\(into) VALUES (\(values)) ON CONFLICT (\(keys.joined(separator: ", "))) DO "
                     + (assignments.isEmpty ? "NOTHING" : "UPDATE SET \(changes)")
             }
-        return Statement(
-            text: text, parameters: parameters, countsGaps: hasGaps && settings.mode == .upsert)
+        let isUpdate = shape.action == .write && settings.mode == .update
+        let count: Count = isUpdate ? .updates : hasGaps ? .insertionsWithGaps : .anything
+        return Statement(text: text, parameters: parameters, count: count)
     }
 
     // MARK: Definitions

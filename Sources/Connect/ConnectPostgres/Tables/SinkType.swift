@@ -69,7 +69,8 @@ enum SinkType: Equatable {
         case .timestamp: return "timestamp"
         case .duration: return "interval"
         case .bits:
-            return number("length").flatMap { 1...83_886_080 ~= $0 ? "bit(\($0))" : nil }
+            // Each value is padded to this length in memory.
+            return number("length").flatMap { 1...8192 ~= $0 ? "bit(\($0))" : nil }
                 ?? "varbit"
         case .point: return "point"
         case .geometry:

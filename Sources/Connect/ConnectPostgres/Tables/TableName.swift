@@ -16,6 +16,12 @@ struct TableName: Sendable, CustomStringConvertible {
         (schema.map { PostgresName.quoted($0) + "." } ?? "") + PostgresName.quoted(table)
     }
 
+    /// Whether both could name one table, with some search path.
+    func mayBe(_ other: TableName) -> Bool {
+        table.exact == other.table.exact
+            && (schema == nil || other.schema == nil || schema?.exact == other.schema?.exact)
+    }
+
     /// What PostgreSQL makes of a name that is not quoted.
     static func folded(_ name: String) -> String {
         String(decoding: name.utf8.map { $0 &- 0x41 < 26 ? $0 | 0x20 : $0 }, as: UTF8.self)

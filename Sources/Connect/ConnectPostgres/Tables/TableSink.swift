@@ -16,7 +16,7 @@ final class TableSink: SinkTask {
         case committed
         /// Nothing is committed, because a table had changed.
         case repeated
-        /// Nothing is committed. The record at this index needs a new table or column, so those before it go first.
+        /// Nothing is committed. The record at this index must begin a transaction, so those before it go first.
         case divided(Int)
         /// Nothing is committed. The index counts from the first record, and is nil if any may be at fault.
         case refused(Int?, ConnectError)
@@ -26,7 +26,7 @@ final class TableSink: SinkTask {
     private struct Batch {
         var calls: [SinkTransactions.Call] = []
         /// For each call.
-        var sources: [(record: Int, table: SinkTable, countsGaps: Bool)] = []
+        var sources: [(record: Int, table: SinkTable, count: SinkTable.Count)] = []
         var tables: [SinkTable] = []
         var last: (text: String, name: String)?
     }
@@ -49,12 +49,15 @@ final class TableSink: SinkTask {
     private var lastContact: MonotonicTime?
     /// The partitions that were opened at an offset, and of which nothing has been written since.
     private var resumed: Set<EventPartition> = []
-    private var said: Set<String> = []
+    private var warnings: SinkWarnings
 
     init(_ settings: SinkSettings) {
         self.settings = settings
         offsets = SinkOffsets(settings)
+        warnings = SinkWarnings(settings)
     }
+
+    var keepsOffsets: Bool { true }
 
     private var notOpen: ConnectError { ConnectError(.failure, "the sink is not open") }
 
@@ -62,12 +65,13 @@ final class TableSink: SinkTask {
         -> [EventPartition: Int64]
     {
         self.context = context
+        warnings.open(partitions, context)
         if database == nil {
             database = SinkTransactions(try await settings.address.connect(context.host))
         }
         guard let connection = database?.connection else { throw notOpen }
         do { try await connection.run(Self.limits) } catch let error as PostgresError {
-            throw error.sinkError("cannot use \(settings.address.login.address)")
+            throw error.tableError("cannot use \(settings.address.login.address)")
         }
         try await offsets.open(partitions, on: connection, context)
         resumed = Set(offsets.durable.filter { $0.value > 0 }.keys)
@@ -79,11 +83,6 @@ final class TableSink: SinkTask {
         async throws
     {
         guard let context else { throw notOpen }
-        if offsets[partition] == nil, let first = records.first?.origin?.raw.offset, first > 0 {
-            context.warn(
-                "the target has no offset of \(partition), and gets its records from offset \(first) on; "
-                    + "if it lacks earlier ones, reset the connector's offsets")
-        }
         var rest = records[...]
         var window = records.count
         while true {
@@ -135,7 +134,7 @@ final class TableSink: SinkTask {
         } catch let error as PostgresError {
             // The errors of the other tables are not thrown.
             if error.code == "42P01" { throw offsets.lost }
-            throw error.sinkError("cannot write to \(settings.address.login.address)")
+            throw error.tableError("cannot write to \(settings.address.login.address)")
         }
     }
 
@@ -150,7 +149,8 @@ final class TableSink: SinkTask {
             for table in batch.tables { _ = try await hasChanged(table) }
             return .repeated
         case .refused(nil, let error)?:
-            return .refused(nil, ConnectError(.record, "the commit was refused: \(error)"))
+            return .refused(
+                nil, ConnectError(.record, "the commit was refused: \(error)\(advice(for: error))"))
         case .refused(let call?, let error)?:
             let (index, table, _) = batch.sources[call]
             if try await hasChanged(table) { return .repeated }
@@ -158,10 +158,8 @@ final class TableSink: SinkTask {
         case .committed(let counts)?:
             offsets[partition] = next
             if !counts.isEmpty { resumed.remove(partition) }
-            for (count, source) in zip(counts, batch.sources) where source.countsGaps && count > 0 {
-                warnOnce(
-                    "a row was inserted into \(source.table.name) without a large value that its source has not "
-                        + "sent; set REPLICA IDENTITY FULL on the source's table")
+            for (rows, source) in zip(counts, batch.sources) {
+                warnings.note(rows, source.count, in: source.table.name)
             }
             return .committed
         }
@@ -170,14 +168,22 @@ final class TableSink: SinkTask {
     private func refusal(_ error: PostgresError, by table: SinkTable, isOfRecord: Bool)
         -> ConnectError
     {
-        if isOfRecord {
-            return ConnectError(.record, "the table \(table.name) refuses it: \(error)")
+        let reason = "\(error)\(advice(for: error))"
+        return isOfRecord
+            ? ConnectError(.record, "the table \(table.name) refuses it: \(reason)")
+            : ConnectError(.failure, "cannot write to the table \(table.name): \(reason)")
+    }
+
+    private func advice(for error: PostgresError) -> String {
+        switch error.code {
+        case "42P10":
+            "; an upsert needs a primary key or a unique index on the columns of \(settings.keySetting).mode"
+        case "23505" where settings.mode == .insert:
+            "; to replace rows that are there, set insert.mode=upsert"
+        case "23503", "23505", "23P01":
+            "; topics and partitions are not ordered among each other, so if the table is a copy, drop that constraint"
+        default: ""
         }
-        let advice =
-            error.code == "42P10"
-            ? "; an upsert needs a primary key or a unique index on the columns of \(settings.keySetting).mode"
-            : ""
-        return ConnectError(.failure, "cannot write to the table \(table.name): \(error)\(advice)")
     }
 
     /// Returns nil unless the attempt ends here.
@@ -188,10 +194,10 @@ final class TableSink: SinkTask {
         let problem: ConnectError
         do {
             let change = try SinkChange(record, settings)
-            if let omission = change.omission {
-                if !omission.isEmpty { warnOnce(omission) }
-                return nil
-            }
+            // PostgreSQL does not truncate a table while it has deferred checks.
+            if change.shape.action == .truncate, index > 0 { return .divided(index) }
+            warnings.note(change, of: record)
+            if change.omission != nil { return nil }
             let name = try tableName(for: change, topic: record.topic)
             let found = if let known = tables[name] { known } else { try await load(name) }
             table = found
@@ -200,7 +206,7 @@ final class TableSink: SinkTask {
                 return try await define(found, for: change.shape, record) ? .repeated : nil
             }
             try await add(statement, for: change, to: &batch)
-            batch.sources.append((index, found, statement.countsGaps))
+            batch.sources.append((index, found, statement.count))
             if batch.tables.last !== found, !batch.tables.contains(where: { $0 === found }) {
                 batch.tables.append(found)
             }
@@ -250,6 +256,12 @@ final class TableSink: SinkTask {
                 "\(text.prefix(300)) cannot be a table's name: \(error); set \(settings.formatSetting), "
                     + "or rename the topic with the transform RegexRouter")
         }
+        if name.mayBe(settings.offsetsTable) {
+            throw ConnectError(
+                .failure,
+                "the sink keeps its own offsets in \(name); leave that topic out, or set offsets.table.name to another table"
+            )
+        }
         if tables.count >= Self.tableLimit {
             tables = [:]
             database?.forgetStatements()
@@ -287,7 +299,7 @@ final class TableSink: SinkTask {
         let definition = try table.definition(for: shape)
         do { try await database?.connection.run(definition) } catch let error as PostgresError {
             if !error.isLostRace {
-                throw error.sinkError("cannot run \(definition.prefix(1000))")
+                throw error.tableError("cannot run \(definition.prefix(1000))")
             }
         }
         guard try await hasChanged(table) else {
@@ -295,14 +307,10 @@ final class TableSink: SinkTask {
         }
         context?.inform("ran \(definition.prefix(1000))")
         if !table.exists, let origin = record.origin, resumed.contains(origin.partition) {
-            warnOnce(
+            warnings.warnOnce(
                 "the new table \(table.name) begins at offset \(origin.raw.offset) of \(origin.partition); "
                     + "to write earlier records too, reset the connector's offsets")
         }
         return true
-    }
-
-    private func warnOnce(_ sentence: String) {
-        if said.count < Self.tableLimit, said.insert(sentence).inserted { context?.warn(sentence) }
     }
 }
