@@ -163,7 +163,7 @@ KNOWN = [
     (r"computed r ", "Debezium copies generated columns, which its stream lacks."),
     (r"parted r ", "Debezium copies a partition's rows a second time, under the parent's name."),
     (r"^(micro|nano|iso) .*/sequence$", "The transaction before a change is the last that the server has sent."),
-    (r"^iso .*(t_numeric|defaults) r .*/parameters/", "Source types are named as in Debezium's stream, not as in its copy."),
+    (r"^iso .*(t_numeric|defaults) r .*/parameters", "Source types are named as in Debezium's stream, not as in its copy."),
     (r"^(micro|nano) .* r 0 .*/snapshot$", "Debezium marks no row as the first if the first table is empty."),
     (r"grid . (2|102) ", "Debezium writes nulls for an array of several dimensions."),
     (r"t_(bit_1|bit_10|box) .*(/fields|/before|/after)$", "Arrays of bits and boxes, always null in Debezium, are left out."),

@@ -3,17 +3,15 @@ internal import ApusConnectData
 extension CapturedType {
     /// The parameters of a schema by which a sink can create a column of the same type.
     func sourceParameters(column: String) -> [ConnectSchema.Parameter] {
-        let facts: KeyValuePairs<String, String?> = [
+        let facts: KeyValuePairs = [
             "type": declaredName.uppercased(), "length": "\(size.length)",
-            "scale": size.scale.map { "\($0)" }, "name": column,
+            "scale": "\(size.scale)", "name": column,
         ]
-        return facts.compactMap { name, value in
-            value.map { .init("__debezium.source.column." + name, $0) }
-        }
+        return facts.map { .init("__debezium.source.column." + $0, $1) }
     }
 
     /// As JDBC reports it. That of a time is the length of its longest text.
-    private var size: (length: Int, scale: Int?) {
+    private var size: (length: Int, scale: Int) {
         let digits = modifier < 0 ? 6 : Int(modifier & 0xffff)
         let fraction = digits == 0 ? 0 : digits + 1
         switch name {
@@ -23,7 +21,7 @@ extension CapturedType {
         case "int8": return (19, 0)
         case "float4": return (8, 8)
         case "float8": return (17, 17)
-        case "numeric": return numericLimits.map { ($0.precision, $0.scale) } ?? (131_089, nil)
+        case "numeric": return numericLimits.map { ($0.precision, $0.scale) } ?? (131_089, 0)
         case "varchar" where modifier >= 4, "bpchar" where modifier >= 4:
             return (Int(modifier) - 4, 0)
         case "bit" where modifier > 0, "varbit" where modifier > 0: return (Int(modifier), 0)
