@@ -64,7 +64,9 @@ import Testing
     @Test(
         "secrets are masked, also in URLs",
         arguments: [
-            ("database.password", "word", "******"), ("database.password", "${env:A}", "${env:A}"),
+            ("database.password", "word", "******"),
+            ("url", "jdbc:postgresql:d?password=x", "jdbc:postgresql:d?password=******"),
+            ("database.password", "${env:A}", "${env:A}"),
             ("database.password", "${env:A}word}", "******"),
             ("token.url", "http://a/b", "http://a/b"),
             (

@@ -40,6 +40,10 @@ struct PostgresLogin: Sendable, CustomReflectable {
                 .settings, "name a user and a host; a Unix socket would use the gateway's own login"
             )
         }
+        // libpq would load what stands before a colon as an engine of OpenSSL.
+        guard try keyFile.map({ try context.allowedPath($0) })?.contains(":") != true else {
+            throw ConnectError(.settings, "the path of the key's file must not have a colon")
+        }
         // Without a path libpq would look in the home directory.
         let absent = context.lendsCredentials ? nil : "/nonexistent/apus"
         func file(_ path: String?) throws -> String? {

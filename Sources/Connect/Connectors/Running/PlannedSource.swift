@@ -48,6 +48,7 @@ private final class SourcePipeline: SourceOutput {
     private var pending = EventOutput()
     private var limits: [ExactString: Limits] = [:]
     private var hasSent = false
+    private var nulls: ReplacedNulls
 
     init(
         _ plan: ConnectorPlan, _ creation: TopicCreation, _ feed: ConnectorFeed<SourceOffsets>,
@@ -55,6 +56,7 @@ private final class SourcePipeline: SourceOutput {
     ) {
         self.plan = plan
         self.creation = creation
+        nulls = ReplacedNulls(remedy: plan.nullsRemedy)
         self.feed = feed
         self.context = context
     }
@@ -84,6 +86,7 @@ private final class SourcePipeline: SourceOutput {
                     throw ConnectError(.record, misfit)
                 }
             }
+            if let warning = nulls.warning(for: record) { context.warn(warning) }
             pending.append(encoded, to: record.topic, partition: record.partition)
         } catch let error as ConnectError where error.kind == .record {
             try await reject(record, because: error.description)

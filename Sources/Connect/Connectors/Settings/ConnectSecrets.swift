@@ -77,7 +77,11 @@ package enum ConnectSecrets {
 
     /// The passwords in `scheme://user:password@host` and in `?password=…`, in order.
     private static func secretRanges(inURLs text: [UInt8]) -> [Range<Int>] {
-        let starts = text.ranges(of: Array("://".utf8)).map(\.upperBound)
+        var starts = text.ranges(of: Array("://".utf8)).map(\.upperBound)
+        // Such as `jdbc:postgresql:shop?password=…`, which names no host.
+        if starts.isEmpty, text.starts(with: "jdbc:".utf8) {
+            starts = [text.firstIndex(where: "?;".utf8.contains) ?? text.count]
+        }
         var ranges: [Range<Int>] = []
         for (start, next) in zip(starts, starts.dropFirst() + [text.count]) {
             var rest = text[start..<next]
