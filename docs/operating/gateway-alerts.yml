@@ -57,7 +57,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} cannot start its connectors, or cannot read their catalog. Its log says why."
+          summary: "{{ $labels.instance }} cannot start its connectors or cannot read their catalog, or that has lost connectors. Its log says why."
 
       - alert: ApusConnectorFailed
         expr: apus_connect_connectors{state="failed"} > 0

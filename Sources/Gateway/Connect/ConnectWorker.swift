@@ -14,7 +14,7 @@ final class ConnectWorker: Sendable {
     let id: String
     let kafka: Kafka
     let cluster: ConnectCluster
-    private let instance: ConnectInstance
+    let instance: ConnectInstance
     private let log: any LogSink
     private let isRunning = Mutex(false)
 
@@ -113,8 +113,9 @@ final class ConnectWorker: Sendable {
                     )
                 }),
             metric(
-                "up", "0 while connectors start, and while their catalog cannot be read.",
-                isWorking ? 1 : 0),
+                "up",
+                "0 while connectors start, and while their catalog cannot be read or has lost some.",
+                isWorking && !instance.hasLostConnectors ? 1 : 0),
             metric("records_total", "Records that connectors have committed.", totals.records),
             metric(
                 "set_aside_records_total", "Bad records that connectors have set aside.",

@@ -70,7 +70,7 @@ struct ConnectorRoutes {
         let connectors = try await cluster.topics.catalog().connectors
         let parts = request.query.all("expand")
         if parts.isEmpty { return .array(connectors.map { .string($0.name) }) }
-        let reports = try await cluster.topics.reports()
+        let reports = try await worker.instance.reports()
         let members = connectors.map { connector in
             let view = ConnectorView(connector, reports: reports, worker: worker.id)
             var shown = JSONMembers()
@@ -83,7 +83,7 @@ struct ConnectorRoutes {
 
     private func view(_ name: String) async throws -> ConnectorView {
         ConnectorView(
-            try await cluster.connector(name), reports: try await cluster.topics.reports(),
+            try await cluster.connector(name), reports: try await worker.instance.reports(),
             worker: worker.id)
     }
 

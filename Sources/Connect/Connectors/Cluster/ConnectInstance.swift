@@ -1,4 +1,4 @@
-internal import ApusCatalogs
+package import ApusCatalogs
 internal import ApusConnectData
 internal import ApusEvents
 internal import ApusPrimitives
@@ -37,6 +37,10 @@ package final class ConnectInstance: Sendable {
     private let instance: CatalogInstance<ConnectCatalog, ConnectorStatus>
     private let report: ConnectorRun.Report
     private let runs = Watched(Runs())
+    private let name: String
+    private let process: String
+    private let hasWarnedOfNamesake = Watched(false)
+    private let hasLost = Watched(false)
 
     /// - Parameter name: what statuses show as the worker's id. No other instance may have it.
     package init(_ cluster: ConnectCluster, name: String, report: @escaping ConnectorRun.Report)
@@ -44,12 +48,38 @@ package final class ConnectInstance: Sendable {
     {
         self.cluster = cluster
         self.report = report
+        self.name = name
+        process = "\(UUID128.random(cluster.host.runtime.world.random))"
         instance = try CatalogInstance(cluster.topics, name: name) {
             report(.warn, "connectors: \($0)")
         }
     }
 
-    package var statuses: [ConnectorStatus] { runs.value.current.map(\.run.status) }
+    package var statuses: [ConnectorStatus] {
+        runs.value.current.map {
+            var status = $0.run.status
+            status.process = process
+            return status
+        }
+    }
+
+    /// The newest report of each instance. Call it once this one has started, when that under its name must be its own.
+    package func reports() async throws -> [CatalogReport<ConnectorStatus>] {
+        let all = try await cluster.topics.reports()
+        let own = all.first { $0.isRunning && $0.instance.exact == name.exact }
+        if own?.statuses.contains(where: { $0.process != process }) == true,
+            !hasWarnedOfNamesake.update({ exchange(&$0, with: true) })
+        {
+            report(
+                .warn,
+                "another gateway also runs connectors as \(name), so their statuses are wrong; give each its own "
+                    + "connect.worker.id or advertised host name")
+        }
+        return all
+    }
+
+    /// True from when connectors are gone with the catalog's entries, until the catalog next changes.
+    package var hasLostConnectors: Bool { hasLost.value }
 
     /// With the connectors that have ended.
     package var totals: Totals {
@@ -110,6 +140,10 @@ package final class ConnectInstance: Sendable {
 
     private func warnOfRemoved(from former: ConnectCatalog, in catalog: ConnectCatalog) {
         let isLoss = !catalog.revisions.continues(former.revisions)
+        if isLoss || catalog.revisions.current != former.revisions.current {
+            let isAnyGone = former.connectors.contains { catalog[$0.name] == nil }
+            hasLost.update { $0 = isLoss && isAnyGone }
+        }
         for connector in former.connectors where catalog[connector.name] == nil {
             let leftover = cluster.leftover(of: connector)
             let cause =

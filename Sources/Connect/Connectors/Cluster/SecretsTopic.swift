@@ -36,7 +36,10 @@ struct SecretsTopic: Sendable {
         try await write(RecordBytes(value.bytes()), key: key)
     }
 
-    func remove(_ key: String) async throws { try await write(nil, key: key) }
+    func remove(_ key: String) async throws {
+        // A write would wait for a deleted topic, or have a broker create one that expires its records.
+        if try await log.facts(of: name) != nil { try await write(nil, key: key) }
+    }
 
     /// The connector's settings with their secrets; nil if those are lost.
     func settings(of connector: StoredConnector) async throws -> ConnectSettings? {

@@ -20,6 +20,8 @@ package final class ConnectorRun: Sendable {
     private let redaction = Watched(Redaction())
     /// A sink's latest bad records. After an outage it reads them again, and they must not be set aside again.
     let setAside = Watched<Set<AttemptContext.RecordID>>([])
+    /// Whether a source has had a committed position. A reset ends the run, so within one only an accident removes it.
+    let hasHadPosition = Watched(false)
     private let hasGivenNotices = Watched(false)
 
     /// - Parameter report: gets sentences that name the connector, without its secrets.

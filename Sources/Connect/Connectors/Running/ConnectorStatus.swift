@@ -27,6 +27,8 @@ package struct ConnectorStatus: ReportedStatus {
     package var setAside = 0
     /// What a database keeps of its log for it.
     package var retainedBytes: Int64?
+    /// Tells apart the processes that report under one name.
+    var process = ""
 
     package static let listName = "connectors"
 
@@ -38,7 +40,7 @@ package struct ConnectorStatus: ReportedStatus {
             "state": .string(state.rawValue),
             "trace": .optional(trace), "warnings": .array(warnings.map(JSONValue.string)),
             "records": .integer(records),
-            "setAside": .integer(setAside),
+            "setAside": .integer(setAside), "process": .string(process),
             "retainedBytes": retainedBytes.map(JSONValue.integer) ?? .null,
         ]
     }
@@ -51,6 +53,7 @@ extension ConnectorStatus {
             state: json["state"]?.text.flatMap(State.init) ?? .starting, trace: json["trace"]?.text,
             warnings: json["warnings"]?.elements?.compactMap(\.text) ?? [],
             records: json["records"]?.int ?? 0,
-            setAside: json["setAside"]?.int ?? 0, retainedBytes: json["retainedBytes"]?.int64)
+            setAside: json["setAside"]?.int ?? 0, retainedBytes: json["retainedBytes"]?.int64,
+            process: json["process"]?.text ?? "")
     }
 }

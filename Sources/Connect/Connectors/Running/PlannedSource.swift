@@ -20,6 +20,11 @@ struct PlannedSource: ConnectorSource {
     func read(after offsets: SourceOffsets?, into feed: ConnectorFeed<SourceOffsets>) async throws {
         let plan = try ConnectorPlan.valid(settings, host: context.host)
         guard case .source(let task, let creation)? = plan.role else { return }
+        let run = context.run
+        if run.hasHadPosition.update({ exchange(&$0, with: offsets != nil) }), offsets == nil {
+            run.warn("its position's topic was deleted, so it begins again and repeats its records")
+        }
+        defer { if feed.committed != nil { run.hasHadPosition.update { $0 = true } } }
         let output = SourcePipeline(plan, creation, feed, context)
         try await task.read(after: offsets ?? SourceOffsets(), into: output, context)
     }
