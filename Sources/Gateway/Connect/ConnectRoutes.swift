@@ -16,26 +16,21 @@ final class ConnectRoutes: Sendable {
     private static let bodyLimit = 1 << 20
 
     private let worker: ConnectWorker
-    private let admission: Admission
     private let parsing: ParsingMemory
     /// Each request may have a thread.
     private let requests = Allowance(256, exhausted: .busy)
     private let isClusterReachable: @Sendable () -> Bool
 
     init(
-        _ worker: ConnectWorker, _ settings: GatewaySettings, _ admission: Admission,
-        _ world: World, isClusterReachable: @escaping @Sendable () -> Bool
+        _ worker: ConnectWorker, _ settings: GatewaySettings, _ world: World,
+        isClusterReachable: @escaping @Sendable () -> Bool
     ) {
         self.worker = worker
-        self.admission = admission
         self.isClusterReachable = isClusterReachable
         parsing = ParsingMemory(limit: settings.maximumParsedBytes / 4, clock: world.clock)
     }
 
     func respond(to request: HTTPRequest, for caller: Caller) async throws -> HTTPResponse {
-        if request.method == "POST", request.path == "/apus/token" {
-            return HTTPResponse(try admission.token(for: caller))
-        }
         guard
             (request.isReading ? caller.rights?.seesCluster : caller.rights?.allowsCluster) ?? true
         else {

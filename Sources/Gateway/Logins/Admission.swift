@@ -76,8 +76,7 @@ final class Admission: Sendable {
             if arrival.certificate != nil { await rights?.waitForFirstAttempt() }
             return try callerWithoutCredential(arrival)
         }
-        return try await admit(
-            credential(in: field, for: request, arrival.part), from: arrival.address)
+        return try await admit(credential(in: field, for: request), from: arrival.address)
     }
 
     /// The same caller with the rights of this moment, for a request that goes on for long. Throws if the login no
@@ -117,9 +116,7 @@ final class Admission: Sendable {
 
     // MARK: The console's tokens
 
-    private func credential(in field: String, for request: HTTPRequest, _ part: Arrival.Part) throws
-        -> Credential
-    {
+    private func credential(in field: String, for request: HTTPRequest) throws -> Credential {
         guard field.utf8.starts(with: "Bearer \(ConsoleTokens.prefix)".utf8) else {
             return try logins.credential(in: field)
         }
@@ -127,7 +124,7 @@ final class Admission: Sendable {
         guard let credential = tokens.withLock({ $0.credential(for: key, at: now) }) else {
             throw RegistryError.notLoggedIn("The token has expired. Log in again.")
         }
-        guard part == .connect ? request.method == "GET" : ConsoleSQL.tokenFits(request) else {
+        guard ConsoleSQL.tokenFits(request) else {
             throw RegistryError(40301, "This token is good for the console's routes only.")
         }
         return credential

@@ -68,10 +68,7 @@ struct RecordRoutes: Sendable {
     func serve(_ stream: Stream, _ open: OpenRequest, for caller: Caller) async throws {
         let kafka = try kafka(of: caller)
         defer { withExtendedLifetime(caller) {} }
-        if connect.isSecrets(topic: stream.topic) {
-            throw RegistryError(
-                40301, "This topic has the secrets of connectors, and is not served.")
-        }
+        try connect.requireReadable(stream.topic)
         let reading = ReadRoutes(kafka: kafka, meters: meters, random: random, request: open.head)
         switch stream {
         case .page(let topic): open.respond(try await reading.page(of: topic))
@@ -151,9 +148,7 @@ struct RecordRoutes: Sendable {
             throw RegistryError(40301, "Only the registry writes to \(schemasTopic).")
         }
         try TopicRoutes.check(name: topic)
-        if connect.isOwn(topic: topic) {
-            throw RegistryError(40301, "Only the gateways that run connectors write to \(topic).")
-        }
+        try connect.requireWritable(topic)
         return TopicWriter(
             kafka: try kafka(of: caller), topic: topic, registry: registry, rights: caller.rights,
             bodyLimit: bodyLimit, meters: meters, warnings: warnings)

@@ -31,6 +31,7 @@ final class SQLInstance: Sendable {
     private let registry: RemoteRegistry?
     private let schemasTopic: String
     private let definitions: [SQLStatement]
+    private let connectors: ConnectorSettings
     private let copies: TableCopies
     private let runner: QueryRunner
     private let log: any LogSink
@@ -40,6 +41,7 @@ final class SQLInstance: Sendable {
     /// - Parameter ownRegistry: where this gateway serves its registry without TLS.
     init(_ all: GatewaySettings, ownRegistry: Endpoint?, world: World) throws {
         (settings, schemasTopic, log) = (all.sql, all.topic, world.log)
+        connectors = all.connect
         definitions =
             try all.sql.queriesFile.map { path in
                 do {
@@ -93,6 +95,7 @@ final class SQLInstance: Sendable {
     func connection(on client: Kafka, _ rights: SQLRights, following: @escaping () -> Void = {})
         -> SQLConnection
     {
+        let rights = SQLRights(user: rights.user, connectors: connectors)
         var connection = SQLConnection(
             catalogLog,
             topics: CallerTopics(

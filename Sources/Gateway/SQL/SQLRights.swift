@@ -13,6 +13,8 @@ struct SQLRights: Sendable {
 
     /// Nil if every topic is open to everybody.
     let user: UserRights?
+    /// Nobody reads the connectors' secrets or changes their own topics, whatever the ACLs allow.
+    var connectors = ConnectorSettings()
 
     func allows(_ operation: Operation, _ topic: String) -> Bool {
         let wanted: AccessOperation =
@@ -26,6 +28,7 @@ struct SQLRights: Sendable {
     }
 
     func require(_ operation: Operation, _ topics: [String]) throws(RegistryError) {
+        if operation == .read { for topic in topics { try connectors.requireReadable(topic) } }
         guard let topic = topics.first(where: { !allows(operation, $0) }) else { return }
         let name = allows(.describe, topic) ? "topic '\(topic)'" : "a topic of this statement"
         throw RegistryError(40301, "User is denied operation \(operation.rawValue) on \(name)")
@@ -46,6 +49,10 @@ struct SQLRights: Sendable {
         {
             throw RegistryError(40301, "Only the registry changes \(schemasTopic).")
         }
+        for topic in written + [created, decision.deletedTopic].compactMap(\.self) {
+            try connectors.requireWritable(topic)
+        }
+        if let topic = entry?.source?.topic { try connectors.requireReadable(topic) }
         try require(.read, entry?.query?.sources.map(\.topic) ?? [])
         try require(.write, written)
         guard let entry else { return try require(.describe, subject.map { [$0.topic] } ?? []) }

@@ -102,7 +102,7 @@ final class GatewayServer: Sendable {
             SQLRoutes($0, forSQL, serving.admission, world) { status.isClusterReachable }
         }
         let connectRoutes = connect.map {
-            ConnectRoutes($0, settings, serving.admission, world) { status.isClusterReachable }
+            ConnectRoutes($0, settings, world) { status.isClusterReachable }
         }
         for (listener, part) in zip(bound, wanted.map(\.part)) {
             let sources = SourceRules(settings, needsLogin: serving.admission.needsLogin(for: part))

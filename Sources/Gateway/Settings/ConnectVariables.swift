@@ -38,9 +38,9 @@ enum ConnectVariables {
         }
         return (linked ?? [])
             + debeziumNames.sorted { $0.key < $1.key }.compactMap { name, key in
-                variables[name].flatMap {
-                    $0.isEmpty ? nil : Property(key: key, value: $0, origin: name)
-                }
+                guard let value = variables[name], !value.isEmpty, !ServiceLink.matches(name, value)
+                else { return nil }
+                return Property(key: key, value: value, origin: name)
             }
     }
 

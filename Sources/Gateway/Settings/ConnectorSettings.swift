@@ -19,17 +19,4 @@ struct ConnectorSettings: Sendable, Unprintable {
     var environment: [String: String] = [:]
 
     var isOn: Bool { !listeners.isEmpty }
-
-    /// Whether it has the secrets of this gateway's connectors, or those of a catalog with a usual name.
-    func isSecrets(topic: String) -> Bool {
-        topic.exact == (catalog + "-secrets").exact
-            || topic.hasPrefix(ConnectHost.defaultCatalog) && topic.hasSuffix("-secrets")
-    }
-
-    /// Whether only the gateways that run connectors may write to it.
-    func isOwn(topic: String) -> Bool {
-        var host = ConnectHost()
-        host.catalog = catalog
-        return host.isOwnTopic(topic)
-    }
 }

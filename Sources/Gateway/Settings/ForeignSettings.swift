@@ -12,13 +12,18 @@ enum ForeignSettings {
 
     /// The settings in the variables. Ours come last, and so override the others.
     ///
-    /// - Parameter takesKSQL: whether ksqlDB's variables may count.
-    static func properties(in variables: [String: String], takesKSQL: Bool) -> [Property] {
+    /// - Parameters:
+    ///   - takesKSQL: whether ksqlDB's variables may count.
+    ///   - runsConnectors: whether those of its own worker count with them.
+    static func properties(
+        in variables: [String: String], takesKSQL: Bool, runsConnectors: Bool = false
+    ) -> [Property] {
         let others = properties(in: variables, after: [recordsPrefix, registryPrefix])
         let sql =
             takesKSQL && others.isEmpty
             ? properties(in: variables, after: [KSQLVariables.prefix]) : []
-        return KSQLVariables.translated(sql) + others
+        let worker = runsConnectors ? KSQLVariables.embeddedWorker(sql) : []
+        return KSQLVariables.translated(sql) + worker + others
             + properties(in: variables, after: [ownPrefix])
     }
 

@@ -56,11 +56,12 @@ enum GatewayCommandLine {
         let worker = isContainer ? ForeignSettings.workerProperties(in: variables) : []
         if properties.contains(where: { $0.key == ConnectVariables.mark }) {
             properties = ConnectVariables.translated(properties + worker, isContainer: isContainer)
-        } else if !hasCluster {
-            properties += ConnectVariables.translated(worker, isContainer: true)
+        } else if !hasCluster, paths.isEmpty {
+            properties = ConnectVariables.translated(worker, isContainer: true)
         }
         properties += ForeignSettings.properties(
-            in: variables, takesKSQL: isContainer && !hasCluster)
+            in: variables, takesKSQL: isContainer && !hasCluster,
+            runsConnectors: keys.contains { $0.hasPrefix("connect.listener") })
         for text in overrides {
             let key = text.prefix { $0 != "=" }
             guard !key.isEmpty, key.endIndex < text.endIndex else {

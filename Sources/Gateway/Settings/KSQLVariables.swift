@@ -1,3 +1,4 @@
+internal import ApusHTTP
 internal import ApusPrimitives
 
 /// The variables of a ksqlDB server, as compose files have them.
@@ -40,31 +41,40 @@ enum KSQLVariables {
         let tlsPrefixes =
             (has("listeners", with: "https:") ? [""] : [])
             + (clientUsesTLS ? [ForeignSettings.clientPrefix] : [])
-        return embeddedWorker(properties)
-            + given.flatMap { key, property -> [Property] in
-                guard key == "ksql.service.id" || key == "service.id" else {
-                    return keys(for: key, tlsPrefixes).map {
-                        Property(key: $0, value: property.value, origin: property.origin)
-                    }
+        return given.flatMap { key, property -> [Property] in
+            // ksqlDB starts with any URL here, so one that the gateway cannot use is only reported as unknown.
+            if key == "ksql.connect.url", !isPlainURL(property.value) { return [property] }
+            guard key == "ksql.service.id" || key == "service.id" else {
+                return keys(for: key, tlsPrefixes).map {
+                    Property(key: $0, value: property.value, origin: property.origin)
                 }
-                // The id alone could be how the names of the user's topics begin.
-                let suffix = ["", "default_"].contains(property.value) ? "" : "_" + property.value
-                return [
-                    Property(
-                        key: "sql.catalog", value: SQLSettings.defaultCatalog + suffix,
-                        origin: property.origin)
-                ]
             }
+            // The id alone could be how the names of the user's topics begin.
+            let suffix = ["", "default_"].contains(property.value) ? "" : "_" + property.value
+            return [
+                Property(
+                    key: "sql.catalog", value: SQLSettings.defaultCatalog + suffix,
+                    origin: property.origin)
+            ]
+        }
     }
 
-    /// ksqlDB runs a Kafka Connect worker in its own process if KSQL_CONNECT_* describe one. It shares the login.
-    private static func embeddedWorker(_ properties: [Property]) -> [Property] {
+    private static func isPlainURL(_ text: String) -> Bool {
+        let url = ConfigurationText.trim(text)
+        return !url.contains(where: "?#@,".contains)
+            && (try? HTTPAddress(url.contains("://") ? url : "http://" + url)) != nil
+    }
+
+    /// The group and the converters of the worker that KSQL_CONNECT_* describe. It shares ksqlDB's cluster and login.
+    ///
+    /// These variables alone start no connectors, because that would open a port and need further rights.
+    static func embeddedWorker(_ properties: [Property]) -> [Property] {
         let start = ConnectorSettings.prefix
         let own = properties.filter { $0.key.hasPrefix(start) }.map {
             Property(key: String($0.key.dropFirst(start.count)), value: $0.value, origin: $0.origin)
         }
         return ConnectVariables.translated(own, isContainer: true).filter {
-            $0.key.hasPrefix(start)
+            $0.key.hasPrefix(start) && $0.key != "connect.listeners"
         }
     }
 

@@ -238,6 +238,51 @@ class Routes(Lab):
             self.assertEqual(call(records, "GET", f"/topics/_apus-connect-secrets/{path}")[0], 403)
         self.assertEqual(call(records, "POST", "/topics/_apus-connect-catalog", {"records": []})[0], 403)
 
+    def test_sql_neither_reads_the_secrets_nor_changes_the_connectors_topics(self):
+        port = free_port()
+        self.start(f"sql.listeners=http://127.0.0.1:{port}", "connect.catalog=own")
+        self.ask(201, "PUT /connectors/in/config", self.source(**{"confluent.topic.password": PASSWORD}))
+
+        def stream(name, topic, more=""):
+            return f"CREATE STREAM {name} (v STRING) WITH (kafka_topic='{topic}', value_format='KAFKA'{more});"
+
+        # `apus sql` acts with its user's own login, so it may declare this.
+        self.assertEqual(self.broker.apus("sql", stream("declared", "own-secrets")).returncode, 0)
+        for status, path, text in [
+            (403, "query", "PRINT 'own-secrets' FROM BEGINNING LIMIT 1;"),
+            (403, "query", "SELECT * FROM declared;"),
+            (403, "ksql", "CREATE STREAM copied AS SELECT * FROM declared;"),
+            (403, "ksql", stream("secrets", "own-secrets")),
+            (403, "ksql", stream("planted", "_apus-connect-x-position", ", partitions=1")),
+            (200, "ksql", stream("entries", "own-catalog")),
+            (403, "ksql", "INSERT INTO entries VALUES ('x');"),
+            (403, "ksql", "CREATE STREAM copied WITH (kafka_topic='own-status') AS SELECT * FROM entries;"),
+            (403, "ksql", "DROP STREAM entries DELETE TOPIC;"),
+            (200, "ksql", "DROP STREAM entries; DROP STREAM declared;"),
+        ]:
+            with self.subTest(text):
+                found, answer = call(port, "POST", f"/{path}", {"ksql": text})
+                self.assertEqual(found, status, answer)
+
+    def test_deleted_topics_and_a_shared_name_are_told(self):
+        self.start("connect.worker.id=same")
+        self.append("a")
+        self.ask(201, "PUT /connectors/in/config", self.source())
+        stopped = {"config": self.sink(**{"confluent.topic.password": PASSWORD}), "initial_state": "STOPPED"}
+        self.ask(201, "POST /connectors", {"name": "out", **stopped})
+        until(lambda: self.status("in")["tasks"][0].get("records"), self.gateway.tail)
+        self.broker.apus("topics", "delete", "_apus-connect-secrets", "_apus-connect-in-position")
+        self.ask(204, "DELETE /connectors/out")
+        self.assertNotIn("-secrets", self.broker.apus("topics", "list").stdout)
+        self.append("b")
+        until(lambda: "begins again" in str(self.status("in")), self.gateway.tail, 20)
+        second = self.another("connect.worker.id=same")
+        until(lambda: self.status("in") and "also runs connectors as same" in self.gateway.output, second.tail, 20)
+        self.broker.apus("topics", "delete", "_apus-connect-catalog")
+        until(lambda: "apus_connect_up 0" in self.ask(200, "GET /metrics"), self.gateway.tail, 20)
+        self.ask(201, "PUT /connectors/in/config", self.source())
+        until(lambda: "apus_connect_up 1" in self.ask(200, "GET /metrics"), self.gateway.tail)
+
     def test_a_capture_borrows_no_password_and_tells_of_the_slot_that_it_leaves(self):
         database = Postgres(self)
         database.sql("CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1)")
@@ -280,9 +325,10 @@ class Routes(Lab):
         def user(name):
             return {"Authorization": "Basic " + base64.b64encode(f"{name}:{name}".encode()).decode()}
 
-        token = {"Authorization": "Bearer " + self.ask(200, "POST /apus/token", headers=user("ada"))["token"]}
+        registry = int(self.gateway.registry.rpartition(":")[2])
+        token = {"Authorization": "Bearer " + call(registry, "POST", "/apus/token", headers=user("ada"))[1]["token"]}
         for headers, looking, changing in [({}, 401, 401), (user("nobody"), 401, 401), (user("eve"), 403, 403),
-                                           (user("bob"), 200, 403), (token, 200, 403), (user("ada"), 200, 201)]:
+                                           (user("bob"), 200, 403), (token, 403, 403), (user("ada"), 200, 201)]:
             self.ask(looking, "GET /connectors?expand=status&expand=info", headers=headers)
             self.ask(changing, "PUT /connectors/in/config", self.source(), headers=headers)
             self.ask(200 if changing == 201 else changing, "PUT /connector-plugins/FileStreamSource/config/validate",
@@ -308,6 +354,7 @@ class Routes(Lab):
         lines = [f"{name.lower().replace('_', '.')}={value}" for name, value in worker.items()]
         embedded = {f"KSQL_{name}": value for name, value in (shared | confluent).items()}
         embedded |= {"KSQL_BOOTSTRAP_SERVERS": self.broker.address, "KSQL_LISTENERS": "http://127.0.0.1:0"}
+        embedded["APUS_GATEWAY_CONNECT_LISTENERS"] = shared["CONNECT_LISTENERS"]
         for words, variables in [([self.file("\n".join(lines))], shared), ([], embedded)]:
             self.gateway = Process(self, command + words, ready="ready ", env=variables)
             self.assertEqual(call(port, "GET", "/connectors"), (200, ["in"]))

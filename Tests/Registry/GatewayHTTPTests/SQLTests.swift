@@ -1,5 +1,6 @@
 import ApusClient
 import ApusJSONText
+import ApusNetworking
 import ApusPrimitives
 import ApusTestSupport
 import Testing
@@ -131,5 +132,40 @@ import Testing
         ]
         #expect(all.filter { !$1.isEmpty }.map(\.0).joined(separator: " ") == parts)
         #expect(!settings.recordsUseSchemas)
+    }
+
+    @Test("a container runs connectors only if it is a worker's, or is given their listener")
+    func workerVariables() {
+        let sql = "KSQL_BOOTSTRAP_SERVERS=b:1 "
+        let embedded = sql + "KSQL_CONNECT_CONFIG_STORAGE_TOPIC=c KSQL_CONNECT_GROUP_ID=g "
+        let debezium = "BOOTSTRAP_SERVERS=b:1 GROUP_ID=g "
+        let worker = debezium + "CONFIG_STORAGE_TOPIC=c "
+        let cases = [
+            (embedded, "8088"), (embedded + "KSQL_CONNECT_REST_EXTENSION_CLASSES=a.B", "8088"),
+            (
+                embedded + "APUS_GATEWAY_CONNECT_LISTENERS=http://0.0.0.0:1",
+                "8088 1 _apus-connect_g"
+            ),
+            (sql + "KSQL_KSQL_CONNECT_URL=http://a:1,http://b:1", "8088"), (sql + worker, "8088"),
+            (debezium + "CONNECT_PORT=tcp://10.0.0.1:8083 CONNECT_SERVICE_HOST=a", "8081 8082"),
+            (worker + "APUS_GATEWAY_BOOTSTRAP_SERVERS=b:1", "8081 8082"),
+            (worker + "SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS=b:1", "8081"),
+            (worker + "REST_PORT=tcp://10.0.0.1:80", "8083 _apus-connect_g"),
+        ]
+        for (text, wanted) in cases {
+            let pairs = text.split(separator: " ").map { $0.split(separator: "=").map(String.init) }
+            let line = GatewayCommandLine(
+                ["--container"],
+                variables: Dictionary(uniqueKeysWithValues: pairs.map { ($0[0], $0[1]) }),
+                files: PosixFileSystem())
+            var found = ["refused"]
+            if case .run(let all, _) = line {
+                let listeners = all.registry + all.records + all.sql.listeners
+                found = (listeners + all.connect.listeners).map { "\($0.endpoint.port)" }
+                if all.connect.isOn { found.append(all.connect.catalog) }
+                if let url = all.sql.connectURL { found.append(url) }
+            }
+            #expect(found.joined(separator: " ") == wanted, "\(text)")
+        }
     }
 }
