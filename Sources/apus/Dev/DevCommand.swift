@@ -97,9 +97,9 @@ struct DevCommand {
                                   in the variable SCHEMA_REGISTRY_URL
           --sql                   as --schemas, and also runs persistent queries and
                                   serves ksqlDB's HTTP API at the address in KSQL_URL
-          --connect               as --schemas, and also runs connectors and serves Kafka
-                                  Connect's API at the address in CONNECT_URL; they may use
-                                  the files under APUS_GATEWAY_CONNECT_FILE_DIRS
+          --connect               as --schemas, and also runs connectors and serves
+                                  Kafka Connect's API at the address in CONNECT_URL;
+                                  APUS_GATEWAY_CONNECT_FILE_DIRS allows them files
           --console               also opens the web console, which may make changes and
                                   uses the gateway; its address is in APUS_CONSOLE_URL
 
