@@ -12,6 +12,7 @@ final class S3Link: ObjectStore {
     let location = "memory"
     let objects: Watched<[String: Bytes]>
     let callsLeft = Watched(Int.max)
+    let mayDelete = Watched(true)
     let stalled = Watched<[@Sendable () -> Void]>([])
 
     init(_ objects: Watched<[String: Bytes]> = Watched([:])) { self.objects = objects }
@@ -58,6 +59,7 @@ final class S3Link: ObjectStore {
     }
 
     func delete(_ key: String, then: @escaping Completion<Void>) {
+        guard mayDelete.value else { return then(.failure(ObjectStoreError(.refused, "denied"))) }
         run { then(.success(self.objects.update { $0[key] = nil })) }
     }
 }

@@ -161,9 +161,45 @@ import Testing
         }
         let stem = "topics/t/partition=0/t+0+0000000000"
         #expect(link.texts == [stem + ".json": "1\n", stem + "+2.json": "2\n"])
-        for words in ["created again", "+2.json", "moved back"] {
+        for words in ["created again", "before offset 1", "+2.json", "moved back"] {
             #expect(bench.messages.value.contains { $0.contains(words) })
         }
+    }
+
+    @Test("an idle partition's entry is written again before a lifecycle rule can expire it")
+    func renewal() async throws {
+        let (bench, link) = (S3Bench(), S3Link())
+        var sink = bench.sink("flush.size=1", link)
+        _ = try await sink.open([Self.partition], bench)
+        try await sink.take(Self.numbered(0..<1), of: Self.partition)
+        for restarts in [false, true, false] {
+            let old = Set(link.objects.value.keys)
+            bench.time.update { $0 += 12 * 3_600_000 }
+            if restarts {
+                sink = bench.sink("flush.size=1", link)
+                _ = try await sink.open([Self.partition], bench)
+            }
+            _ = try await sink.flush()
+            link.objects.update { $0 = $0.filter { !old.contains($0.key) } }
+        }
+        #expect(try await bench.sink("", link).open([Self.partition], bench) == [Self.partition: 1])
+    }
+
+    @Test("the sink deletes only its journal's entries, and says so if it may not")
+    func deletions() async throws {
+        let (bench, link) = (S3Bench(), S3Link())
+        let entry = "000000000000-00000000000000000000-000000000000"
+        let others = ["sink/t+0/-", "sink/t+0/a/", "sink/t+01/", "sink2/t+0/"].map {
+            "topics/_apus-sinks/" + $0 + entry
+        }
+        link.objects.update { for key in others { $0[key] = Bytes("other") } }
+        try await Self.own(link, "", step: 3, at: 0)
+        #expect(others.allSatisfy { link.objects.value[$0] != nil })
+        link.mayDelete.update { $0 = false }
+        let error = await #expect(throws: ConnectError.self) {
+            try await bench.sink("", link).open([Self.partition], bench)
+        }
+        #expect(error?.description.contains("s3:DeleteObject") == true)
     }
 
     @Test(
@@ -192,6 +228,7 @@ import Testing
             ("s3.region=a/b", "s3.region"), ("s3.bucket.name=a/b", "s3.bucket.name"),
             ("timezone=Mars/Olympus\nPARTITIONER=Daily", "timezone"),
             ("topics.dir=..", "topics.dir"),
+            ("s3.ssea.name=AES256&addressing=virtual", "s3.ssea.name"),
             ("PARTITIONER=TimeBased\npartition.duration.ms=1000", "path.format"),
             ("store.kafka.keys=true", "store.kafka.keys"), ("PARTITIONER=Own", "partitioner.class"),
         ]

@@ -79,6 +79,7 @@ struct BucketLogin: Sendable {
             check(url, "store.url")
         }
         for case (let setting, let parameter, let value?) in parts where !value.isEmpty {
+            if value.contains("&") { settings.refuse(setting, "it must not have an &") }
             url += "\(parameter)=\(value)&"
             check(url, setting)
         }

@@ -51,7 +51,7 @@ struct PartitionJournal: Sendable {
                         + "which may repeat the last records")
             }
         }
-        for key in older where key != newest { try await bucket.delete(key) }
+        for key in older where key != newest { try await journal.delete(key) }
         return (journal, state)
     }
 
@@ -59,7 +59,7 @@ struct PartitionJournal: Sendable {
     mutating func propose(_ state: State) async throws {
         number += 1
         try await bucket.put(key, state.data)
-        for key in try await olderEntries() { try await bucket.delete(key) }
+        for key in try await olderEntries() { try await delete(key) }
     }
 
     /// Says that all cuts of the last proposal are in the bucket. That stays true whoever owns the partition.
@@ -71,6 +71,17 @@ struct PartitionJournal: Sendable {
         ConnectError(.outage, "another instance has written to \(folder) meanwhile")
     }
 
+    private func delete(_ entry: String) async throws {
+        do { try await bucket.delete(entry) } catch let error as ConnectError
+            where error.kind == .failure
+        {
+            throw ConnectError(
+                .failure,
+                "\(error); unlike Confluent's sink, this one needs s3:DeleteObject for its journal in \(folder)"
+            )
+        }
+    }
+
     /// Throws unless this owner's entry is the last.
     private func olderEntries() async throws -> [String] {
         let keys = try await Self.entries(in: folder, bucket)
@@ -80,7 +91,8 @@ struct PartitionJournal: Sendable {
 
     private static func entries(in folder: String, _ bucket: Bucket) async throws -> [String] {
         try await bucket.keys(in: folder).filter { key in
-            let parts = key.utf8.dropFirst(folder.utf8.count).split(separator: UInt8(ascii: "-"))
+            let parts = key.utf8.dropFirst(folder.utf8.count).split(
+                separator: UInt8(ascii: "-"), omittingEmptySubsequences: false)
             return parts.map(\.count) == [width, 20, width]
                 && parts.joined().allSatisfy { $0 &- 0x30 < 10 }
         }

@@ -7,6 +7,9 @@ internal import ApusPrimitives
 /// States: *repeating* while `inherited` has plans of a former owner, which then alone close cuts; otherwise free to close
 /// a cut at any offset. After an error it is of no use.
 struct PartitionObjects: Sendable {
+    /// A lifecycle rule of the bucket may expire an object after one day.
+    private static let renewalMilliseconds: Int64 = 6 * 3_600_000
+
     let partition: EventPartition
     var open: Cut?
     /// The plans that no cut has been closed for yet.
@@ -19,6 +22,8 @@ struct PartitionObjects: Sendable {
     /// For the first of `closed`, the plans that are in the journal already.
     private var repeated: [Cut.Plan] = []
     private var journal: PartitionJournal
+    /// When the journal was last written, by the wall clock.
+    private var written: Int64
 
     init(
         claiming partition: EventPartition, under root: String, in bucket: Bucket,
@@ -29,11 +34,13 @@ struct PartitionObjects: Sendable {
             "\(root)\(partition.topic)+\(partition.partition)/", in: bucket,
             chance: context.host.runtime.world.random.next())
         self.journal = journal
+        written = context.host.runtime.wallTime
         let state = found?.topicID == partition.topicID ? found : nil
-        if found != nil, state == nil {
+        if let found, state == nil {
             context.warn(
-                "the topic \(partition.topic) has been created again or restored; the objects of the former one stay, "
-                    + "and new ones may repeat their offsets")
+                "the topic \(partition.topic) has been created again or restored; the bucket keeps the former records of "
+                    + "\(partition) before offset \(found.planned.last?.end ?? found.next), and those that the sink reads "
+                    + "again may repeat")
         }
         if let offset = partition.movedTo {
             if let state, offset < state.planned.last?.end ?? state.next {
@@ -45,8 +52,8 @@ struct PartitionObjects: Sendable {
         } else if let state {
             durable = state.next
             inherited = state.planned
-            // Its owner may have lost the partition before it counted, so it must count for this one.
-            if !inherited.isEmpty { try await self.journal.propose(state) }
+            // The former owner may have been stale when it made these plans, so they bind others only once they are proposed again.
+            try await self.journal.propose(state)
         }
     }
 
@@ -75,10 +82,20 @@ struct PartitionObjects: Sendable {
         if inherited.isEmpty, let cut = open.take() { closed.append(cut) }
     }
 
-    /// Writes the closed cuts.
+    /// Whether cuts are closed, or the journal's entry is so old that it should be written again.
+    func needsStoring(at now: Int64) -> Bool {
+        if !closed.isEmpty { return true }
+        return durable != nil && inherited.isEmpty && now - written >= Self.renewalMilliseconds
+    }
+
+    /// Writes the closed cuts, or else renews the journal's entry.
     mutating func store(as format: ObjectFormat, in bucket: Bucket, _ context: any ConnectorContext)
         async throws
     {
+        written = context.host.runtime.wallTime
+        if closed.isEmpty, let durable {
+            return try await journal.propose(.init(topicID: partition.topicID, next: durable))
+        }
         if let end = repeated.last?.end {
             let cuts = Array(closed.prefix(repeated.count))
             if cuts.map({ $0.plan(suffix: format.suffix) }) != repeated {

@@ -203,7 +203,8 @@ final class S3Sink: SinkTask {
     }
 
     private func store() async throws {
-        let ready = partitions.values.filter { !$0.closed.isEmpty }
+        let now = runtime.wallTime
+        let ready = partitions.values.filter { $0.needsStoring(at: now) }
         guard !ready.isEmpty, let bucket, let context else { return }
         let stored = try await ready.mapConcurrently { [format] in
             var each = $0
