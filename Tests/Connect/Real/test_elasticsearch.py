@@ -4,6 +4,7 @@ import base64
 import json
 import os
 import threading
+import time
 import uuid
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import urlsplit
@@ -23,9 +24,9 @@ class Mock(ThreadingHTTPServer):
     def __init__(self, lab):
         super().__init__(("127.0.0.1", 0), Routes)
         self.mappings, self.documents, self.versions = {}, {}, {}
-        # The statuses of the next bulk requests, and of the next items. None is no fault.
+        # The statuses of the next bulk requests, and the results of the next items. None is no fault.
         self.request_faults, self.item_faults = [], []
-        self.login, self.most_lines = None, 10_000
+        self.login, self.most_bytes, self.bulks = None, 1 << 20, 0
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
         lab.addCleanup(self.server_close)
         lab.addCleanup(self.shutdown)
@@ -37,7 +38,8 @@ class Mock(ThreadingHTTPServer):
         if index == "_bulk":
             if self.request_faults:
                 return refusal(self.request_faults.pop(0), "unavailable")
-            if len(body.splitlines()) > self.most_lines:
+            self.bulks += 1
+            if len(body) > self.most_bytes:
                 return refusal(413, "too_long")
             lines = map(json.loads, body.splitlines())
             return {"items": [{action: self.apply(action, head, None if action == "delete" else next(lines))}
@@ -54,7 +56,7 @@ class Mock(ThreadingHTTPServer):
 
     def apply(self, action, head, source):
         if self.item_faults and (fault := self.item_faults.pop(0)):
-            return refusal(fault, "rejected_execution_exception")
+            return fault
         place, version = (head["_index"], head["_id"]), head.get("version")
         self.mappings.setdefault(place[0], {})
         if action == "update":
@@ -68,8 +70,9 @@ class Mock(ThreadingHTTPServer):
             self.versions[place] = version
         if source is None:
             return {"status": 404 if self.documents.pop(place, None) is None else 200}
+        status = 200 if place in self.documents else 201
         self.documents[place] = source
-        return {"status": 201}
+        return {"status": status}
 
 
 class Routes(BaseHTTPRequestHandler):
@@ -125,6 +128,48 @@ class ElasticsearchSink(Lab):
         self.assertIn("3 changes met a document with a higher version", self.run_to_end())
         self.assertEqual(self.documents(), {"a": {"n": 5}, "b": {"n": 6}})
 
+    def test_a_move_past_a_refused_document_skips_no_held_change(self):
+        self.broker.produce(self.topic, [("a", {"n": n}) for n in range(5)])
+        self.run_to_end()
+        self.assertEqual(self.broker.apus("topics", "delete", self.topic).returncode, 0)
+        self.broker.produce(self.topic, [("a", {"n": 9}), ("b", {"n": "text"})])
+        self.assertIn("mapper_parsing_exception", self.run_to_end(code=1))
+        self.assertEqual(self.documents(), {"a": {"n": 9}})
+
+    def test_of_a_keys_changes_in_two_partitions_the_later_one_stays(self):
+        self.assertEqual(self.broker.apus("topics", "create", self.topic, "--partitions", 2).returncode, 0)
+        now = int(time.time() * 1000)
+        # Whichever partition is read first, one key's older change comes last.
+        for partition, late, early in ((0, "a", "b"), (1, "b", "a")):
+            self.broker.produce(self.topic, [(late, {"n": 2})], partition=partition, timestamp=now)
+            self.broker.produce(self.topic, [(early, {"n": 1})], partition=partition, timestamp=now - 1000)
+        self.assertIn("another partition", self.run_to_end())
+        self.assertEqual(self.documents(), {"a": {"n": 2}, "b": {"n": 2}})
+
+    def test_what_key_ignore_loses_is_warned_of(self):
+        self.settings["key.ignore"] = "true"
+        self.broker.produce(self.topic, [("a", {"n": 1}), ("a", None)])
+        output = self.run_to_end()
+        self.assertIn("deletes no document", output)
+        self.assertNotIn("created again", output)
+        self.assertEqual(self.broker.apus("topics", "delete", self.topic).returncode, 0)
+        self.broker.produce(self.topic, [("b", {"n": 2})])
+        self.assertIn("replacing the former one's documents", self.run_to_end())
+
+    def test_a_fault_of_the_index_drops_no_record_and_a_large_one_slows_no_others(self):
+        if REAL:
+            self.skipTest("it needs the mock's faults")
+        self.settings |= {"behavior.on.malformed.documents": "ignore", "batch.size": "16"}
+        self.broker.produce(self.topic, [(n, {"text": "x" * (9000 if n == 0 else 1)}) for n in range(100)])
+        for kind, reason in (("validation_exception", "this action would add [2] total shards"),
+                             ("illegal_argument_exception", "no write index is defined for alias [a]")):
+            self.mock.item_faults = [refusal(400, kind, reason)]
+            self.assertIn(reason, self.run_to_end(code=1))
+        self.mock.most_bytes, self.mock.bulks = 8000, 0
+        self.assertIn("too large", self.run_to_end())
+        self.assertEqual(len(self.mock.documents), 99)
+        self.assertLess(self.mock.bulks, 50)
+
     def test_a_schema_gives_the_mapping_and_upserts_merge(self):
         logical = "org.apache.kafka.connect.data."
         fields = [
@@ -165,7 +210,8 @@ class ElasticsearchSink(Lab):
         self.mock.login = "Basic " + base64.b64encode(f"elastic:{PASSWORD}".encode()).decode()
         self.broker.produce(self.topic, [(n % 2, {"n": n}) for n in range(20)])
         self.assertIn("check the login", self.run_to_end(code=1))
-        self.mock.request_faults, self.mock.item_faults, self.mock.most_lines = [503, 429], [None] * 16 + [429], 20
+        self.mock.request_faults, self.mock.most_bytes = [503, 429], 1500
+        self.mock.item_faults = [None] * 16 + [refusal(429, "rejected_execution_exception")]
         login = {"connection.username": "elastic", "connection.password": PASSWORD}
         self.settings |= {"write.method": "upsert", "max.retries": "1", "retry.backoff.ms": "1"}
         self.assertIn("keeps trying", self.run_to_end(login))

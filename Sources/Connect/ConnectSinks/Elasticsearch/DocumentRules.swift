@@ -20,6 +20,8 @@ struct DocumentChange {
     /// nil for a deletion.
     let document: Bytes?
     let origin: ConnectRecord.Origin
+    /// Whether its id is its record's key, and not its record's place.
+    var hasKey = true
 
     /// With the record that it keeps for a dead letter.
     var size: Int {
@@ -96,11 +98,15 @@ struct DocumentRules {
         !ignoresSchemas && !schemalessTopics.contains(topic)
     }
 
+    func usesKeys(of topic: String) -> Bool { !ignoresKeys && !keylessTopics.contains(topic) }
+
+    var deletes: Bool { onNull == .delete }
+
     /// nil for a tombstone that changes nothing.
     func change(for record: ConnectRecord, from origin: ConnectRecord.Origin) throws(ConnectError)
         -> DocumentChange?
     {
-        let usesKey = !ignoresKeys && !keylessTopics.contains(record.topic)
+        let usesKey = usesKeys(of: record.topic)
         let isTombstone = record.value.value.isNull
         if isTombstone, onNull == .fail {
             throw ConnectError(
@@ -117,7 +123,7 @@ struct DocumentRules {
             action: action,
             target: .init(index: try Self.index(of: record.topic).exact, id: id.exact),
             version: usesKey && method == .insert ? origin.raw.offset : nil,
-            document: isTombstone ? nil : try document(of: record), origin: origin)
+            document: isTombstone ? nil : try document(of: record), origin: origin, hasKey: usesKey)
     }
 
     private func document(of record: ConnectRecord) throws(ConnectError) -> Bytes {
@@ -138,8 +144,9 @@ struct DocumentRules {
         guard let id = key.text ?? key.integer?.description else {
             throw ConnectError(
                 .record,
-                "the key is the document's id and must be a string or an integer, but it is \(key.kind); set "
-                    + "key.ignore=true, or take a field of it with ExtractField")
+                "the key is the document's id and must be a string or an integer, but it is \(key.kind); take one "
+                    + "field of it with the transform ExtractField$Key, or set key.ignore=true to get a document for each record"
+            )
         }
         guard (1...512).contains(id.utf8.count) else {
             throw ConnectError(.record, "the key is the document's id and must have 1 to 512 bytes")

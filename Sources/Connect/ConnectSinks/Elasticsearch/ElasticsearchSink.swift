@@ -15,10 +15,14 @@ final class ElasticsearchSink: SinkTask {
     /// The server leaves out the rest of each item's result.
     private static let bulkTarget = "/_bulk?filter_path=error,items.*.status,items.*.error"
     private static let mostIndices = 4096
+    /// Any repeat replaces a document. Only at a partition's first offsets does that point to a new topic.
+    private static let earlyOffsets: Int64 = 100
 
     private let servers: SearchServers
     private let rules: DocumentRules
     private let runtime: EventRuntime
+    private let batchSize: Int
+    /// It is less than `batchSize` after the server has found a request too large.
     private var mostChanges: Int
     private let mostBytes: Int
     private let retries: Int
@@ -29,20 +33,25 @@ final class ElasticsearchSink: SinkTask {
     private var queue: [DocumentChange] = []
     private var queuedBytes = 0
     private var conflicts = HeldConflicts()
+    private var recent = RecentChanges()
     private var taken: [EventPartition: Int64] = [:]
     private var mapped: Set<ExactString> = []
     private var dropped = 0
     private var overwritten = 0
+    private var outdated = 0
+    private var undeleted = 0
+    private var hasWarnedOfReplacing = false
     private var isLastFlush = false
 
     init(_ settings: SettingsReader) {
         servers = SearchServers(settings)
         rules = DocumentRules(settings)
         runtime = settings.host.runtime
-        mostChanges = min(
+        batchSize = min(
             settings.integer(
                 "batch.size", default: 2000, in: 1...1_000_000, "The most changes in a request."),
             10_000)
+        mostChanges = batchSize
         let bytes = settings.integer(
             "bulk.size.bytes", default: 5 << 20, in: -1...Int.max, "The most bytes in a request.")
         mostBytes = bytes < 0 ? 8 << 20 : min(bytes, 8 << 20)
@@ -78,6 +87,7 @@ final class ElasticsearchSink: SinkTask {
         queue = []
         queuedBytes = 0
         conflicts = HeldConflicts()
+        recent = RecentChanges()
         taken = [:]
         return [:]
     }
@@ -85,19 +95,7 @@ final class ElasticsearchSink: SinkTask {
     func write(_ records: [ConnectRecord], of partition: EventPartition, upTo next: Int64)
         async throws
     {
-        for record in records {
-            guard let origin = record.origin else { continue }
-            let change: DocumentChange?
-            do { change = try rules.change(for: record, from: origin) } catch {
-                try await refuseInvalid(record, because: error.description)
-                continue
-            }
-            guard let change else { continue }
-            try await ensureMapping(for: change, of: record)
-            queue.append(change)
-            queuedBytes += change.size
-            if queue.count >= mostChanges || queuedBytes >= mostBytes { try await sendQueue() }
-        }
+        for record in records { try await add(record) }
         taken[partition] = next
     }
 
@@ -112,6 +110,34 @@ final class ElasticsearchSink: SinkTask {
 
     func close() async { servers.close() }
 
+    private func add(_ record: ConnectRecord) async throws {
+        guard let origin = record.origin else { return }
+        let change: DocumentChange?
+        do { change = try rules.change(for: record, from: origin) } catch {
+            return try await refuseInvalid(record, because: error.description)
+        }
+        guard let change else {
+            guard rules.deletes, Self.count(1, in: &undeleted) else { return }
+            context?.warn(
+                "a tombstone deletes no document if it has no key or keys are ignored; that has happened to "
+                    + "\(undeleted.counted("tombstone")), last at \(origin.title)")
+            return
+        }
+        // An upsert has no version, and is never left out, because it may have other fields.
+        if change.version != nil, !recent.admit(change) {
+            guard Self.count(1, in: &outdated) else { return }
+            context?.warn(
+                "the sink has left out \(outdated.counted("change")) whose key has a later one in another partition, "
+                    + "last at \(origin.title); it compares only recent keys, so others may end with their older change"
+            )
+            return
+        }
+        try await ensureMapping(for: change, of: record)
+        queue.append(change)
+        queuedBytes += change.size
+        if queue.count >= mostChanges || queuedBytes >= mostBytes { try await sendQueue() }
+    }
+
     private func ensureMapping(for change: DocumentChange, of record: ConnectRecord) async throws {
         guard change.document != nil, let schema = record.value.schema,
             rules.usesSchema(of: record.topic), !mapped.contains(change.target.index)
@@ -125,7 +151,13 @@ final class ElasticsearchSink: SinkTask {
 
     private func sendQueue() async throws {
         queuedBytes = 0
-        try await send(exchange(&queue, with: []))
+        do { try await send(exchange(&queue, with: [])) } catch let stop as ConnectError
+            where stop.kind == .record
+        {
+            // An operator may move the sink past the refused document, which must not skip the held changes before it.
+            try await overwrite(conflicts.takeDue(at: nil))
+            throw stop
+        }
         if conflicts.isFull { try await overwrite(conflicts.takeDue(at: nil)) }
     }
 
@@ -135,8 +167,8 @@ final class ElasticsearchSink: SinkTask {
         try await send(changes)
         guard Self.count(changes.count, in: &overwritten) else { return }
         context?.warn(
-            "\(overwritten.counted("change")) met a document with a higher version, and replaced it, such as offset "
-                + "\(last.origin.raw.offset) of \(last.origin.partition); that is expected if the topic was created "
+            "\(overwritten.counted("change")) met a document with a higher version, and replaced it, such as "
+                + "\(last.origin.title); that is expected if the topic was created "
                 + "again, a key has changed its partition, or the sink was moved back")
     }
 
@@ -168,6 +200,8 @@ final class ElasticsearchSink: SinkTask {
                 mostChanges = batch.count / 2
                 return
             }
+            // This document was the cause, so the others need no smaller requests.
+            mostChanges = batchSize
             return try await refuse(
                 change.record, because: "it is too large for the server", mayDrop: dropsMalformed)
         }
@@ -185,6 +219,14 @@ final class ElasticsearchSink: SinkTask {
     }
 
     private func settle(_ change: DocumentChange, _ result: SearchServers.Response) async throws {
+        if !change.hasKey, result.status == 200, change.origin.raw.offset < Self.earlyOffsets,
+            !exchange(&hasWarnedOfReplacing, with: true)
+        {
+            context?.warn(
+                "the index \(change.target.index) already had a document for \(change.origin.title); a repeat is harmless, "
+                    + "but if the topic was created again, the sink is replacing the former one's documents; to keep "
+                    + "them, give the records another index with the transform RegexRouter")
+        }
         let isGone = change.action == .delete && result.status == 404
         if result.isSuccess || isGone { return conflicts.release(change.target) }
         let problem = "the index \(change.target.index) responds with \(result.summary)"
@@ -197,9 +239,7 @@ final class ElasticsearchSink: SinkTask {
         }
         // Without a version, a conflict means that somebody else has written at the same moment.
         if result.mayPass || result.status == 409 { throw ConnectError(.outage, problem) }
-        guard result.status == 400, result.errorType != "index_closed_exception" else {
-            throw ConnectError(.failure, problem)
-        }
+        guard result.blamesDocument else { throw ConnectError(.failure, problem) }
         try await refuse(change.record, because: problem, mayDrop: dropsMalformed)
     }
 
@@ -224,8 +264,8 @@ final class ElasticsearchSink: SinkTask {
         {
             guard Self.count(1, in: &dropped), let origin = record.origin else { return }
             context?.warn(
-                "the settings have dropped \(dropped.counted("record")); the last is at offset "
-                    + "\(origin.raw.offset) of \(origin.partition): \(reason)")
+                "the settings have dropped \(dropped.counted("record")); the last is at "
+                    + "\(origin.title): \(reason)")
         }
     }
 
@@ -234,4 +274,8 @@ final class ElasticsearchSink: SinkTask {
         defer { total += more }
         return total == 0 || "\(total + more)".count > "\(total)".count
     }
+}
+
+extension ConnectRecord.Origin {
+    fileprivate var title: String { "offset \(raw.offset) of \(partition)" }
 }

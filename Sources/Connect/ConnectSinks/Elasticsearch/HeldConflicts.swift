@@ -40,6 +40,8 @@ struct HeldConflicts {
         if !held.isEmpty { bytes -= held.removeValue(forKey: target)?.change.size ?? 0 }
     }
 
+    /// Returns them in the order of their offsets.
+    ///
     /// - Parameter now: nil takes all.
     mutating func takeDue(at now: MonotonicTime?) -> [DocumentChange] {
         let due = held.values.filter { each in
@@ -47,7 +49,7 @@ struct HeldConflicts {
                 || now.map { $0.milliseconds(since: each.since) >= Self.waitMilliseconds } ?? true
         }.map(\.change)
         for change in due { release(change.target) }
-        return due
+        return due.sorted { $0.origin.raw.offset < $1.origin.raw.offset }
     }
 
     /// Reads a reason such as `[7]: version conflict, current version [5] is higher than the one provided [3]`.

@@ -26,6 +26,23 @@ final class SearchServers {
         }
 
         var mayPass: Bool { status == 408 || status == 429 || status >= 500 }
+
+        /// Whether an item was refused for its own document. The server also uses status 400 for faults of the index, which
+        /// meet every document.
+        var blamesDocument: Bool {
+            guard status == 400 else { return false }
+            switch errorType {
+            case "index_closed_exception", "invalid_index_name_exception", "validation_exception":
+                return false
+            case "illegal_argument_exception":
+                let reason = json["error"]?["reason"]?.text ?? ""
+                let starts = [
+                    "no write index", "pipeline with id", "only write ops", "Validation Failed",
+                ]
+                return !starts.contains(where: reason.hasPrefix)
+            default: return true
+            }
+        }
     }
 
     private static let tlsPrefix = "elastic.https."
