@@ -161,7 +161,7 @@ class ElasticsearchSink(Lab):
             self.skipTest("it needs the mock's faults")
         self.settings |= {"behavior.on.malformed.documents": "ignore", "batch.size": "16"}
         self.broker.produce(self.topic, [(n, {"text": "x" * (9000 if n == 0 else 1)}) for n in range(100)])
-        for kind, reason in (("validation_exception", "this action would add [2] total shards"),
+        for kind, reason in (("routing_missing_exception", "routing is required"),
                              ("illegal_argument_exception", "no write index is defined for alias [a]")):
             self.mock.item_faults = [refusal(400, kind, reason)]
             self.assertIn(reason, self.run_to_end(code=1))

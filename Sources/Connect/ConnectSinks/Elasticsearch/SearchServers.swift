@@ -10,6 +10,12 @@ internal import ApusPrimitives
 /// A call goes to the node that responded last, and then to each of the others. If none responds, that is an outage.
 final class SearchServers {
     struct Response {
+        private static let documentFaults = [
+            "action_request_validation_exception", "document_parsing_exception", "mapper_exception",
+            "mapper_parsing_exception", "parse_exception", "strict_dynamic_mapping_exception",
+            "x_content_parse_exception",
+        ]
+
         let status: Int
         /// Null if the body is not JSON.
         let json: JSONValue
@@ -30,18 +36,13 @@ final class SearchServers {
         /// Whether an item was refused for its own document. The server also uses status 400 for faults of the index, which
         /// meet every document.
         var blamesDocument: Bool {
-            guard status == 400 else { return false }
-            switch errorType {
-            case "index_closed_exception", "invalid_index_name_exception", "validation_exception":
-                return false
-            case "illegal_argument_exception":
-                let reason = json["error"]?["reason"]?.text ?? ""
-                let starts = [
-                    "no write index", "pipeline with id", "only write ops", "Validation Failed",
-                ]
-                return !starts.contains(where: reason.hasPrefix)
-            default: return true
+            guard status == 400, let type = errorType else { return false }
+            guard type == "illegal_argument_exception" else {
+                return Self.documentFaults.contains(type)
             }
+            let reason = json["error"]?["reason"]?.text ?? ""
+            return !["no write index", "pipeline with id", "only write ops", "Validation Failed"]
+                .contains { reason.hasPrefix($0) }
         }
     }
 
