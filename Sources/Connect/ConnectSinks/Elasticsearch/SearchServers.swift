@@ -10,6 +10,12 @@ internal import ApusPrimitives
 /// A call goes to the node that responded last, and then to each of the others. If none responds, that is an outage.
 final class SearchServers {
     struct Response {
+        private static let documentFaults = [
+            "action_request_validation_exception", "document_parsing_exception", "mapper_exception",
+            "mapper_parsing_exception", "parse_exception", "strict_dynamic_mapping_exception",
+            "x_content_parse_exception",
+        ]
+
         let status: Int
         /// Null if the body is not JSON.
         let json: JSONValue
@@ -26,6 +32,18 @@ final class SearchServers {
         }
 
         var mayPass: Bool { status == 408 || status == 429 || status >= 500 }
+
+        /// Whether an item was refused for its own document. The server also uses status 400 for faults of the index, which
+        /// meet every document.
+        var blamesDocument: Bool {
+            guard status == 400, let type = errorType else { return false }
+            guard type == "illegal_argument_exception" else {
+                return Self.documentFaults.contains(type)
+            }
+            let reason = json["error"]?["reason"]?.text ?? ""
+            return !["no write index", "pipeline with id", "only write ops", "Validation Failed"]
+                .contains { reason.hasPrefix($0) }
+        }
     }
 
     private static let tlsPrefix = "elastic.https."
