@@ -127,6 +127,11 @@ package final class ConnectorPlan {
             "transaction.boundary.interval.ms", "offsets.storage.topic", "offset.flush.interval.ms",
             "offset.flush.timeout.ms", "connector.plugin.version", "confluent.license",
             "confluent.topic.*")
+        // Kafka Connect reads these only in a worker's file, or they come from a tool that has written the configuration.
+        reader.ignore(
+            "schemas.enable", "connector.displayName", "connector.id",
+            "producer.interceptor.classes", "consumer.interceptor.classes",
+            "consumer.auto.offset.reset")
         reader.scoped("producer.override.").ignore(
             "acks", "batch.size", "buffer.memory", "client.id", "compression.type",
             "delivery.timeout.ms",
