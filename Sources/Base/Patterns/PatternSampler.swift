@@ -59,7 +59,12 @@ package struct PatternSampler: Sendable {
         switch syntax {
         case .empty, .assertion: return .sequence([])
         case .character(let characters): return try step(for: characters)
-        case .sequence(let parts): return .sequence(try steps(parts))
+        case .sequence(let parts):
+            // Empty parts would take time that `below` does not count.
+            let kept = try steps(parts).filter {
+                if case .sequence(let inner) = $0 { !inner.isEmpty } else { true }
+            }
+            return kept.count == 1 ? kept[0] : .sequence(kept)
         case .alternatives(let parts): return .alternatives(try steps(parts))
         case .group(let part, _): return try step(for: part, repeats)
         case .repetition(let part, let minimum, let maximum, _):

@@ -122,6 +122,20 @@ import Testing
         #expect(error?.description.contains(cause) == true)
     }
 
+    @Test("the empty parts of a pattern take no time")
+    func emptyParts() throws {
+        let pattern = "(a\(String(repeating: "(?:)", count: 4000)))*"
+        let type = "'type':'string',@:{'regex':'\(pattern)','length':50000}"
+        #expect(try Self.values(type, count: 1).map(\.utf8.count) == [50_000])
+    }
+
+    @Test("settings that the original ignores are accepted")
+    func leftovers() {
+        let lines =
+            "quickstart=SHOE_CUSTOMERS\noutput.data.format=AVRO\nproducer.interceptor.classes=a.B"
+        #expect(ConnectSettings(lines: Self.base + lines).problems().isEmpty)
+    }
+
     @Test("a restart goes on with the sequence of its seed")
     func restart() async throws {
         let settings = Self.base + "quickstart=ratings\nrandom.seed=7\niterations="
@@ -147,7 +161,7 @@ import Testing
         arguments: [
             ("", "set exactly one of"),
             ("quickstart=users\nschema.string={}", "set exactly one of"),
-            ("quickstart=shoes", "Apus has clickstream, "),
+            ("quickstart=hats", "Apus has clickstream, "),
             ("schema.string=\"int\"", "must be a record"),
             ("quickstart=users\nschema.keyfield=id", "registertime, userid"),
         ])

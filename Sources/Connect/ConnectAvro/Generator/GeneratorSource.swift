@@ -62,6 +62,10 @@ final class GeneratorSource: SourceTask {
             settings.optionalText("schema.string", "An Avro schema with arg.properties.")
             ?? quickstart?.schema.compact
         path = settings.path("schema.filename", "A file with such a schema.")
+        if settings.has("output.data.format") {
+            settings.ignore("output.data.format")
+            settings.notice("output.data.format has no effect; value.converter chooses the format")
+        }
         let stated = Self.origins.filter(settings.has)
         if stated.count != 1 {
             settings.refuse(
@@ -124,8 +128,9 @@ final class GeneratorSource: SourceTask {
         let runtime = context.host.runtime
         var position = try position(in: offsets)
         let plan: Plan
-        do { plan = try self.plan(try await schemaText(context.host), after: position.count) } catch
-        {
+        do {
+            plan = try self.plan(try await schemaText(context.host), after: position.count)
+        } catch let error where !(error is CancellationError) {
             throw ConnectError(.settings, "schema.filename: \(error)")
         }
         plan.remarks.prefix(10).forEach(context.warn)

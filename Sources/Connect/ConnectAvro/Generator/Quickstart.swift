@@ -6,6 +6,10 @@ enum Quickstart: String, CaseIterable {
     case clickstreamCodes = "clickstream_codes"
     case clickstreamUsers = "clickstream_users"
     case orders, pageviews, ratings
+    case shoes
+    case shoeClickstream = "shoe_clickstream"
+    case shoeCustomers = "shoe_customers"
+    case shoeOrders = "shoe_orders"
     case stockTrades = "stock_trades"
     case users
 
@@ -17,6 +21,9 @@ enum Quickstart: String, CaseIterable {
         case .orders: "orderid"
         case .pageviews: "viewtime"
         case .ratings: "rating_id"
+        case .shoes, .shoeCustomers: "id"
+        case .shoeClickstream: "product_id"
+        case .shoeOrders: "order_id"
         case .stockTrades: "symbol"
         case .users: "userid"
         }
@@ -30,6 +37,10 @@ enum Quickstart: String, CaseIterable {
         case .orders: Self.ordersSchema
         case .pageviews: Self.pageviewsSchema
         case .ratings: Self.ratingsSchema
+        case .shoes: Self.shoesSchema
+        case .shoeClickstream: Self.shoeViewsSchema
+        case .shoeCustomers: Self.shoeCustomersSchema
+        case .shoeOrders: Self.shoeOrdersSchema
         case .stockTrades: Self.tradesSchema
         case .users: Self.usersSchema
         }
@@ -38,6 +49,16 @@ enum Quickstart: String, CaseIterable {
     private static let userID = text(like: "User_[1-9]")
     /// Milliseconds of the year 2024.
     private static let moment = number("long", from: 1_704_067_200_000, below: 1_735_689_600_000)
+    private static let firstName = text(among: "Amara", "Bruno", "Chen", "Dalia", "Emil", "Freya")
+    private static let lastName = text(among: "Okafor", "Lindqvist", "Moreau", "Tanaka", "Silva")
+    private static let address = text(like: #"(192\.0\.2|203\.0\.113)\.[1-9]"#)
+    private static let shoeID = text(like: "shoe-[1-9][0-9]")
+    private static let customerID = text(like: "customer-[1-9][0-9]")
+    /// A second for each record, from the year 2024 on.
+    private static let clock: JSONValue = [
+        "type": "long", "logicalType": "timestamp-millis",
+        "arg.properties": ["iteration": ["start": 1_704_067_200_000, "step": 1000]],
+    ]
     private static let statuses = [
         (200, "OK"), (302, "Found"), (400, "Bad Request"), (404, "Not Found"),
         (405, "Method Not Allowed"), (500, "Internal Server Error"),
@@ -74,7 +95,7 @@ enum Quickstart: String, CaseIterable {
     private static let clickstreamSchema = record(
         "clickstream.events",
         [
-            "ip": text(like: #"(192\.0\.2|203\.0\.113)\.[1-9]"#),
+            "ip": address,
             "userid": number("int", from: 1, below: 41), "remote_user": text(among: "-"),
             "time": counter("string", step: 10), "_time": counter("long", step: 10),
             "request": text(like: #"GET /(index|search|basket|help|account)\.html HTTP/1\.1"#),
@@ -94,8 +115,7 @@ enum Quickstart: String, CaseIterable {
         [
             "user_id": counter("int"), "username": text(like: "(swift|heron|wren|kite)_[1-9][0-9]"),
             "registered_at": moment,
-            "first_name": text(among: "Amara", "Bruno", "Chen", "Dalia", "Emil", "Freya"),
-            "last_name": text(among: "Okafor", "Lindqvist", "Moreau", "Tanaka", "Silva"),
+            "first_name": firstName, "last_name": lastName,
             "city": text(among: "Lisbon", "Nairobi", "Osaka", "Oslo", "Toronto"),
             "level": text(among: "Silver", "Gold", "Platinum"),
         ])
@@ -121,6 +141,40 @@ enum Quickstart: String, CaseIterable {
             "symbol": text(among: "APUS", "HRON", "KITE", "LARK", "TERN", "WREN"),
             "price": number("int", from: 10, below: 900), "account": text(like: "ACC10[1-4]"),
             "userid": userID,
+        ])
+
+    private static let shoesSchema = record(
+        "shoes.shoe_product",
+        [
+            "id": shoeID, "brand": text(among: "Heron", "Kestrel", "Plover", "Wagtail"),
+            "name": text(like: "(Trail|Court|City|Track) (Runner|Walker|Boot) [1-9]"),
+            "sale_price": number("int", from: 2500, below: 18_000),
+            "rating": number("double", from: 1, below: 5),
+        ])
+
+    private static let shoeCustomersSchema = record(
+        "shoes.shoe_customers",
+        [
+            "id": customerID, "first_name": firstName, "last_name": lastName,
+            "email": text(like: #"[a-z]{6}@example\.com"#),
+            "phone": text(like: "[2-9]0[1-9]-555-01[0-9]{2}"),
+            "street_address": text(like: "[1-9][0-9] (Mill|Harbor|Orchard) (Road|Lane)"),
+            "state": text(among: "Maine", "Ohio", "Oregon", "Texas", "Utah"),
+            "zip_code": text(like: "[1-9][0-9]{4}"), "country": text(among: "United States"),
+            "country_code": text(among: "US"),
+        ])
+
+    private static let shoeOrdersSchema = record(
+        "shoes.shoe_orders",
+        ["order_id": counter("int"), "product_id": shoeID, "customer_id": customerID, "ts": clock])
+
+    private static let shoeViewsSchema = record(
+        "shoes.shoe_clickstream",
+        [
+            "product_id": shoeID, "user_id": customerID,
+            "view_time": number("int", from: 1, below: 180),
+            "page_url": text(like: #"https://example\.com/shoes/[a-z]{6}"#), "ip": address,
+            "ts": clock,
         ])
 
     private static func record(
