@@ -23,6 +23,12 @@ private func failure(_ body: () throws -> Any) -> String {
         ("{'type':'int8'}", "-3", "{'type':'int','connect.type':'int8'}"),
         ("{'type':'string','optional':true}", "'é'", "['null','string']"),
         (
+            "{'type':'struct','name':'R','fields':[{'field':'f','type':'float','default':1.1}]}",
+            "{'f':2}",
+            "{'type':'record','name':'R','fields':[{'name':'f','type':{'type':'float','connect.default':1.1},"
+                + "'default':1.100000023841858}],'connect.name':'R'}"
+        ),
+        (
             "{'type':'int64','optional':true,'default':7}", "8",
             "[{'type':'long','connect.default':7},'null']"
         ),
@@ -195,7 +201,15 @@ private func failure(_ body: () throws -> Any) -> String {
         let odd = ConnectSchema(.structure, fields: [.init("1 é$", .string)])
         var scrubbing = AvroMapping()
         scrubbing.scrubsNames = true
+        let twins = ConnectSchema(
+            .structure, fields: [.init("a-b", .string), .init("a_b", .string)])
         let outcomes: [(String, String)] = [
+            (
+                failure {
+                    try ConnectToAvro.plan(
+                        from: twins, to: record("{'name':'a_b','type':'string'}"), scrubbing)
+                }, "a-b and a_b get the same name"
+            ),
             (
                 failure {
                     try AvroToConnect.plan(

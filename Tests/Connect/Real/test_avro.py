@@ -14,8 +14,7 @@ from confluent_kafka.schema_registry import (
 )
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
-
-from lab import BIN, PASSWORD, Broker, Lab, Process, free_port, until
+from lab import BIN, PASSWORD, Broker, Lab, Postgres, Process, free_port, until
 
 AVRO = "io.confluent.connect.avro.AvroConverter"
 
@@ -95,6 +94,39 @@ class AvroTests(Lab):
         source = self.generate("sales", **{"schema.filename": str(schema_file)}, **settings)
         self.assertEqual(source.wait(), 0, source.tail())
         self.assertEqual([r.value() for r in self.broker.reader("sales").at_least(7)].count(data), 2)
+
+    def test_captured_changes_are_read_by_confluents_deserializer_while_their_table_changes(self):
+        server = Postgres(self)
+        server.sql("""CREATE TABLE "my-sales" (id serial PRIMARY KEY, "unit-price" numeric(8,2), old numeric, rest numeric,
+                day date, tags text[], raw bytea, doc jsonb, ok bool, n smallint, f real, at timestamptz);
+            INSERT INTO "my-sales" VALUES (1, -12.5, 1, 0.5, '2024-02-29', '{é,NULL}', '\\xff', '[1]', true, -7, 1.5,
+                '2024-02-29 01:02:03+00')""")
+        settings = server.capture() | {"topic.prefix": "my-shop", "column.propagate.source.type": ".*"} | self.avro("key")
+        source = self.broker.connect(settings | self.avro())
+        source.says("scrub.invalid.names=true")
+        self.assertEqual(source.wait(), 1)
+        source = self.broker.connect(settings | self.avro(scrub_invalid_names="true"))
+        source.says("streams changes")
+        server.sql("""ALTER TABLE "my-sales" ADD note text, DROP old; UPDATE "my-sales" SET note = 'new';
+            ALTER TABLE "my-sales" ALTER n TYPE bigint; UPDATE "my-sales" SET n = 5000000000; DELETE FROM "my-sales";""")
+        topic = "my-shop.public.my-sales"
+        reader = self.broker.reader(topic)
+        records = reader.at_least(5, source)
+        row = {"id": 1, "unit_price": decimal.Decimal("-12.50"), "rest": {"scale": 1, "value": b"\5"}, "day": 19782,
+               "tags": ["é", None], "raw": b"\xff", "doc": "[1]", "ok": True, "n": -7, "f": 1.5,
+               "at": "2024-02-29T01:02:03.000000Z"}
+        values = [self.decoded(topic, each.value()) for each in records]
+        self.assertEqual([each and (each["op"], each["after"]) for each in values], [
+            ("r", row | {"old": {"scale": 0, "value": b"\1"}}), ("u", row | {"note": "new"}),
+            ("u", row | {"note": "new", "n": 5000000000}), ("d", None), None])
+        self.assertEqual([self.decoded(topic, each.key()) for each in records], [{"id": 1}] * 5)
+
+        server.sql("""ALTER TABLE "my-sales" ALTER n TYPE text; INSERT INTO "my-sales" (id, n) VALUES (2, 'x')""")
+        source.says("compatibility level to NONE")
+        self.assertEqual(source.wait(), 1)
+        self.registry.set_compatibility(f"{topic}-value", "NONE")
+        source.start()
+        self.assertEqual(self.decoded(topic, reader.at_least(6, source)[5].value())["after"]["n"], "x")
 
     def test_a_schema_evolves_until_it_is_incompatible(self):
         first = {"id": ("int", 1)}

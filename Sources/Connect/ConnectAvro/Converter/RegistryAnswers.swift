@@ -116,8 +116,9 @@ final class RegistryAnswers: Sendable {
     private static func advice(for kind: SchemaRegistryError.Kind?) -> String {
         switch kind {
         case .incompatible?:
-            "the registry refuses the records' new schema; undo the change or lower the subject's compatibility level, "
-                + "and restart the connector. "
+            // Undoing a table's change does not help, because the database's log keeps the rows that were written since.
+            "the registry refuses the records' new schema; if their readers can take it, set the subject's compatibility "
+                + "level to NONE, and restart the connector. "
         case .notFound?:
             "register the schema first, or set the converter's auto.register.schemas=true and use.latest.version=false. "
         case .denied?: "check the converter's basic.auth.user.info. "

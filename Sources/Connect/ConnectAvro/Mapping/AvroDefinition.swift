@@ -120,8 +120,9 @@ struct AvroDefinition {
         var members: JSONMembers = ["name": .string(try valid(field.name))]
         members["type"] = try naming(field.name) { try type(of: field.schema, in: namespace) }
         members["doc"] = record.parameter(Parameter.fieldDoc(field.name)).map(JSONValue.string)
+        // Java writes a float with a double's digits here, and a registry finds a schema by its text.
         members["default"] =
-            Self.preset(of: field.schema).map { json(of: $0, field.schema) }
+            Self.preset(of: field.schema).map { json(of: Self.widened($0), field.schema) }
             ?? (field.schema.isOptional ? .null : nil)
         return .object(members)
     }
@@ -154,6 +155,8 @@ struct AvroDefinition {
             $0.isOptional = false
             $0.defaultValue = nil
             $0.parameters.removeAll { $0.name == Parameter.hasFieldDefault }
+            // Nor do a named struct's notes. A number in its name would change when an earlier column is dropped.
+            if $0.kind == .structure, $0.name != nil { ($0.parameters, $0.doc) = ([], nil) }
         }
         if let known = variants[wanted]?.first(where: { $0.type == type })?.name {
             return .string(known.namespace.exact == namespace.exact ? known.short : known.full)
@@ -225,6 +228,10 @@ struct AvroDefinition {
 
     private static func preset(of schema: ConnectSchema) -> ConnectValue? {
         schema.parts.defaultValue.flatMap { $0.isNull ? nil : $0 }
+    }
+
+    private static func widened(_ value: ConnectValue) -> ConnectValue {
+        if case .float(let number) = value { .double(Double(number)) } else { value }
     }
 
     /// A value as Avro writes a default.

@@ -124,6 +124,11 @@ struct ConnectToAvro {
             guard let place = type.parts.positions[mapping.avroName(field.name)] else {
                 throw Self.misfit("\(type.title) has no field \(field.name.abridged)")
             }
+            if let other = sources[place] {
+                throw Self.misfit(
+                    "the fields \(schema.fields[other].name.abridged) and \(field.name.abridged) get the same name; rename one"
+                )
+            }
             sources[place] = source
         }
         let steps = try zip(type.parts.fields, sources).map { field, source in
