@@ -40,7 +40,7 @@ class Bench(Lab):
     def __init__(self):
         super().__init__()
         self.database = Postgres(self, "--max_wal_size=8GB")
-        self.broker = Broker(self, "group.initial.rebalance.delay.ms=0")
+        self.broker = Broker(self)
         self.client = confluent_kafka.Consumer({"bootstrap.servers": self.broker.address, "group.id": "cost", "log_level": 0})
         self.addCleanup(self.client.close)
         self.offsets = self.folder()

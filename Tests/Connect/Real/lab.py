@@ -108,7 +108,8 @@ class Process:
 class Broker(Process):
     def __init__(self, lab, *settings, protocol="PLAINTEXT"):
         self.lab, self.address, self.data = lab, f"127.0.0.1:{free_port()}", lab.folder()
-        lines = [f"listeners={protocol}://{self.address}", f"log.dirs={self.data}", "console.listener=", *settings]
+        lines = [f"listeners={protocol}://{self.address}", f"log.dirs={self.data}", "console.listener=",
+                 "group.initial.rebalance.delay.ms=0", *settings]
         super().__init__(lab, [BIN / "brokerd", lab.file("\n".join(lines))], ready="ready ")
 
     def apus(self, *words, **options):

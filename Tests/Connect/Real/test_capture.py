@@ -37,7 +37,7 @@ class Capturing(lab.Lab):
         shared = lab.Lab()
         cls.addClassCleanup(shared.doCleanups)
         cls.server = lab.Postgres(shared, "--max_replication_slots=40", "--max_wal_senders=40")
-        cls.broker = lab.Broker(shared, "group.initial.rebalance.delay.ms=0")
+        cls.broker = lab.Broker(shared)
         cls.count = 0
 
     def setUp(self):

@@ -10,7 +10,7 @@ STRINGS = {"value.converter": "org.apache.kafka.connect.storage.StringConverter"
 
 class Command(Lab):
     def setUp(self):
-        self.broker = Broker(self, "group.initial.rebalance.delay.ms=0")
+        self.broker = Broker(self)
         self.out = self.folder() / "out"
         self.sink = {"name": "out", "connector.class": "FileStreamSink", "topics": "t", "file": str(self.out)}
 

@@ -95,7 +95,7 @@ class Routes(BaseHTTPRequestHandler):
 
 class ElasticsearchSink(Lab):
     def setUp(self):
-        self.broker = Broker(self, "group.initial.rebalance.delay.ms=0")
+        self.broker = Broker(self)
         self.mock = None if REAL else Mock(self)
         self.port = urlsplit(REAL).port if REAL else self.mock.server_port
         self.topic = f"Shop-{uuid.uuid4().hex}"

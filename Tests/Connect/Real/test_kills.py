@@ -49,7 +49,7 @@ class Kills(Lab):
         self.database = database = Postgres(self)
         database.tool("pgbench", "-iq", "-I", "dtGp", database.login())
         database.sql(SETUP + "CREATE DATABASE copy;")
-        broker = Broker(self, "num.partitions=3", "group.initial.rebalance.delay.ms=0")
+        broker = Broker(self, "num.partitions=3")
         self.gateway = gateway = Gateway(self, broker)
         source = database.capture() | {"table.include.list": "public.pgbench_.*"}
         sink = {"connector.class": "io.debezium.connector.jdbc.JdbcSinkConnector", "topics.regex": r"shop\.public\..*",

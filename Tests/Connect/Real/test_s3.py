@@ -64,7 +64,7 @@ class Minio(Process):
 @unittest.skipUnless(shutil.which("minio"), "minio is not on PATH")
 class S3Sink(Lab):
     def setUp(self):
-        self.broker = Broker(self, "num.partitions=2", "group.initial.rebalance.delay.ms=0")
+        self.broker = Broker(self, "num.partitions=2")
         self.minio = Minio(self)
         self.settings = {
             "name": "lake", "connector.class": "io.confluent.connect.s3.S3SinkConnector", "topics": "events",

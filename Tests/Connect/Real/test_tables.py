@@ -49,7 +49,7 @@ class Tables(Lab):
     def setUpClass(cls):
         lab = Lab()
         cls.addClassCleanup(lab.doCleanups)
-        cls.postgres, cls.broker = Postgres(lab), Broker(lab, "group.initial.rebalance.delay.ms=0")
+        cls.postgres, cls.broker = Postgres(lab), Broker(lab)
         cls.admin = AdminClient({"bootstrap.servers": cls.broker.address, "log_level": 0})
 
     def setUp(self):
@@ -246,6 +246,9 @@ class Tables(Lab):
         self.assertIn("may have been NULL", self.drain(DEBEZIUM, more))
         self.assertNotIn("warning", self.drain(DEBEZIUM, {**more, **keep, "name": "kept", "table.name.format": "u"}))
         self.assertEqual(self.sql("TABLE t; TABLE u"), "1|new\n1|")
+        self.assertNotIn("a null in", source.output)
+        once = {"topic.prefix": self.name + "2", "name": "careless", "snapshot.mode": "initial_only"}
+        self.broker.connect(self.postgres.capture(self.name) | once).says("a null in the field select for")
 
     def test_a_truncation_follows_deferred_checks_and_lost_offsets_are_noticed(self):
         self.sql("CREATE TABLE p (id int PRIMARY KEY); INSERT INTO p VALUES (1), (2);"

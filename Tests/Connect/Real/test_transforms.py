@@ -17,7 +17,7 @@ def chain(**steps):
 
 class Transforms(Lab):
     def setUp(self):
-        self.broker = Broker(self, "group.initial.rebalance.delay.ms=0")
+        self.broker = Broker(self)
 
     def test_a_source_routes_its_lines_and_a_sink_reshapes_them(self):
         source = {"name": "in", "connector.class": "FileStreamSource", "file": str(self.file("1700000000\n")), "topic": "a.b"}

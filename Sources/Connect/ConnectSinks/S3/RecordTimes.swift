@@ -33,7 +33,7 @@ struct RecordTimes {
             try JavaTimeFormat("xx", isSimpleDate: false, zone: zone, files: files)
         }
         iso = try? JavaTimeFormat(
-            "yyyy-MM-dd'T'HH:mm:ss[XXX][XX]", isSimpleDate: false, files: files)
+            "yyyy-MM-dd'T'HH:mm:ss[XXXXX][XX]", isSimpleDate: false, files: files)
     }
 
     var usesWallClock: Bool { extractor == .wallclock }

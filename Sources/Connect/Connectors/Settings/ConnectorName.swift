@@ -14,6 +14,10 @@ package struct ConnectorName: Sendable {
             throw ConnectError(
                 .settings, "a connector's name has 1 to 255 bytes, and no control characters")
         }
+        // No URL could name it.
+        guard text != ".", text != ".." else {
+            throw ConnectError(.settings, "a connector cannot be named \(text)")
+        }
         self.text = text
     }
 

@@ -11,12 +11,8 @@ package struct JavaTimeFormat {
     package init(
         _ text: String, isSimpleDate: Bool, zone name: String = "UTC", files: any FileSystem
     ) throws {
-        do {
-            pattern = try TimePattern(text, isSimpleDate ? .simpleDate : .formatter)
-            zone = try Function.zone(name, files)
-        } catch {
-            throw SQLSchemaProblem(error.reason)
-        }
+        pattern = try TimePattern(text, isSimpleDate ? .simpleDate : .formatter)
+        zone = try Function.zone(name, files)
     }
 
     /// nil for a time that is more than a million years away.
