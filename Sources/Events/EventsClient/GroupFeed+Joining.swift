@@ -25,6 +25,8 @@ extension GroupFeed {
         try await gate?.waitForTurn()
         var settings = session.consumerSettings
         (settings.groupProtocol, settings.assignors) = (.classic, [.range])
+        // A lease stays with its owner when another instance joins.
+        if request.isLease { settings.assignors = [.cooperativeSticky] }
         settings.commitMode = .manual
         settings.instanceID = instance.map { GroupMember.id(ofInstance: $0, reading: topics) }
         settings.takesWholeBatches = true

@@ -61,7 +61,10 @@ struct ConnectRun: ClusterCommand {
         }
         guard let connectors = check(files, host, session) else { return .usage }
         let settings = try clientSettings(files, session)
-        if options.has("--check") { return .success }
+        if options.has("--check") {
+            session.note("the settings of \(connectors.count.counted("connector")) are valid")
+            return .success
+        }
         let messages = AsyncStream<String>.makeStream(bufferingPolicy: .bufferingNewest(1000))
         let say = messages.continuation
         if let path = options.text("--store") {
@@ -132,10 +135,13 @@ struct ConnectRun: ClusterCommand {
     }
 
     private nonisolated(nonsending) func reset(
-        _ connectors: [(name: String, settings: ConnectSettings)], on log: EventLog, _ host: ConnectHost, _ session: ClusterSession
+        _ connectors: [(name: String, settings: ConnectSettings)], on log: EventLog,
+        _ host: ConnectHost, _ session: ClusterSession
     ) async -> ExitCode {
         for (name, settings) in connectors {
-            do { try await resetOffsets(of: ConnectorPlan(settings, host: host), on: log, host: host) } catch {
+            do {
+                try await resetOffsets(of: ConnectorPlan(settings, host: host), on: log, host: host)
+            } catch {
                 session.note("cannot reset \(name): \(error)")
                 return .failed
             }
@@ -179,7 +185,9 @@ struct ConnectRun: ClusterCommand {
             let status = run.status
             let aside = status.setAside > 0 ? ", and set \(status.setAside) aside" : ""
             session.note("\(name) has stopped after \(status.records.counted("record"))\(aside)")
-            if let leftover = ConnectorPlan(settings, host: host).leftover {
+            // A failure has given its own advice.
+            if status.state != .failed, let leftover = ConnectorPlan(settings, host: host).leftover
+            {
                 session.note("\(name): \(leftover)")
             }
         }

@@ -151,9 +151,8 @@ struct SourceAndSinkTests {
             source.limit.update { $0 = -$0 - 1 }
             for task in running.values { try await task.value }
             #expect(try await values(in: log) == Array(1...2101))
-            let owners = assignments.value.filter(\.isOwner).map(\.instance)
-            #expect(
-                source.starts.value.count <= 1 + zip(owners, owners.dropFirst()).count { $0 != $1 })
+            // The first start, and one after each of the two owners that have left.
+            #expect(source.starts.value.count == 3)
         }
     }
 

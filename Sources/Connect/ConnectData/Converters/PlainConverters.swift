@@ -2,17 +2,16 @@ internal import ApusPrimitives
 internal import LogCore
 
 extension ConnectPlugin<any RecordConverter> {
-    /// The converters that need no registry. The first is the default.
-    package static var plainConverters: [Self] {
+    /// Debezium's converter for outboxes, which passes what is not bytes to one of the others.
+    package static func binaryData(delegates: [Self]) -> Self {
         let debezium = "io.debezium.converters."
-        return kafkaConverters + [
-            Self(debezium + "BinaryDataConverter", debezium + "ByteBufferConverter") {
-                BinaryDataConverter($0, delegates: kafkaConverters)
-            }
-        ]
+        return Self(debezium + "BinaryDataConverter", debezium + "ByteBufferConverter") {
+            BinaryDataConverter($0, delegates: delegates)
+        }
     }
 
-    private static var kafkaConverters: [Self] {
+    /// Kafka's own converters. The first is the default.
+    package static var plainConverters: [Self] {
         let converters = "org.apache.kafka.connect.converters."
         let numbers: [(String, ConnectSchema.Kind)] = [
             ("Short", .int16), ("Integer", .int32), ("Long", .int64), ("Float", .float),
@@ -78,7 +77,7 @@ private final class BinaryDataConverter: RecordConverter {
         delegate = plugin?.make(own)
         if name != nil, plugin == nil {
             settings.refuse(
-                Self.setting, "it must be one of Kafka's own converters, such as JsonConverter")
+                Self.setting, "it must be another of Apus's converters, such as JsonConverter")
             _ = own.all(beginningWith: "")
         }
         own.ignore("schemas.enable")

@@ -22,6 +22,22 @@ package enum ConnectValue: Sendable, Hashable {
     package var text: String? { if case .string(let text) = self { text } else { nil } }
     package var integer: Int64? { if case .integer(let number) = self { number } else { nil } }
 
+    /// Unlike `==`, it tells spellings of a text apart, and finds NaN equal to itself.
+    package func isIdentical(to other: ConnectValue) -> Bool {
+        switch (self, other) {
+        case (.string(let left), .string(let right)): left.exact == right.exact
+        case (.float(let left), .float(let right)): left.bitPattern == right.bitPattern
+        case (.double(let left), .double(let right)): left.bitPattern == right.bitPattern
+        case (.array(let left), .array(let right)), (.structure(let left), .structure(let right)):
+            left.elementsEqual(right) { $0.isIdentical(to: $1) }
+        case (.map(let left), .map(let right)):
+            left.elementsEqual(right) {
+                $0.key.isIdentical(to: $1.key) && $0.value.isIdentical(to: $1.value)
+            }
+        default: self == other
+        }
+    }
+
     /// For messages, such as "a string".
     package var kind: String {
         switch self {

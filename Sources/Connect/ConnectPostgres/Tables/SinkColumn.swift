@@ -32,6 +32,8 @@ struct SinkColumn {
     var isArray = false
     /// nil unless it has a fixed number of bits.
     var bitCount: Int?
+    /// nil unless it is a `numeric` with a fixed scale.
+    var scale: Int?
     var isGenerated = false
     /// An update cannot set it.
     var isAlwaysIdentity = false
@@ -61,6 +63,10 @@ struct SinkColumn {
         self.name = name
         isArray = row[2] == "t"
         bitCount = type == "bit" ? row[3].flatMap { Int($0) } : nil
+        if type == "numeric", let modifier = row[3].flatMap({ Int($0) }), modifier >= 4 {
+            // The lowest 11 bits are the scale, with a sign.
+            scale = ((modifier - 4) & 0x7ff ^ 0x400) - 0x400
+        }
         isGenerated = row[4] == "t"
         isAlwaysIdentity = row[5] == "t"
     }

@@ -18,6 +18,8 @@ final class SinkTable {
         /// For each parameter, the index of its field.
         let parameters: [(field: Int, value: SinkValue)]
         let count: Count
+        /// The columns that have fewer decimal places than their fields.
+        let rounding: [String]
     }
 
     private static let shapeLimit = 256
@@ -139,7 +141,11 @@ final class SinkTable {
             }
         let isUpdate = shape.action == .write && settings.mode == .update
         let count: Count = isUpdate ? .updates : hasGaps ? .insertionsWithGaps : .anything
-        return Statement(text: text, parameters: parameters, count: count)
+        let rounding = zip(shape.fields, found).filter {
+            $0.schema?.scale ?? .min > $1.scale ?? .max
+        }
+        return Statement(
+            text: text, parameters: parameters, count: count, rounding: rounding.map(\.1.name))
     }
 
     // MARK: Definitions

@@ -178,6 +178,8 @@ final class TableSink: SinkTask {
         switch error.code {
         case "42P10":
             "; an upsert needs a primary key or a unique index on the columns of \(settings.keySetting).mode"
+        case "22001", "22003", "22P02":
+            "; if the type has changed at the source, alter the column too"
         case "23505" where settings.mode == .insert:
             "; to replace rows that are there, set insert.mode=upsert"
         case "23503", "23505", "23P01":
@@ -204,6 +206,11 @@ final class TableSink: SinkTask {
             guard let statement = try found.statement(for: change.shape) else {
                 if index > 0 { return .divided(index) }
                 return try await define(found, for: change.shape, record) ? .repeated : nil
+            }
+            for column in statement.rounding {
+                warnings.warnOnce(
+                    "the column \(column) of \(found.name) rounds its values, which have more decimal places; alter its type"
+                )
             }
             try await add(statement, for: change, to: &batch)
             batch.sources.append((index, found, statement.count))

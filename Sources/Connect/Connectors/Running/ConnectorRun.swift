@@ -87,7 +87,7 @@ package final class ConnectorRun: Sendable {
                 separator: ", ")
             return
                 "records of \(names) were deleted before the sink had read them; to go on without them, stop it and "
-                + "set its offsets there to the earliest"
+                + "set its offsets there to the earliest, or reset all its offsets (apus connect run --reset)"
         }
         return (own.cause as? ConnectError)?.kind == .record
             ? own.message + AttemptContext.advice : own.description

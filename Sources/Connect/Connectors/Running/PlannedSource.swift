@@ -94,12 +94,23 @@ private final class SourcePipeline: SourceOutput {
             if let warning = nulls.warning(for: record) { context.warn(warning) }
             pending.append(encoded, to: record.topic, partition: record.partition)
         } catch let error as ConnectError where error.kind == .record {
-            try await reject(record, because: error.description)
+            try await setAside(record, because: error.description)
         }
     }
 
+    /// The transforms may mask what no topic should have. If they do not take the record, its value is left out.
+    nonisolated(nonsending) func reject(_ given: ConnectRecord, because reason: String) async throws
+    {
+        var record = given
+        if (try? plan.transforms.apply(to: &record)) != true {
+            record = given
+            record.value = .null
+        }
+        try await setAside(record, because: reason)
+    }
+
     /// A dead letter has the record as far as it has come, as JSON without schemas.
-    nonisolated(nonsending) func reject(_ record: ConnectRecord, because reason: String)
+    private nonisolated(nonsending) func setAside(_ record: ConnectRecord, because reason: String)
         async throws
     {
         func json(_ datum: ConnectDatum) -> RecordBytes? {

@@ -14,7 +14,8 @@ package enum ConnectPlugins {
     package static let sources =
         Source.postgresCapture + Source.postgresPolling + Source.fileSources + Source.generators
     package static let sinks = Sink.postgresSinks + Sink.httpSinks + Sink.fileSinks
-    package static let converters = Converter.plainConverters + Converter.registryConverters
+    package static let converters = delegates + [Converter.binaryData(delegates: delegates)]
+    private static let delegates = Converter.plainConverters + Converter.registryConverters
     package static let headerConverters = [Converter.headerConverter] + Converter.plainConverters
     package static let transforms = ConnectPlugin<any RecordTransform>.transforms
     package static let predicates = ConnectPlugin<RecordPredicate>.predicates

@@ -112,7 +112,15 @@ final class ChangeStream {
         -> CapturedTable?
     {
         guard let table = tables[id] else { throw Self.disorder }
-        return progress.settings.skipped.contains { $0 == operation } ? nil : table
+        // An update of the key becomes other operations, so its records are filtered one by one.
+        guard operation != .update, progress.settings.skipped.contains(where: { $0 == operation })
+        else { return table }
+        if operation == .truncate, let table, !progress.settings.namesSkipped {
+            progress.warnings.warn(
+                "\(table.shape.name) has been truncated, and its topic does not show that; for a record of each truncation, set skipped.operations=none"
+            )
+        }
+        return nil
     }
 
     private nonisolated(nonsending) func add(

@@ -17,6 +17,8 @@ struct CapturedShape {
     /// The names of the key's columns, in its order.
     var key: [String]
     var moneyDigits = 2
+    /// The tables that it is a partition of.
+    var ancestors: [String] = []
 }
 
 /// Turns the rows of one shape into keys and values. Used by one task.
@@ -60,7 +62,7 @@ final class CapturedTable {
         schemaName = settings.format.schemaNames.adjusted(topic, keepsDots: true)
         var unknown: [String] = []
         for (index, column) in shape.columns.enumerated()
-        where settings.columns.allows("\(shape.name).\(column.name)") {
+        where allows(column, settings) {
             if let codec = CaptureCodec(
                 column.type, settings.format, moneyDigits: shape.moneyDigits)
             {
@@ -77,6 +79,11 @@ final class CapturedTable {
                     shape.columns[index].type, settings.format, moneyDigits: shape.moneyDigits)
                 fields.append(
                     field(index, codec ?? .text(.string, settings.format), settings))
+                if !allows(shape.columns[index], settings) {
+                    warn(
+                        of: fields.count - 1,
+                        "is excluded, but is in the records' keys; see message.key.columns")
+                }
             }
             key += fields.firstIndex { $0.column == index }.map { [$0] } ?? []
         }
@@ -93,6 +100,11 @@ final class CapturedTable {
                 "these columns of \(shape.name) are left out because of their types: "
                     + unknown.joined(separator: ", ") + advice)
         }
+        if !(shape.name.schema + shape.name.table).unicodeScalars.allSatisfy(\.isASCII) {
+            warnings.warn(
+                "\(shape.name) is written to \(topic), as is any table whose name differs only in letters outside ASCII"
+            )
+        }
         buildSchemas()
     }
 
@@ -108,6 +120,10 @@ final class CapturedTable {
             if case .null = cells[column] { return .null }
             if column < old.count, case .text(let text) = old[column] {
                 return read(text, index, &problem)
+            }
+            if key.contains(index) {
+                problem =
+                    "the server has not sent \(shape.columns[column].name), which is in its key; run ALTER TABLE \(shape.name.quoted) REPLICA IDENTITY FULL"
             }
             if fields[index].codec.placeholder.isNull {
                 warn(
@@ -139,7 +155,9 @@ final class CapturedTable {
         guard case .structure(let before) = old.key, case .structure(let after) = new.key else {
             return false
         }
-        return key.indices.contains { fields[key[$0]].isIdentity && before[$0] != after[$0] }
+        return key.indices.contains {
+            fields[key[$0]].isIdentity && !before[$0].isIdentical(to: after[$0])
+        }
     }
 
     /// - Parameter missing: gives the value of a field whose cell has no text.
@@ -162,7 +180,9 @@ final class CapturedTable {
                 } else {
                     missing(index, &row.problem)
                 }
-            if value.isNull, !fields[index].schema.isOptional, row.problem == nil {
+            if value.isNull, row.problem == nil,
+                !fields[index].schema.isOptional || hidesLoss(index, cells)
+            {
                 loosen(index) {
                     $0.isOptional = true
                     $0.defaultValue = nil
@@ -179,6 +199,12 @@ final class CapturedTable {
         values.removeLast(values.count - valueCount)
         row.value = .structure(values)
         return row
+    }
+
+    /// Whether a converter would write the field's default for a value that the field cannot hold.
+    private func hidesLoss(_ index: Int, _ cells: [CapturedCell]) -> Bool {
+        guard case .text = cells[fields[index].column] else { return false }
+        return fields[index].schema.parts.defaultValue != nil
     }
 
     private func read(_ text: Bytes, _ index: Int, _ problem: inout String?) -> ConnectValue {
@@ -225,6 +251,14 @@ final class CapturedTable {
             codec: codec,
             isIdentity: column.isIdentity, schema: schema,
             needsElements: schema.kind == .array && schema.element?.isOptional == false)
+    }
+
+    /// A column that is excluded in a partitioned table is excluded in its partitions.
+    private func allows(_ column: CapturedShape.Column, _ settings: CaptureSettings) -> Bool {
+        settings.columns.allows("\(shape.name).\(column.name)")
+            && !shape.ancestors.contains {
+                settings.columns.excluded.matches("\($0).\(column.name)")
+            }
     }
 
     private func keyColumns(_ settings: CaptureSettings) -> [Int] {

@@ -62,6 +62,7 @@ final class ChangeRecords {
         after: Row? = nil,
         _ source: ChangeSource, header: ConnectHeader? = nil
     ) async throws {
+        if operation == .update || header != nil, settings.skipped.contains(operation) { return }
         let order = settings.writesTransactions && operation != .read ? count(table, source) : .null
         if isReplaying { return }
         let now = runtime.wallTime
@@ -91,7 +92,9 @@ final class ChangeRecords {
         async throws
     {
         guard let before, table.changesKey(from: before, to: after) else {
-            if settings.skipsUnchanged, before?.value == after.value { return }
+            if settings.skipsUnchanged, before?.value.isIdentical(to: after.value) == true {
+                return
+            }
             return try await add(.update, table, before: before, after: after, source)
         }
         let newKey = ConnectHeader("__debezium.newkey", ConnectDatum(table.keySchema, after.key))

@@ -61,6 +61,12 @@ struct CaptureCatalog {
         let stored = attributes.filter { !$0.isGenerated }
         var shape = CapturedShape(
             name: relation.name, columns: [], key: [], moneyDigits: server.moneyDigits)
+        shape.ancestors = try await server.connection.catalogRows(
+            """
+            SELECT nspname || '.' || relname AS name FROM pg_partition_ancestors($1::oid::regclass)
+            JOIN pg_class c ON c.oid = relid JOIN pg_namespace n ON n.oid = relnamespace
+            """, "\(relation.id)"
+        ).map { $0.text("name") }
         var oldNames: [ExactString: String] = [:]
         for (index, sent) in relation.columns.enumerated() {
             var column = CapturedShape.Column(
@@ -127,13 +133,15 @@ struct CaptureCatalog {
         }
     }
 
-    /// The columns of the identity's index, or else of the primary key, or else of a unique index.
+    /// The columns of the identity's index, or else of the primary key, or else of a unique index without nulls.
     private nonisolated(nonsending) func key(of table: UInt32) async throws -> [String] {
         try await server.connection.catalogRows(
             """
             SELECT ARRAY(SELECT attname FROM unnest(indkey[:indnkeyatts - 1]) WITH ORDINALITY k (number, place)
                 JOIN pg_attribute ON attrelid = indrelid AND attnum = number ORDER BY place) AS names
             FROM pg_index WHERE indrelid = $1 AND indisunique AND indisvalid AND indpred IS NULL AND indexprs IS NULL
+                AND NOT EXISTS (SELECT FROM pg_attribute
+                    WHERE attrelid = indrelid AND attnum = ANY (indkey[:indnkeyatts - 1]) AND NOT attnotnull)
             ORDER BY indisreplident DESC, indisprimary DESC, indexrelid::regclass::text LIMIT 1
             """, "\(table)"
         ).first?.list("names") ?? []
@@ -147,7 +155,7 @@ struct CaptureCatalog {
             """
             WITH RECURSIVE used (id) AS (SELECT unnest($1::oid[])
                 UNION SELECT unnest(ARRAY[typbasetype, typelem]) FROM pg_type JOIN used ON oid = id)
-            SELECT id, typname, typtype, typbasetype, typtypmod, typelem, typinput = 'array_in'::regproc AS is_array,
+            SELECT id, typname, typtype, typbasetype, typtypmod, typelem, typdelim, typinput = 'array_in'::regproc AS is_array,
                 ARRAY(SELECT enumlabel FROM pg_enum WHERE enumtypid = id ORDER BY enumsortorder) AS labels
             FROM pg_type JOIN used ON oid = id
             """, "{\(relation.columns.map { "\($0.type)" }.joined(separator: ","))}")
@@ -164,6 +172,7 @@ struct CaptureCatalog {
         for _ in types.indices {
             guard let row = types[id] else { break }
             type.name = row.text("typname")
+            type.hasCommas = row["typdelim"] == ","
             if row["typtype"] == "d", !type.isArray {
                 type.isDomain = true
                 if type.modifier < 0 { type.modifier = Int32(clamping: row.number("typtypmod")) }

@@ -36,9 +36,11 @@ extension PostgresConnection {
 
 /// The ordinary connection of capture, and what the server says of itself.
 struct CaptureServer: Sendable {
-    /// A copy may take hours, and must fail rather than leave out rows that a policy hides.
+    /// A copy may take hours, and must fail rather than leave out rows that a policy hides. A database without an encoding sends
+    /// its bytes as they are, so that one bad value is one bad record.
     private static let sessionSettings = """
         SET search_path = ''; SET row_security = off;
+        SELECT set_config('client_encoding', 'SQL_ASCII', false) WHERE current_setting('server_encoding') = 'SQL_ASCII';
         SELECT set_config(name, '0', false) FROM pg_settings WHERE name IN ('statement_timeout', 'lock_timeout',
             'idle_in_transaction_session_timeout', 'idle_session_timeout', 'transaction_timeout');
         SELECT set_config(name, '10s', false) FROM pg_settings

@@ -24,13 +24,17 @@ struct CapturePatterns: Sendable {
         var parts = [""]
         var depth = 0
         var isEscaped = false
+        var isInClass = false
         for character in text {
-            if !isEscaped, character == ",", depth <= 0 {
+            if isEscaped {
+                if character == "," { parts[parts.count - 1].removeLast() }
+            } else if isInClass || character == "[" {
+                isInClass = character != "]"
+            } else if character == ",", depth <= 0 {
                 parts.append("")
                 continue
-            }
-            if !isEscaped {
-                depth += "([{".contains(character) ? 1 : ")]}".contains(character) ? -1 : 0
+            } else {
+                depth += "({".contains(character) ? 1 : ")}".contains(character) ? -1 : 0
             }
             isEscaped = !isEscaped && character == "\\"
             parts[parts.count - 1].append(character)
@@ -42,7 +46,7 @@ struct CapturePatterns: Sendable {
 /// A list of the names to include, or of those to exclude.
 struct CaptureFilter: Sendable {
     let included: CapturePatterns
-    private let excluded: CapturePatterns
+    let excluded: CapturePatterns
 
     /// - Parameter thing: `schema`, `table` or `column`.
     init(_ settings: SettingsReader, _ thing: String, named form: String) {

@@ -46,6 +46,8 @@ struct CaptureSettings: Sendable {
     let describedColumns: CapturePatterns
     let describedTypes: CapturePatterns
     let skipped: [Operation]
+    /// Whether `skipped` is the user's choice, and not the default.
+    let namesSkipped: Bool
     let writesTombstones: Bool
     let writesTransactions: Bool
     let writesContextHeaders: Bool
@@ -100,6 +102,7 @@ struct CaptureSettings: Sendable {
             settings, "datatype.propagate.source.type", "Likewise, each SCHEMA.TABLE.TYPE.")
         keys = Self.keys(settings)
         skipped = Self.skipped(settings)
+        namesSkipped = settings.has("skipped.operations")
         writesTombstones = settings.flag(
             "tombstones.on.delete", default: true, "Whether a tombstone follows each deletion.")
         writesTransactions = settings.flag(

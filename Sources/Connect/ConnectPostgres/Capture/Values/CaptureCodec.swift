@@ -23,6 +23,8 @@ struct CapturedType {
     var isArray = false
     /// The name of the column's own type, which may be a domain or an array.
     var declaredName = ""
+    /// Whether commas separate its values in an array.
+    var hasCommas = true
 }
 
 /// How the values of one type become those of a field, as Debezium has it.
@@ -67,9 +69,9 @@ struct CaptureCodec {
         let unknown = format.includesUnknownTypes ? Self.binary(format) { $0 } : nil
         guard var codec = known ?? unknown else { return nil }
         if type.isArray {
-            // Debezium has no arrays of these, and boxes have another separator.
+            // Debezium has no arrays of these.
             let lacking = ["bit", "varbit", "interval", "money", "name", "point", "xml", "box"]
-            if lacking.contains(type.name) { return nil }
+            if lacking.contains(type.name) || !type.hasCommas { return nil }
             let isEnumeration = codec.schema.name == "io.debezium.data.Enum"
             codec = codec.array(
                 hasOptionalElements: known != nil && !isEnumeration && type.name != "tsvector",

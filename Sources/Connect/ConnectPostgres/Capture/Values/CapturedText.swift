@@ -105,6 +105,10 @@ struct CapturedText {
         var elements: [Bytes?] = []
         while !text.isAtEnd {
             if text.skip("{") || text.skip("}") || text.skip(",") { continue }
+            // No topic would take it, and each element needs more memory here than in its record.
+            guard elements.count < 1 << 22 else {
+                throw ConnectError(.record, "the array has more than 4 million elements")
+            }
             elements.append(try text.element())
         }
         return (elements, isNested)
