@@ -1,8 +1,9 @@
-"""Change capture on a real PostgreSQL. debezium_agrees.py compares all types with Debezium itself."""
+"""Change capture on a real PostgreSQL. Tests/InteropTests/capture.py compares all types with Debezium itself."""
 
 import json
 import signal
 import subprocess
+import unittest
 
 import lab
 
@@ -30,18 +31,21 @@ SAMPLE = [
 
 
 class Capturing(lab.Lab):
-    """The tests of a class share a server and a broker. Each has a database, a slot and topics of its own."""
+    """The tests share a server and a broker. Each has a database, a slot and topics of its own."""
+
+    count = 0
 
     @classmethod
     def setUpClass(cls):
+        if hasattr(cls, "server"):
+            return
         shared = lab.Lab()
-        cls.addClassCleanup(shared.doCleanups)
-        cls.server = lab.Postgres(shared, "--max_replication_slots=40", "--max_wal_senders=40")
-        cls.broker = lab.Broker(shared, "group.initial.rebalance.delay.ms=0")
-        cls.count = 0
+        unittest.addModuleCleanup(shared.doCleanups)
+        Capturing.server = lab.Postgres(shared, "--max_replication_slots=40", "--max_wal_senders=40")
+        Capturing.broker = lab.Broker(shared, "group.initial.rebalance.delay.ms=0")
 
     def setUp(self):
-        type(self).count += 1
+        Capturing.count += 1
         self.name, self.readers = f"shop{self.count}", {}
         self.broker.lab = self
         self.server.sql(f"CREATE DATABASE {self.name}")
@@ -190,9 +194,57 @@ class Records(Capturing):
         self.sql("""INSERT INTO orders VALUES (2); CREATE TABLE high (id int PRIMARY KEY); INSERT INTO high VALUES (3);
             ALTER TABLE orders ATTACH PARTITION high DEFAULT""")
         self.assertCountEqual(self.changes(3, connector), [("r", {"id": 1}), ("c", {"id": 2}), ("r", {"id": 3})])
+        self.sql("""BEGIN; ALTER TABLE orders DETACH PARTITION high; UPDATE high SET id = 4;
+            ALTER TABLE orders ATTACH PARTITION high DEFAULT; COMMIT""")
+        connector.says("may lack deletions", 10)
+        self.assertEqual(self.changes(4, connector)[3], ("r", {"id": 4}))
+
+    def test_a_table_that_was_out_of_the_list_or_the_publication_for_a_while_is_copied_again(self):
+        self.sql(ORDERS + "CREATE PUBLICATION dbz_publication FOR TABLES IN SCHEMA public")
+        connector = self.streaming({"table.include.list": "public.orders"})
+        self.changes(1, connector)
+        self.sql("""BEGIN; ALTER TABLE orders RENAME TO aside; UPDATE aside SET note = 'b';
+            ALTER TABLE aside RENAME TO orders; COMMIT""")
+        connector.says("while it is named public.aside", 20)
+        self.assertEqual(self.changes(2, connector)[1], ("r", {"id": 1, "note": "b"}))
+        self.sql("""BEGIN; ALTER PUBLICATION dbz_publication DROP TABLES IN SCHEMA public; UPDATE orders SET note = 'c';
+            ALTER PUBLICATION dbz_publication ADD TABLES IN SCHEMA public; COMMIT""")
+        connector.says("has been out of the publication", 20)
+        self.assertEqual(self.changes(3, connector)[2], ("r", {"id": 1, "note": "c"}))
+
+    def test_row_filters_and_column_lists_hold_and_what_a_topic_lacks_or_repeats_is_said(self):
+        self.sql(ORDERS + """INSERT INTO orders VALUES (2); CREATE TABLE keyless (n int);
+            CREATE TABLE parts (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE UNLOGGED TABLE fleeting PARTITION OF parts DEFAULT;
+            CREATE PUBLICATION dbz_publication FOR TABLE orders (id) WHERE (id % 2 = 0), parts WITH (publish_via_partition_root)""")
+        connector = self.streaming()
+        self.sql("INSERT INTO orders VALUES (3), (4); TRUNCATE orders; ALTER PUBLICATION dbz_publication ADD TABLE keyless")
+        self.assertEqual(self.changes(2, connector), [("r", {"id": 2}), ("c", {"id": 4})])
+        for text in ["orders has been truncated", "some rows twice", "fleeting is not captured"]:
+            connector.says(text, 20)
 
 
 class Refusals(Capturing):
+    def test_a_stop_while_the_slot_is_created_leaves_none(self):
+        self.sql(ORDERS)
+        commit = self.transaction("SELECT txid_current()")
+        connector = self.start()
+        lab.until(lambda: self.slot("1"), connector.tail)
+        self.assertEqual(connector.stop(signal.SIGTERM), 0)
+        try:
+            lab.until(lambda: not self.slot("1"), "no slot", 10)
+        finally:
+            commit()
+
+    def test_the_default_slot_is_not_taken_from_a_connector_that_is_stopped(self):
+        self.sql(ORDERS + "CREATE TABLE more (id int PRIMARY KEY)")
+        first = self.streaming({"slot.name": "debezium", "table.include.list": "public.orders"})
+        self.changes(1, first)
+        first.stop(signal.SIGTERM)
+        self.sql("INSERT INTO orders VALUES (2)")
+        self.fails("for another connector", {"name": "other", "slot.name": "debezium", "table.include.list": "public.more"})
+        first.start()
+        self.assertEqual(self.changes(2, first)[1], ("c", {"id": 2, "note": None}))
+
     def test_what_would_be_missed_or_broken_is_refused_before_there_is_a_slot(self):
         self.sql(ORDERS + f"""CREATE TABLE keyless (n int); CREATE ROLE reader LOGIN PASSWORD '{lab.PASSWORD}';
             CREATE PUBLICATION inserts FOR TABLE orders WITH (publish = 'insert'); CREATE PUBLICATION empty""")
@@ -212,13 +264,11 @@ class Refusals(Capturing):
             self.sql(remedy)
         self.assertEqual(self.changes(1, self.start(reader)), [("r", {"id": 1, "note": "a"})])
 
-    def test_a_second_connector_waits_for_the_slot_and_a_slot_with_a_gap_stops_the_first(self):
+    def test_a_second_connector_is_refused_the_slot_and_a_slot_with_a_gap_stops_the_first(self):
         self.sql(ORDERS)
         connector = self.streaming()
         self.changes(1, connector)
-        second = self.start({"name": "second"})
-        second.says("a slot.name of its own")
-        second.stop()
+        self.fails("a slot.name of its own", {"name": "second"})
         self.stop(connector)
         self.assertIn("pg_drop_replication_slot", connector.output)
         self.sql("DROP PUBLICATION dbz_publication; CREATE PUBLICATION dbz_publication FOR TABLE orders")

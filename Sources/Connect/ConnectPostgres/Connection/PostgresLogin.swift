@@ -23,6 +23,8 @@ struct PostgresLogin: Sendable, CustomReflectable {
     var certificateFile: String?
     var keyFile: String?
     var keyPassword: String?
+    /// Whether all requests fit the socket's buffers, so that one that stays unsent for a minute means a lost server.
+    var sendsLittle = false
 
     var customMirror: Mirror { Mirror(self, children: [:]) }
 
@@ -58,8 +60,8 @@ struct PostgresLogin: Sendable, CustomReflectable {
             ("application_name", "Apus"),
             ("target_session_attrs", host.contains(",") ? "primary" : nil),
             ("keepalives_idle", "15"), ("keepalives_interval", "5"), ("keepalives_count", "3"),
-            // A stream always has status messages under way, and TCP sends no keep-alive then.
-            ("tcp_user_timeout", isReplication ? "60000" : nil),
+            // TCP sends no keep-alive while a request is under way, and would repeat that for a quarter of an hour.
+            ("tcp_user_timeout", isReplication || sendsLittle ? "60000" : nil),
         ]
         return all.compactMap { name, value in value.map { (name, $0) } }
     }

@@ -103,7 +103,7 @@ internal import CApusPostgres
         return results
     }
 
-    /// Queues a statement, within `pipeline`.
+    /// Queues a statement, within `pipeline` or as the last of the connection.
     func send(_ text: String, _ values: [String?]) throws {
         try Self.requireNoNUL(text)
         let sent = try unsafe Self.lending(values) {

@@ -19,8 +19,8 @@ private final class CaptureTask: SourceTask {
     var leftover: String? {
         settings.snapshotMode == .initialOnly
             ? nil
-            : "the replication slot \(settings.slot) makes \(settings.login.address) keep its log until the disk is "
-                + "full; if the connector will not run again, run \(settings.slotRemoval), and DROP PUBLICATION "
+            : "if the replication slot \(settings.slot) exists, \(settings.login.address) keeps its log until the disk is "
+                + "full; if no connector will use that slot again, run \(settings.slotRemoval), and DROP PUBLICATION "
                 + "\(PostgresName.quoted(settings.publication)) unless something else uses it"
     }
 
@@ -43,7 +43,9 @@ private final class CaptureTask: SourceTask {
     {
         let stored = try CapturePosition(offsets, prefix: settings.prefix)
         let progress = CaptureProgress(settings, output, context)
-        let connection = try await PostgresConnection(settings.login, context.host)
+        var login = settings.login
+        login.sendsLittle = true
+        let connection = try await PostgresConnection(login, context.host)
         var stream: PostgresConnection?
         var failure: (any Error)?
         do {

@@ -103,9 +103,15 @@ final class CaptureRun {
 
     /// Returns the tables to copy now. The position forgets those that are no longer captured.
     private func uncopied(_ published: [CopyOrder]) -> [CopyOrder] {
+        progress.published = published
         var entries: [UInt32: UInt32] = [:]
         var orders: [CopyOrder] = []
         for order in published {
+            if !order.store.isLogged {
+                progress.warnings.warn(
+                    "\(order.store.name) is not captured, because it is unlogged")
+                continue
+            }
             if let entry = progress.position.tables?.entries[order.store.id], entry != order.entry {
                 progress.warnings.warn(
                     "\(order.target.name) has been out of the publication, so its topic may lack deletions"

@@ -100,6 +100,7 @@ final class ChangeStream {
         }
         guard progress.settings.chooses(relation.name) else {
             tables[relation.id] = .some(nil)
+            progress.noteUnchosen(relation)
             return
         }
         let shape = try await catalog.shape(
@@ -112,7 +113,14 @@ final class ChangeStream {
         -> CapturedTable?
     {
         guard let table = tables[id] else { throw Self.disorder }
-        return progress.settings.skipped.contains { $0 == operation } ? nil : table
+        guard progress.settings.skipped.contains(where: { $0 == operation }) else { return table }
+        // Truncations are left out by default, so nobody may have meant that.
+        if operation == .truncate, let table {
+            progress.warnings.warn(
+                "\(table.shape.name) has been truncated, which its topic does not show; see skipped.operations"
+            )
+        }
+        return nil
     }
 
     private nonisolated(nonsending) func add(

@@ -18,6 +18,8 @@ final class TableCopy {
 
     private let server: CaptureServer
     private let progress: CaptureProgress
+    /// Whether the stream, or an interrupted copy, may have some of the same rows.
+    private let mayRepeat: Bool
     private var source = ChangeSource()
     private var held: Held?
     /// The tables that have no row left to add but the held one.
@@ -32,6 +34,7 @@ final class TableCopy {
     ) async throws {
         self.server = server
         self.progress = progress
+        mayRepeat = snapshot == nil && progress.settings.snapshotMode != .initialOnly
         let adoption =
             snapshot.map { "SET TRANSACTION SNAPSHOT \(PostgresName.replicationLiteral($0));" }
             ?? ""
@@ -83,6 +86,11 @@ final class TableCopy {
         let shape = try await catalog.shape(
             of: catalog.relation(order.target.id, order.target.name, published: order.columns))
         let table = try CapturedTable(shape, progress.settings, progress.warnings)
+        if mayRepeat, table.keySchema == nil {
+            progress.warnings.warn(
+                "\(order.target.name) is copied after its stream began, so its topic may have some rows twice, and "
+                    + "it has no key to tell which")
+        }
         let used = table.usedColumns
         let columns = shape.columns.enumerated().map {
             used.contains($0) ? PostgresName.quoted($1.name) : "NULL"

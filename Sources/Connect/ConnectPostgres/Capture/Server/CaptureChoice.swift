@@ -9,6 +9,8 @@ struct CaptureChoice {
         let isPartitioned: Bool
         /// The table that it is a partition of, or 0.
         let parent: UInt32
+        /// The transaction that made it a partition, or 0.
+        let attachment: UInt32
         let isLogged: Bool
         /// Without a replica identity, the server refuses to update or delete a published table's rows.
         let hasIdentity: Bool
@@ -34,6 +36,7 @@ struct CaptureChoice {
             """
             SELECT c.oid, nspname, relname, relkind = 'p' AS partitioned, relpersistence = 'p' AS logged,
                 (SELECT inhparent FROM pg_inherits WHERE relispartition AND inhrelid = c.oid) AS parent,
+                (SELECT xmin FROM pg_inherits WHERE relispartition AND inhrelid = c.oid) AS attachment,
                 relreplident = 'f' OR EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisvalid AND indimmediate
                     AND (indisprimary AND relreplident = 'd' OR indisreplident AND relreplident = 'i')) AS identified,
                 has_schema_privilege(n.oid, 'USAGE') AND has_any_column_privilege(c.oid, 'SELECT') AS readable,
@@ -46,7 +49,7 @@ struct CaptureChoice {
                 id: $0.id("oid"),
                 name: CapturedName(schema: $0.text("nspname"), table: $0.text("relname")),
                 isPartitioned: $0.flag("partitioned"), parent: $0.id("parent"),
-                isLogged: $0.flag("logged"),
+                attachment: $0.id("attachment"), isLogged: $0.flag("logged"),
                 hasIdentity: $0.flag("identified"), isReadable: $0.flag("readable"),
                 hidesRows: $0.flag("hides"))
         }

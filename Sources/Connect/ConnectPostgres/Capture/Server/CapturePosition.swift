@@ -85,7 +85,7 @@ struct CapturePosition {
     }
 }
 
-/// Tables by their object IDs, each with that of its entry in the publication, or 0.
+/// Tables by their object IDs, each with a number that stands for its entry in the publication.
 ///
 /// A table that has left the publication and come back has another entry, and so is copied again.
 struct CopiedTables {

@@ -48,6 +48,9 @@ struct CapturePublication {
             !publication.flag("puballtables") && settings.publicationMode == .filtered
             && (settings.altersAnyPublication || publication["comment"] == Self.mark)
         var members = try await members(of: publication)
+        if position == nil, hasSlot, publication["comment"] == Self.mark {
+            try refuseSharedSlot(choice, members.entries)
+        }
         var problems = hollowProblems(choice, exists: true)
         var additions: [CaptureChoice.Table] = []
         for target in choice.targets where members.tables[target.table.name.quoted] == nil {
@@ -86,9 +89,14 @@ struct CapturePublication {
         var findings = Findings(id: publication.number("oid"))
         for target in choice.targets {
             guard let row = members.tables[target.table.name.quoted] else { continue }
+            let entry = members.entries[target.table.id]
+            // A partition that is published through its parent leaves the publication while it is detached.
+            let isInherited =
+                target.table.isPartitioned || entry == nil && !publication.flag("puballtables")
             findings.orders += try target.stores.map {
                 CopyOrder(
-                    target: target.table, store: $0, entry: members.entries[target.table.id] ?? 0,
+                    target: target.table, store: $0,
+                    entry: (entry ?? 0) &+ (isInherited ? $0.attachment : 0),
                     columns: try row.list("columns"), rowFilter: row["filter"])
             }
         }
@@ -101,6 +109,21 @@ struct CapturePublication {
         throw ConnectError(.failure, problems.prefix(5).joined(separator: ". ") + more)
     }
 
+    /// A slot does not say whose it is, and reading it discards its owner's changes. The default slot counts as another
+    /// connector's if a connector has published a table that this one does not choose.
+    private func refuseSharedSlot(_ choice: CaptureChoice, _ entries: [UInt32: UInt32]) throws {
+        guard settings.slot == "debezium",
+            let other = choice.all.first(where: {
+                entries[$0.id] != nil && !settings.chooses($0.name)
+            })
+        else { return }
+        throw ConnectError(
+            .failure,
+            "the replication slot \(settings.slot) seems to keep the changes of \(other.name) for another connector; "
+                + "give this connector a slot.name of its own, or, if nothing needs the slot, run \(settings.slotRemoval)"
+        )
+    }
+
     private nonisolated(nonsending) func describe() async throws -> CatalogRow? {
         try await connection.catalogRows(
             """
@@ -111,7 +134,7 @@ struct CapturePublication {
         ).first
     }
 
-    /// The published tables by their quoted names, and the entries of those that the publication names itself.
+    /// The published tables by their quoted names, and the entries of those that the publication names, alone or by schema.
     private nonisolated(nonsending) func members(of publication: CatalogRow) async throws
         -> (tables: [ExactString: CatalogRow], entries: [UInt32: UInt32])
     {
@@ -125,8 +148,13 @@ struct CapturePublication {
                     .exact, $0
             )
         }
+        let bySchema = """
+             UNION ALL SELECT c.oid, n.oid FROM pg_publication_namespace n JOIN pg_class c ON relnamespace = pnnspid
+            WHERE pnpubid = $1 AND relkind IN ('r', 'p') ORDER BY oid
+            """
         let entries = try await connection.catalogRows(
-            "SELECT prrelid, oid FROM pg_publication_rel WHERE prpubid = $1",
+            "SELECT prrelid, oid FROM pg_publication_rel WHERE prpubid = $1"
+                + (server.version >= 150_000 ? bySchema : ""),
             publication.text("oid")
         ).map { ($0.id("prrelid"), $0.id("oid")) }
         return (Dictionary(tables) { first, _ in first }, Dictionary(entries) { first, _ in first })

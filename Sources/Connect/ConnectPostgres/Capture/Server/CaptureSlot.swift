@@ -73,15 +73,21 @@ struct CaptureSlot: Sendable {
                 "the server has invalidated \(title), and removed changes that the connector has not read; see "
                     + "max_slot_wal_keep_size")
         }
+        guard let confirmed = CaptureLSN.parse(slot.text("confirmed_flush_lsn")) else {
+            throw ConnectError(
+                .outage, "\(title) is still being created, which waits for open transactions")
+        }
         if !isHeld, let process = slot["active_pid"] {
+            // If a new connector waited, it would take the slot at its owner's next restart, and discard their changes.
+            guard lsn != nil else {
+                throw ConnectError(
+                    .failure, "\(title) is in use by the server's process \(process); \(remedy)")
+            }
             throw ConnectError(
                 .outage,
                 "\(title) is in use by the server's process \(process). If that is left from an earlier run, the "
                     + "server ends it after wal_sender_timeout. If it serves another connector, \(remedy)"
             )
-        }
-        guard let confirmed = CaptureLSN.parse(slot.text("confirmed_flush_lsn")) else {
-            throw ConnectError(.outage, "\(title) is still being created")
         }
         if let lsn, confirmed > lsn {
             throw settings.gap(
@@ -97,6 +103,7 @@ struct CaptureSlot: Sendable {
         let options =
             server.version >= 170_000
             ? "(SNAPSHOT 'export', FAILOVER \(settings.asksForFailover))" : "EXPORT_SNAPSHOT"
+        let process = try await stream.catalogRow("SELECT pg_backend_pid() AS id").text("id")
         do {
             let row = try await stream.catalogRow(
                 "CREATE_REPLICATION_SLOT \(PostgresName.quoted(settings.slot)) LOGICAL pgoutput \(options)"
@@ -110,6 +117,13 @@ struct CaptureSlot: Sendable {
             throw ConnectError(
                 error.isOutage || error.code == "42710" ? .outage : .failure,
                 "cannot create \(title): \(error)")
+        } catch let error as CancellationError {
+            // The server would not notice that we have gone, and would leave a slot that nobody reads. We do not wait for
+            // its response, so that a stop cannot hang.
+            try? await server.connection.perform(isInterruptible: false) {
+                try $0.send("SELECT pg_terminate_backend($1)", [process])
+            }
+            throw error
         }
     }
 
