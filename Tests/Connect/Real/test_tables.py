@@ -250,6 +250,12 @@ class Tables(Lab):
         once = {"topic.prefix": self.name + "2", "name": "careless", "snapshot.mode": "initial_only"}
         self.broker.connect(self.postgres.capture(self.name) | once).says("a null in the field select for")
 
+    def test_a_column_that_rounds_is_named(self):
+        self.sql("CREATE TABLE t (id int PRIMARY KEY, price numeric(8, 2))")
+        price = {"type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "parameters": {"scale": "4"}}
+        self.broker.produce(self.name, [change("c", {"id": INT, "price": price}, {"id": 1, "price": "MDk="})])
+        self.assertIn("the column price of t rounds", self.drain(DEBEZIUM, MIRROR))
+
     def test_a_truncation_follows_deferred_checks_and_lost_offsets_are_noticed(self):
         self.sql("CREATE TABLE p (id int PRIMARY KEY); INSERT INTO p VALUES (1), (2);"
                  "CREATE TABLE t (id int PRIMARY KEY REFERENCES p DEFERRABLE INITIALLY DEFERRED)")

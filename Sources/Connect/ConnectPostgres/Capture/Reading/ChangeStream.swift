@@ -100,6 +100,7 @@ final class ChangeStream {
         }
         guard progress.settings.chooses(relation.name) else {
             tables[relation.id] = .some(nil)
+            progress.noteUnchosen(relation)
             return
         }
         let shape = try await catalog.shape(
@@ -117,7 +118,7 @@ final class ChangeStream {
         else { return table }
         if operation == .truncate, let table, !progress.settings.namesSkipped {
             progress.warnings.warn(
-                "\(table.shape.name) has been truncated, and its topic does not show that; for a record of each truncation, set skipped.operations=none"
+                "\(table.shape.name) has been truncated, which its topic does not show; for a record of each truncation, set skipped.operations=none"
             )
         }
         return nil
