@@ -40,6 +40,7 @@ try await log.run(Meter(topic: readings), as: "meter")
 try await log.run(
     connector: [
         "name": "export", "connector.class": "FileStreamSink", "topics": "readings",
-        "file": "readings.txt", "key.converter": "StringConverter", "value.converter": "StringConverter",
+        "file": "readings.txt", "key.converter": "StringConverter",
+        "value.converter": "StringConverter",
     ], until: .end)
 print("left to export:", try await log.lag(of: "connect-export", in: readings))

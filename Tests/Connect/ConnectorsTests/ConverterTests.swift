@@ -1,6 +1,7 @@
 import ApusConnectData
 import ApusConnectHarness
 import ApusConnectors
+import ApusJSONText
 import ApusPrimitives
 import Testing
 
@@ -95,6 +96,30 @@ import Testing
         #expect(throws: ConnectError.self) {
             try converter("BinaryData").encode(data[2], topic: "t")
         }
+    }
+
+    @Test("integers, text and names are spelled as the project's JSON writer spells them")
+    func spelling() throws {
+        let texts = [
+            "", "é\u{7f}\u{2028}", "a\"b\\", "\"\n\u{1}", String(repeating: "\"", count: 5000),
+            String(repeating: "x", count: 9000),
+        ]
+        let numbers: [Int64] = [0, -1, 10, .min, .max]
+        let json = try converter("Json", "schemas.enable=false")
+        let written = try (texts + texts).map { text in
+            let schema = ConnectSchema(
+                .structure, fields: [.init(text, .string), .init("n", ConnectSchema(.array))])
+            let value = ConnectValue.structure([
+                .string(text), .array(numbers.map(ConnectValue.integer)),
+            ])
+            return try json.encode(ConnectDatum(schema, value), topic: "t")
+        }
+        #expect(
+            written
+                == (texts + texts).map {
+                    JSONValue.object([$0: .string($0), "n": .array(numbers.map(JSONValue.integer))])
+                        .bytes()
+                })
     }
 
     @Test("a number has Java's bytes") func numbers() throws {

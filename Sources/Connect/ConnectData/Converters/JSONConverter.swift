@@ -13,6 +13,7 @@ final class JSONConverter: RecordConverter {
     }
 
     private static let limits = JSONLimits(values: 4_000_000)
+    private static let blockBytes = 64 << 10
     private static let mostKnownBytes = 8 << 20
 
     private let hasEnvelope: Bool
@@ -20,7 +21,10 @@ final class JSONConverter: RecordConverter {
     private let fixedSchema: ConnectSchema?
     private var encoding = JSONEncoding()
     private var decoding = JSONDecoding()
-    private var writer = JSONWriter()
+    private var writer = ByteWriter()
+    /// Records lie side by side in a block, which saves two allocations for each.
+    private var block = ByteStorage(capacity: 0)
+    private var blockEnd = 0
     private var schemaTexts = SchemaCache<Bytes>()
     /// By topic, whose names are ASCII: the last schemas, each with an envelope's text up to the payload.
     private var known: [String: [(start: Bytes, schema: ConnectSchema)]] = [:]
@@ -51,25 +55,37 @@ final class JSONConverter: RecordConverter {
     func encode(_ datum: ConnectDatum, topic: String) throws -> Bytes? {
         if datum.schema == nil, datum.value.isNull { return nil }
         if hasEnvelope {
-            writer.beginObject()
-            writer.name(plain: "schema")
+            writer.put("{\"schema\":")
             if let schema = datum.schema {
-                writer.write(json: schemaTexts.value(for: schema) { schema.json.bytes() })
+                writer.write(raw: schemaTexts.value(for: schema) { schema.json.bytes() })
             } else {
-                writer.writeNull()
+                writer.put("null")
             }
-            writer.name(plain: "payload")
+            writer.put(",\"payload\":")
         }
         do { try encoding.write(datum.value, as: datum.schema, into: &writer) } catch {
-            writer = JSONWriter()
+            writer = ByteWriter()
             throw error
         }
-        if hasEnvelope { writer.endObject() }
-        var bytes = Bytes.empty
-        writer.drain { bytes = $0.detached }
-        // The writer keeps the memory of its longest record.
-        if bytes.count > 1 << 20 { writer = JSONWriter() }
-        return bytes
+        if hasEnvelope { writer.put("}") }
+        // The writer would keep the memory of its longest record.
+        if writer.count > Self.blockBytes / 8 {
+            return exchange(&writer, with: ByteWriter()).finish()
+        }
+        if blockEnd + writer.count > block.capacity {
+            block = ByteStorage(capacity: Self.blockBytes)
+            blockEnd = 0
+        }
+        let (storage, range) = (block, blockEnd..<blockEnd + writer.count)
+        // The range lies in the block, and nothing has been handed out of it yet.
+        writer.drain { written in
+            unsafe written.withUnsafeBytes {
+                unsafe UnsafeMutableRawBufferPointer(rebasing: storage.unsafeMutable[range])
+                    .copyMemory(from: $0)
+            }
+        }
+        blockEnd = range.upperBound
+        return storage.bytes(range)
     }
 
     func decode(_ bytes: Bytes?, of _: LogRecord, topic: String) throws -> ConnectDatum {

@@ -1,3 +1,4 @@
+internal import ApusJSONText
 internal import ApusPrimitives
 
 /// The type of a value in Kafka Connect's data model. It never changes.
@@ -75,8 +76,18 @@ package final class ConnectSchema: Sendable, Equatable {
     /// nil unless it is a decimal with a valid scale.
     package let scale: Int?
 
+    /// The fields' names in JSON, one after another, each with its colon and with the comma before it.
+    let memberNames: (text: Bytes, ends: [Int])
+
     package init(_ parts: Parts) {
         self.parts = parts
+        var names: [UInt8] = []
+        let ends = parts.fields.map { field in
+            names += (names.isEmpty ? "" : ",").utf8
+            names += JSONValue.string(field.name).bytes().array + ":".utf8
+            return names.count
+        }
+        memberNames = (names.isEmpty ? .empty : Bytes(names), ends)
         logical = parts.name.flatMap(Logical.init).flatMap { $0.kind == parts.kind ? $0 : nil }
         let stated = parts.parameters.last { $0.name == "scale" }.flatMap { Int($0.value) }
         scale =

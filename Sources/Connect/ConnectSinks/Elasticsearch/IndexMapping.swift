@@ -54,7 +54,9 @@ struct IndexMapping {
     )
         throws(ConnectError)
     {
-        guard let schema else { return try JSONEncoding().write(value, as: nil, into: &writer) }
+        guard let schema else {
+            return writer.write(json: try JSONEncoding().bytes(of: ConnectDatum(nil, value)))
+        }
         switch value {
         case .null where schema.parts.defaultValue?.isNull == false:
             try write(schema.parts.defaultValue ?? .null, as: schema, into: &writer)
@@ -94,7 +96,7 @@ struct IndexMapping {
                 }
             }
             writer.endObject()
-        default: try JSONEncoding().write(value, as: schema, into: &writer)
+        default: writer.write(json: try JSONEncoding().bytes(of: ConnectDatum(schema, value)))
         }
     }
 

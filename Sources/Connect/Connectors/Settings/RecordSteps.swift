@@ -90,12 +90,14 @@ struct TransformChain {
 /// A connector's three converters. Used by one task.
 ///
 /// Its methods throw `ConverterNeed`, or a `ConnectError`.
-struct RecordConversion {
+final class RecordConversion {
     private static let parts = ["key", "value", "header"]
 
     private let key: any RecordConverter
     private let value: any RecordConverter
     private let header: any RecordConverter
+    /// A source often gives all its records the same array of headers.
+    private var lastHeaders: (given: [ConnectHeader], encoded: [LogHeader]) = ([], [])
 
     /// As in Kafka Connect, a connector that names no converter gets the worker's, with the worker's settings only.
     ///
@@ -152,11 +154,21 @@ struct RecordConversion {
                 throw Self.naming(part(), in: error)
             }
         }
+        // Only the addresses are compared. An array that shares its memory with the kept one is that one.
+        let areKnown = unsafe record.headers.withUnsafeBufferPointer { given in
+            unsafe lastHeaders.given.withUnsafeBufferPointer {
+                unsafe $0.baseAddress == given.baseAddress
+            }
+        }
+        if !areKnown {
+            let encoded = try record.headers.map {
+                LogHeader($0.name, try bytes("header \($0.name)", $0.datum, header))
+            }
+            lastHeaders = (record.headers, encoded)
+        }
         return NewRecord(
             try bytes("value", record.value, value), key: try bytes("key", record.key, key),
-            headers: try record.headers.map {
-                LogHeader($0.name, try bytes("header \($0.name)", $0.datum, header))
-            },
+            headers: lastHeaders.encoded,
             timestamp: record.timestamp)
     }
 

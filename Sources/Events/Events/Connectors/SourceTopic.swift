@@ -88,9 +88,13 @@ package struct SourceTopic: Sendable {
         try await ensure()
         // A name cannot be moved while it reads.
         do {
-            try await backend.setPositions(of: source, in: name, to: try await backend.offsets(of: name, at: .latest))
+            try await backend.setPositions(
+                of: source, in: name, to: try await backend.offsets(of: name, at: .latest))
         } catch let error as EventLogError where error.kind == .invalidArgument {
-            throw EventLogError(.invalidArgument, "it is running; stop it first. One that was killed counts until session.timeout.ms has passed", cause: error)
+            throw EventLogError(
+                .invalidArgument,
+                "it is running; stop it first. One that was killed counts until session.timeout.ms has passed",
+                cause: error)
         }
         try await backend.append(output)
     }
