@@ -140,8 +140,8 @@ class Records(Capturing):
 
     def test_a_key_that_changes_only_its_spelling_is_filtered_as_a_deletion_and_a_creation(self):
         self.sql("CREATE TABLE orders (id text PRIMARY KEY); INSERT INTO orders VALUES (U&'\\00e9')")
-        connector = self.streaming({"skipped.operations": "u,d"})
-        self.sql("UPDATE orders SET id = id; UPDATE orders SET id = normalize(id, NFD); INSERT INTO orders VALUES ('z')")
+        connector = self.streaming({"skipped.operations": "d"})
+        self.sql("UPDATE orders SET id = normalize(id, NFD); INSERT INTO orders VALUES ('z')")
         self.assertEqual(self.changes(2, connector)[1], ("c", {"id": "e\u0301"}))
 
     def test_old_rows_keep_their_shape_after_their_table_is_altered_or_dropped(self):

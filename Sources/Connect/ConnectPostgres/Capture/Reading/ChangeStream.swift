@@ -113,8 +113,7 @@ final class ChangeStream {
         -> CapturedTable?
     {
         guard let table = tables[id] else { throw Self.disorder }
-        // An update of the key becomes other operations, so its records are filtered one by one.
-        guard operation != .update, progress.settings.skipped.contains(where: { $0 == operation })
+        guard progress.settings.skipped.contains(where: { $0 == operation })
         else { return table }
         if operation == .truncate, let table, !progress.settings.namesSkipped {
             progress.warnings.warn(

@@ -62,7 +62,8 @@ final class ChangeRecords {
         after: Row? = nil,
         _ source: ChangeSource, header: ConnectHeader? = nil
     ) async throws {
-        if operation == .update || header != nil, settings.skipped.contains(operation) { return }
+        // The two records of a changed key are filtered by their own operations too.
+        if header != nil, settings.skipped.contains(operation) { return }
         let order = settings.writesTransactions && operation != .read ? count(table, source) : .null
         if isReplaying { return }
         let now = runtime.wallTime
