@@ -34,7 +34,7 @@ final class SQLInstance: Sendable {
     private let registry: RemoteRegistry?
     private let schemasTopic: String
     private let definitions: [SQLStatement]
-    private let connectors: ConnectorSettings
+    let connectors: ConnectorSettings
     private let copies: TableCopies
     private let runner: QueryRunner
     private let log: any LogSink

@@ -89,7 +89,9 @@ extension SQLRoutes {
     private func watch(_ rows: RowStream, _ topics: [String], for caller: Caller) async throws {
         while true {
             try await Task.sleep(for: Self.checkInterval)
-            try await SQLRights(user: admission.confirm(caller).rights).require(.read, topics)
+            try await SQLRights(
+                user: admission.confirm(caller).rights, connectors: instance.connectors
+            ).require(.read, topics)
             rows.keepAlive()
         }
     }
@@ -99,7 +101,10 @@ extension SQLRoutes {
         _ statement: SQLStatement, of request: SQLRequest, into rows: RowStream,
         _ topics: Promise<[String]>, for caller: Caller
     ) async throws {
-        let (rights, isPrint) = (SQLRights(user: caller.rights), statement.verb == "PRINT")
+        let (rights, isPrint) = (
+            SQLRights(user: caller.rights, connectors: instance.connectors),
+            statement.verb == "PRINT"
+        )
         // The header says that a push query has its start, so the warnings of settings wait for it.
         var warnings: [String] = []
         func sendWarnings() { for text in exchange(&warnings, with: []) { rows.warn(text) } }

@@ -50,7 +50,7 @@ import Testing
     @Test(
         "a value that does not fit is refused, and not changed",
         arguments: [
-            #"{"id":1}"#, "\0\0\0\0\u{1}", #"{"schema":{"type":"int8"},"payload":128}"#,
+            "", #"{"id":1}"#, "\0\0\0\0\u{1}", #"{"schema":{"type":"int8"},"payload":128}"#,
             #"{"schema":{"type":"int32"},"payload":"1"}"#,
             #"{"schema":{"type":"string"},"payload":null}"#,
             #"{"schema":{"type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"1"}},"payload":1e149999}"#,

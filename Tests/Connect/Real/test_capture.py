@@ -232,6 +232,16 @@ class Records(Capturing):
         connector.says("has been out of the publication", 20)
         self.assertEqual(self.changes(3, connector)[2], ("r", {"id": 1, "note": "c"}))
 
+    def test_changes_from_before_a_table_left_the_publication_do_not_follow_its_new_copy(self):
+        self.sql(ORDERS)
+        connector = self.streaming()
+        self.changes(1, connector)
+        self.stop(connector)
+        self.sql("""UPDATE orders SET note = 'b'; ALTER PUBLICATION dbz_publication DROP TABLE orders;
+            UPDATE orders SET note = 'c'; ALTER PUBLICATION dbz_publication ADD TABLE orders""")
+        connector.start()
+        self.assertEqual([(op, row["note"]) for op, row in self.changes(3, connector)], [("r", "a"), ("u", "b"), ("r", "c")])
+
     def test_row_filters_and_column_lists_hold_and_what_a_topic_lacks_or_repeats_is_said(self):
         self.sql(ORDERS + """INSERT INTO orders VALUES (2); CREATE TABLE keyless (n int);
             CREATE TABLE parts (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE UNLOGGED TABLE fleeting PARTITION OF parts DEFAULT;
@@ -254,6 +264,24 @@ class Refusals(Capturing):
             lab.until(lambda: not self.slot("1"), "no slot", 10)
         finally:
             commit()
+
+    def test_a_kill_while_the_default_slot_is_created_leaves_it_to_its_connector(self):
+        self.sql(ORDERS + "CREATE TABLE more (id int PRIMARY KEY)")
+        self.streaming({"name": self.name + "b", "table.include.list": "public.more"})
+        commit = self.transaction("SELECT txid_current()")
+        connector = self.start({"slot.name": "debezium", "table.include.list": "public.orders"})
+        slot = "FROM pg_replication_slots WHERE slot_name = 'debezium'"
+        lab.until(lambda: self.sql(f"SELECT 1 {slot}"), connector.tail)
+        # A frozen process keeps its connection, so the server finishes the slot.
+        connector.process.send_signal(signal.SIGSTOP)
+        commit()
+        lab.until(lambda: self.sql(f"SELECT confirmed_flush_lsn {slot}"), connector.tail)
+        connector.stop()
+        connector.start()
+        lab.until(lambda: "streams changes" in connector.output or "has failed" in connector.output, connector.tail)
+        connector.stop()
+        lab.until(lambda: self.sql(f"SELECT pg_drop_replication_slot(slot_name) IS NULL {slot} AND NOT active"), "a free slot")
+        self.assertNotIn("has failed", connector.output)
 
     def test_the_default_slot_is_not_taken_from_a_connector_that_is_stopped(self):
         self.sql(ORDERS + "CREATE TABLE more (id int PRIMARY KEY)")

@@ -355,4 +355,4 @@ class Tables(Lab):
         source = self.start(SOURCE, {**more, "mode": "bulk", "errors.tolerance": "all"})
         records = self.broker.reader(self.name + "t").at_least(2, source)
         self.assertEqual([payload(each.value())["id"] for each in records[:2]], [2, 2])
-        source.says("the column d has NaN")
+        source.says("the column d has a value that")

@@ -56,3 +56,6 @@ class Transforms(Lab):
         )
         [letter] = self.broker.reader("bad").at_least(1, self.broker.connect(source))
         self.assertEqual(letter.value(), b'{"card":"x"}')
+        source |= {"name": "late", "transforms": "wrap,cast,mask", "errors.deadletterqueue.topic.name": "late"}
+        [letter] = self.broker.reader("late").at_least(1, self.broker.connect(source))
+        self.assertIsNone(letter.value())

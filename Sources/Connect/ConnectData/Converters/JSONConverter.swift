@@ -89,7 +89,11 @@ final class JSONConverter: RecordConverter {
     }
 
     func decode(_ bytes: Bytes?, of _: LogRecord, topic: String) throws -> ConnectDatum {
-        guard let bytes, !bytes.isEmpty else { return .null }
+        guard let bytes else { return .null }
+        if bytes.isEmpty {
+            guard hasEnvelope, fixedSchema == nil else { return .null }
+            throw ConnectError(.record, "it is empty, and so has no \"schema\" and \"payload\"")
+        }
         if hasEnvelope, fixedSchema == nil,
             let (schema, payload) = knownEnvelope(bytes, topic: topic)
         {

@@ -234,8 +234,8 @@ final class PollingSource: SourceTask {
         let entries = pairs.map {
             ConnectEntry(.string($0.name), $1.map(ConnectValue.string) ?? .null)
         }
-        let faults = pairs.filter { $0.value(of: $1) == nil }.map {
-            "the column \($0.name) has \($1?.prefix(40) ?? ""), which its schema cannot hold"
+        let faults = pairs.filter { $0.value(of: $1) == nil }.map(\.0).map {
+            "the column \($0.name) has a value that its schema cannot hold"
         }
         try await output.reject(
             ConnectRecord(topic: topic, value: ConnectDatum(nil, .map(entries))),

@@ -98,14 +98,11 @@ private final class SourcePipeline: SourceOutput {
         }
     }
 
-    /// The transforms may mask what no topic should have. If they do not take the record, its value is left out.
+    /// The transforms may mask what no topic should have.
     nonisolated(nonsending) func reject(_ given: ConnectRecord, because reason: String) async throws
     {
         var record = given
-        if (try? plan.transforms.apply(to: &record)) != true {
-            record = given
-            record.value = .null
-        }
+        if (try? plan.transforms.apply(to: &record)) == false { return }
         try await setAside(record, because: reason)
     }
 

@@ -29,6 +29,8 @@ struct TransformChain {
         let alias: String
         let transform: any RecordTransform
         let applies: RecordPredicate?
+        /// Whether its purpose may be to keep a field out of all topics.
+        let hides: Bool
     }
 
     private var steps: [Step] = []
@@ -62,7 +64,8 @@ struct TransformChain {
             steps.append(
                 Step(
                     alias: alias, transform: transform,
-                    applies: test.map { test in { test($0) != isNegated } }))
+                    applies: test.map { test in { test($0) != isNegated } },
+                    hides: type.contains("MaskField") || type.contains("ReplaceField")))
         }
         // Kafka Connect does not look at an alias that its list lacks.
         let listed = aliases.map { "transforms.\($0)." } + known.map { "predicates.\($0)." }
@@ -73,13 +76,17 @@ struct TransformChain {
         for name in unlisted { settings.ignore(name) }
     }
 
-    /// Returns false if the record is dropped. After an error it is as the steps before have left it.
+    /// Returns false if the record is dropped. After an error it is as the steps before have left it, or has no contents if
+    /// a later step would have hidden some.
     func apply(to record: inout ConnectRecord) throws(ConnectError) -> Bool {
-        for step in steps where step.applies?(record) != false {
+        for (index, step) in steps.enumerated() where step.applies?(record) != false {
             do {
                 guard let changed = try step.transform.apply(record) else { return false }
                 record = changed
             } catch {
+                if steps[index...].contains(where: \.hides) {
+                    record = ConnectRecord(topic: record.topic, value: .null)
+                }
                 throw ConnectError(.record, "the transform \(step.alias): \(error)")
             }
         }

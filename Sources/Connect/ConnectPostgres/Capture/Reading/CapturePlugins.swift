@@ -28,6 +28,7 @@ private final class CaptureTask: SourceTask {
         guard
             offsets.entries.allSatisfy({
                 $0.partition == CapturePosition.partition(settings.prefix)
+                    || $0.partition == CapturePosition.claim(of: settings.slot)
             })
         else {
             throw ConnectError(
@@ -55,7 +56,9 @@ private final class CaptureTask: SourceTask {
             } else {
                 let opened = try await server.connectForReplication(context.host)
                 stream = opened
-                try await CaptureRun(server, stream: opened, progress).run(after: stored)
+                try await CaptureRun(server, stream: opened, progress).run(
+                    after: stored,
+                    hasClaim: offsets[CapturePosition.claim(of: settings.slot)] != nil)
             }
         } catch { failure = error }
         await stream?.close()

@@ -16,6 +16,8 @@ final class CaptureRun {
     private let slot: CaptureSlot
     private let publication: CapturePublication
     private let progress: CaptureProgress
+    /// The tables that wait for their copy, with their entries, and where the log ended when they were found.
+    private var awaited: (entries: [UInt32: UInt32], lsn: Int64) = ([:], 0)
 
     private var settings: CaptureSettings { server.settings }
     private var context: any ConnectorContext { progress.context }
@@ -29,10 +31,13 @@ final class CaptureRun {
     }
 
     /// Runs until it fails or is cancelled.
-    nonisolated(nonsending) func run(after stored: CapturePosition?) async throws {
+    ///
+    /// - Parameter hasClaim: whether an earlier run was about to create the slot, and has left no position.
+    nonisolated(nonsending) func run(after stored: CapturePosition?, hasClaim: Bool) async throws {
         let identity = try await slot.identify(continuing: stored)
-        let confirmed = try await slot.check(continuing: stored?.lsn)
-        let findings = try await publication.review(continuing: stored, hasSlot: confirmed != nil)
+        let confirmed = try await slot.check(continuing: stored?.lsn, hasClaim: hasClaim)
+        let findings = try await publication.review(
+            continuing: stored, hasSlot: confirmed != nil, hasClaim: hasClaim)
         if stored == nil, settings.snapshotMode.copies {
             try CapturePublication.refuse(
                 findings.orders.compactMap { $0.obstacle(role: server.role) })
@@ -44,9 +49,13 @@ final class CaptureRun {
         if settings.snapshotMode == .always || stored == nil && settings.snapshotMode.copies {
             progress.position.tables = CopiedTables()
         }
+        let hasReturned = findings.orders.contains {
+            stored?.tables?.entries[$0.store.id] ?? $0.entry != $0.entry
+        }
         let orders = uncopied(findings.orders)
         var firstCopy: TableCopy?
         if confirmed == nil {
+            try await claimSlot()
             context.inform(
                 "creates the replication slot \(settings.slot), which waits for open transactions")
             let (lsn, snapshot) = try await slot.create()
@@ -54,7 +63,7 @@ final class CaptureRun {
             if !orders.isEmpty {
                 firstCopy = try await TableCopy(server, progress, snapshot: snapshot)
             }
-        } else if stored == nil {
+        } else if stored == nil, !hasClaim {
             context.warn(
                 "the replication slot \(settings.slot) exists already, and is read from where it is; no other connector "
                     + "may use it")
@@ -65,7 +74,12 @@ final class CaptureRun {
         }
         defer { confirming.cancel() }
         try await progress.send()
-        if let firstCopy { try await firstCopy.run(orders) } else { try await copy(orders) }
+        if let firstCopy {
+            try await firstCopy.run(orders)
+        } else if stored?.lastCommit == nil, !hasReturned {
+            // No change has been streamed yet, so this goes on with the first copy.
+            try await copy(orders)
+        }
         try await stream()
     }
 
@@ -95,9 +109,38 @@ final class CaptureRun {
             let known = progress.position.tables?.text
             let orders = uncopied(findings.orders)
             if progress.position.tables?.text != known { try await progress.send() }
-            try await copy(orders)
+            let isDue = try await hasCaughtUp(for: orders)
+            if isDue { try await copy(orders) }
             lastReview = runtime.now
-            hasNews = false
+            hasNews = !isDue
+        }
+    }
+
+    /// A table may have been out of the stream for a while. Its changes from before that must not follow its copy, because
+    /// the later ones would never come.
+    private nonisolated(nonsending) func hasCaughtUp(for orders: [CopyOrder]) async throws -> Bool {
+        if orders.contains(where: { awaited.entries[$0.store.id] != $0.entry }) {
+            let end = try await server.connection.catalogRow(
+                "SELECT pg_current_wal_flush_lsn() AS lsn")
+            awaited = (
+                Dictionary(orders.map { ($0.store.id, $0.entry) }) { $1 },
+                CaptureLSN.parse(end.text("lsn")) ?? 0
+            )
+        }
+        guard orders.isEmpty || progress.position.lsn >= awaited.lsn else { return false }
+        awaited.entries = [:]
+        return true
+    }
+
+    /// Notes that the slot is this connector's before it exists. A run that is killed before its first position would
+    /// otherwise leave a slot that seems to be another's.
+    private nonisolated(nonsending) func claimSlot() async throws {
+        var offsets = SourceOffsets()
+        let claim = CapturePosition.claim(of: settings.slot)
+        offsets[claim] = [:]
+        try await progress.output.send(upTo: offsets)
+        while progress.output.committed()?[claim] == nil {
+            try await runtime.sleep(milliseconds: 10)
         }
     }
 

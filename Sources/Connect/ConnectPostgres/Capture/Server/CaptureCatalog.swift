@@ -67,6 +67,13 @@ struct CaptureCatalog {
             JOIN pg_class c ON c.oid = relid JOIN pg_namespace n ON n.oid = relnamespace
             """, "\(relation.id)"
         ).map { $0.text("name") }
+        shape.ancestors +=
+            earlier?.ancestors.filter { !shape.ancestors.contains(exactly: $0) } ?? []
+        if attributes.isEmpty, earlier == nil, !server.settings.columns.excluded.isEmpty {
+            warnings.warn(
+                "\(relation.name) has been dropped; if it was a partition, its records have the columns that are excluded only in its parent"
+            )
+        }
         var oldNames: [ExactString: String] = [:]
         for (index, sent) in relation.columns.enumerated() {
             var column = CapturedShape.Column(

@@ -69,6 +69,9 @@ struct CapturePosition {
 
     static func partition(_ prefix: String) -> JSONValue { ["server": .string(prefix)] }
 
+    /// The partition that stands for a slot while the connector creates it. The first position replaces it.
+    static func claim(of slot: String) -> JSONValue { ["slot": .string(slot)] }
+
     func offsets(prefix: String) -> SourceOffsets {
         var members = JSONMembers()
         let numbers: KeyValuePairs = [

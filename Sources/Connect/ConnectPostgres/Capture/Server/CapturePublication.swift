@@ -25,7 +25,9 @@ struct CapturePublication {
     private var title: String { "the publication \(settings.publication)" }
 
     /// - Parameter position: nil at the first start.
-    nonisolated(nonsending) func review(continuing position: CapturePosition?, hasSlot: Bool)
+    nonisolated(nonsending) func review(
+        continuing position: CapturePosition?, hasSlot: Bool, hasClaim: Bool = false
+    )
         async throws -> Findings
     {
         var found = try await describe()
@@ -48,7 +50,7 @@ struct CapturePublication {
             !publication.flag("puballtables") && settings.publicationMode == .filtered
             && (settings.altersAnyPublication || publication["comment"] == Self.mark)
         var members = try await members(of: publication)
-        if position == nil, hasSlot, publication["comment"] == Self.mark {
+        if position == nil, hasSlot, !hasClaim, publication["comment"] == Self.mark {
             try refuseSharedSlot(choice, members.entries)
         }
         var problems = hollowProblems(choice, exists: true)

@@ -52,7 +52,9 @@ struct CaptureSlot: Sendable {
     /// Returns the slot's position, or nil if there is neither a slot nor a position of the connector.
     ///
     /// - Parameter isHeld: whether this connector's stream has begun.
-    @discardableResult func check(continuing lsn: Int64?, isHeld: Bool = false) async throws
+    @discardableResult func check(
+        continuing lsn: Int64?, isHeld: Bool = false, hasClaim: Bool = false
+    ) async throws
         -> Int64?
     {
         guard let slot = try await describe() else {
@@ -79,7 +81,7 @@ struct CaptureSlot: Sendable {
         }
         if !isHeld, let process = slot["active_pid"] {
             // If a new connector waited, it would take the slot at its owner's next restart, and discard their changes.
-            guard lsn != nil else {
+            guard lsn != nil || hasClaim else {
                 throw ConnectError(
                     .failure, "\(title) is in use by the server's process \(process); \(remedy)")
             }
