@@ -19,7 +19,7 @@ parser.add_argument("--rows", type=int, default=900_000)
 OPTIONS = parser.parse_args()
 os.environ["APUS_BIN"] = str(OPTIONS.brokerd.resolve().parent)
 
-from lab import PLAIN_JSON, Broker, Lab, Postgres, Process, free_port, until  # noqa: E402
+from lab import PLAIN_JSON, Broker, Lab, Postgres, Process, free_port, until
 
 CLASSPATH = os.environ.get("APUS_DEBEZIUM_CLASSPATH")
 TABLE = "CREATE TABLE {0} (id bigint PRIMARY KEY, customer integer, amount numeric(10, 2), note text, at timestamp);"
