@@ -1,4 +1,4 @@
-"""Change capture on a real PostgreSQL. Tests/InteropTests/capture.py compares all types with Debezium itself."""
+"""Change capture on a real PostgreSQL. debezium_agrees.py compares all types with Debezium itself."""
 
 import json
 import signal
@@ -166,6 +166,8 @@ class Records(Capturing):
         self.sql("DELETE FROM orders WHERE id IN (1, 900)")
         connector = self.streaming(more)
         lab.until(lambda: self.changes(1, connector).count(None) == 2, "both tombstones")
+        lab.until(lambda: ("r", {"id": 1000, "note": "x"}) in self.changes(1, connector), "the rest of the copy")
+        lab.until(lambda: "has copied" in connector.output, connector.tail)
         self.stop(connector)
         # The rows of a COPY share their positions, and those of the first transaction lie before the second's.
         commit = self.transaction(f"COPY orders FROM PROGRAM 'seq -f %g,x 1001 1500' CSV; INSERT INTO orders {rows}(1501, 2000) n")
@@ -242,6 +244,41 @@ class Records(Capturing):
         connector.start()
         self.assertEqual([(op, row["note"]) for op, row in self.changes(3, connector)], [("r", "a"), ("u", "b"), ("r", "c")])
 
+    def test_a_transaction_that_spans_a_tables_absence_does_not_follow_its_new_copy(self):
+        self.sql(ORDERS + "CREATE PUBLICATION dbz_publication FOR TABLE orders")
+        connector = self.streaming()
+        self.changes(1, connector)
+        self.stop(connector)
+        session = subprocess.Popen(self.server.psql(self.name), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.addCleanup(session.kill)
+        for note, action in [("b", "DROP"), ("c", "ADD")]:
+            print("BEGIN;" * (note == "b") + f"UPDATE orders SET note = '{note}'; SELECT 1;", file=session.stdin, flush=True)
+            session.stdout.readline()
+            self.sql(f"ALTER PUBLICATION dbz_publication {action} TABLE orders")
+        connector.start()
+        connector.says("waits for open transactions before", 30)
+        session.communicate("COMMIT;")
+        lab.until(lambda: ("r", {"id": 1, "note": "c"}) in self.changes(1, connector), connector.tail)
+        self.sql("INSERT INTO orders VALUES (2, 'end')")
+        lab.until(lambda: self.changes(1, connector)[-1][1]["id"] == 2, connector.tail)
+        self.assertEqual(self.changes(1, connector)[-2], ("r", {"id": 1, "note": "c"}))
+
+    def test_a_table_that_waits_for_its_writers_holds_up_neither_the_stream_nor_other_copies(self):
+        self.sql(ORDERS + """CREATE TABLE held (id int PRIMARY KEY); CREATE TABLE free (id int PRIMARY KEY);
+            INSERT INTO free VALUES (1); CREATE PUBLICATION dbz_publication FOR TABLE orders""")
+        connector = self.streaming({"publication.autocreate.mode": "disabled"})
+        self.changes(1, connector)
+        commit = self.transaction("INSERT INTO held VALUES (1)")
+        self.sql("ALTER PUBLICATION dbz_publication ADD TABLE held, free")
+        connector.says("waits for open transactions before", 30)
+        self.sql("INSERT INTO orders VALUES (2)")
+        try:
+            self.assertEqual(self.changes(1, connector, "free"), [("r", {"id": 1})])
+            self.changes(2, connector)
+        finally:
+            commit()
+        self.assertEqual(self.changes(1, connector, "held"), [("r", {"id": 1})])
+
     def test_row_filters_and_column_lists_hold_and_what_a_topic_lacks_or_repeats_is_said(self):
         self.sql(ORDERS + """INSERT INTO orders VALUES (2); CREATE TABLE keyless (n int);
             CREATE TABLE parts (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE UNLOGGED TABLE fleeting PARTITION OF parts DEFAULT;
@@ -292,6 +329,19 @@ class Refusals(Capturing):
         self.fails("for another connector", {"name": "other", "slot.name": "debezium", "table.include.list": "public.more"})
         first.start()
         self.assertEqual(self.changes(2, first)[1], ("c", {"id": 2, "note": None}))
+
+    def test_a_connector_that_could_not_create_the_default_slot_has_no_claim_to_it(self):
+        server = lab.Postgres(self, "--max_replication_slots=1")
+        server.sql(f"CREATE DATABASE {self.name}")
+        server.sql(ORDERS + "CREATE TABLE more (id int PRIMARY KEY); SELECT pg_create_physical_replication_slot('full')", self.name)
+        settings = {"name": self.name + "b", "slot.name": "debezium", "table.include.list": "public.more"}
+        refused = self.start(settings, server=server)
+        refused.says("cannot create the replication slot", 30)
+        refused.stop()
+        server.sql("SELECT pg_drop_replication_slot('full')")
+        self.streaming({"slot.name": "debezium", "table.include.list": "public.orders"}, server=server).stop(signal.SIGTERM)
+        lab.until(lambda: server.sql("SELECT active FROM pg_replication_slots") == "f", "a free slot")
+        self.fails("for another connector", settings, server=server)
 
     def test_what_would_be_missed_or_broken_is_refused_before_there_is_a_slot(self):
         self.sql(ORDERS + f"""CREATE TABLE keyless (n int); CREATE ROLE reader LOGIN PASSWORD '{lab.PASSWORD}';

@@ -16,8 +16,6 @@ final class CaptureRun {
     private let slot: CaptureSlot
     private let publication: CapturePublication
     private let progress: CaptureProgress
-    /// The tables that wait for their copy, with their entries, and where the log ended when they were found.
-    private var awaited: (entries: [UInt32: UInt32], lsn: Int64) = ([:], 0)
 
     private var settings: CaptureSettings { server.settings }
     private var context: any ConnectorContext { progress.context }
@@ -49,21 +47,15 @@ final class CaptureRun {
         if settings.snapshotMode == .always || stored == nil && settings.snapshotMode.copies {
             progress.position.tables = CopiedTables()
         }
-        let hasReturned = findings.orders.contains {
-            stored?.tables?.entries[$0.store.id] ?? $0.entry != $0.entry
-        }
         let orders = uncopied(findings.orders)
         var firstCopy: TableCopy?
         if confirmed == nil {
-            try await claimSlot()
-            context.inform(
-                "creates the replication slot \(settings.slot), which waits for open transactions")
-            let (lsn, snapshot) = try await slot.create()
+            let (lsn, snapshot) = try await createSlot()
             progress.position.lsn = lsn
             if !orders.isEmpty {
                 firstCopy = try await TableCopy(server, progress, snapshot: snapshot)
             }
-        } else if stored == nil, !hasClaim {
+        } else if stored == nil {
             context.warn(
                 "the replication slot \(settings.slot) exists already, and is read from where it is; no other connector "
                     + "may use it")
@@ -74,12 +66,7 @@ final class CaptureRun {
         }
         defer { confirming.cancel() }
         try await progress.send()
-        if let firstCopy {
-            try await firstCopy.run(orders)
-        } else if stored?.lastCommit == nil, !hasReturned {
-            // No change has been streamed yet, so this goes on with the first copy.
-            try await copy(orders)
-        }
+        try await firstCopy?.run(orders)
         try await stream()
     }
 
@@ -87,6 +74,7 @@ final class CaptureRun {
         context.inform("streams changes from \(CaptureLSN.text(progress.position.lsn))")
         context.noteRetained(bytes: try await slot.retainedBytes())
         let changes = ChangeStream(server, progress)
+        var awaited = AwaitedCopies()
         var lastReview = runtime.now
         var pause: Int64 = 500
         var hasNews = true
@@ -109,37 +97,39 @@ final class CaptureRun {
             let known = progress.position.tables?.text
             let orders = uncopied(findings.orders)
             if progress.position.tables?.text != known { try await progress.send() }
-            let isDue = try await hasCaughtUp(for: orders)
-            if isDue { try await copy(orders) }
+            let due = try await awaited.due(
+                of: orders, at: progress.position.lsn, on: server.connection, context)
+            if !due.isEmpty { try await TableCopy(server, progress, snapshot: nil).run(due) }
             lastReview = runtime.now
-            hasNews = !isDue
+            hasNews = due.count < orders.count
         }
-    }
-
-    /// A table may have been out of the stream for a while. Its changes from before that must not follow its copy, because
-    /// the later ones would never come.
-    private nonisolated(nonsending) func hasCaughtUp(for orders: [CopyOrder]) async throws -> Bool {
-        if orders.contains(where: { awaited.entries[$0.store.id] != $0.entry }) {
-            let end = try await server.connection.catalogRow(
-                "SELECT pg_current_wal_flush_lsn() AS lsn")
-            awaited = (
-                Dictionary(orders.map { ($0.store.id, $0.entry) }) { $1 },
-                CaptureLSN.parse(end.text("lsn")) ?? 0
-            )
-        }
-        guard orders.isEmpty || progress.position.lsn >= awaited.lsn else { return false }
-        awaited.entries = [:]
-        return true
     }
 
     /// Notes that the slot is this connector's before it exists. A run that is killed before its first position would
     /// otherwise leave a slot that seems to be another's.
-    private nonisolated(nonsending) func claimSlot() async throws {
+    private nonisolated(nonsending) func createSlot() async throws -> (lsn: Int64, snapshot: String)
+    {
+        try await commitClaim(true)
+        context.inform(
+            "creates the replication slot \(settings.slot), which waits for open transactions")
+        do {
+            return try await slot.create()
+        } catch let error as PostgresError {
+            // The server has refused, so a slot of that name will be somebody else's.
+            if !error.code.isEmpty { try await commitClaim(false) }
+            // Another connector may have created it just now.
+            throw ConnectError(
+                error.isOutage || error.code == "42710" ? .outage : .failure,
+                "cannot create the replication slot \(settings.slot): \(error)")
+        }
+    }
+
+    private nonisolated(nonsending) func commitClaim(_ isClaimed: Bool) async throws {
         var offsets = SourceOffsets()
         let claim = CapturePosition.claim(of: settings.slot)
-        offsets[claim] = [:]
+        if isClaimed { offsets[claim] = [:] }
         try await progress.output.send(upTo: offsets)
-        while progress.output.committed()?[claim] == nil {
+        while (progress.output.committed()?[claim] != nil) != isClaimed {
             try await runtime.sleep(milliseconds: 10)
         }
     }
@@ -178,29 +168,6 @@ final class CaptureRun {
             progress.position.tables = CopiedTables(entries)
         }
         return orders
-    }
-
-    /// Copies in a new snapshot. What a transaction wrote before its table was published is not in the stream, so the
-    /// snapshot must wait for those that are writing.
-    private nonisolated(nonsending) func copy(_ orders: [CopyOrder]) async throws {
-        if orders.isEmpty { return }
-        let ids = "{\(orders.map { "\($0.store.id)" }.joined(separator: ","))}"
-        var writers: Set<String>?
-        while true {
-            let now = try await server.connection.catalogRows(
-                """
-                SELECT virtualtransaction FROM pg_locks WHERE relation = ANY ($1::oid[]) AND mode = 'RowExclusiveLock'
-                    AND granted AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
-                """, ids
-            ).map { $0.text("virtualtransaction") }
-            if writers == nil, !now.isEmpty {
-                context.inform("waits for open transactions before it copies tables")
-            }
-            writers = writers?.intersection(now) ?? Set(now)
-            if writers == [] { break }
-            try await runtime.sleep(milliseconds: 100)
-        }
-        try await TableCopy(server, progress, snapshot: nil).run(orders)
     }
 
     /// It ends with the connection, whose reader gets the error too.

@@ -114,11 +114,6 @@ struct CaptureSlot: Sendable {
                 throw ConnectError(.failure, "the server has given no position for \(title)")
             }
             return (lsn, row.text("snapshot_name"))
-        } catch let error as PostgresError {
-            // Another connector may have created it just now.
-            throw ConnectError(
-                error.isOutage || error.code == "42710" ? .outage : .failure,
-                "cannot create \(title): \(error)")
         } catch let error as CancellationError {
             // The server would not notice that we have gone, and would leave a slot that nobody reads. We do not wait for
             // its response, so that a stop cannot hang.
