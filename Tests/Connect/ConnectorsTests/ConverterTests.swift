@@ -96,6 +96,8 @@ import Testing
         #expect(throws: ConnectError.self) {
             try converter("BinaryData").encode(data[2], topic: "t")
         }
+        #expect(
+            ConnectPlugins.headerConverters.contains { "\($0.classNames)".contains("BinaryData") })
     }
 
     @Test("integers, text and names are spelled as the project's JSON writer spells them")

@@ -65,6 +65,7 @@ import Testing
         "secrets are masked, also in URLs",
         arguments: [
             ("database.password", "word", "******"),
+            ("url", "jdbc:p:d?password=x&a=b://c", "jdbc:p:d?password=******&a=b://c"),
             ("url", "jdbc:postgresql:d?password=x", "jdbc:postgresql:d?password=******"),
             ("database.password", "${env:A}", "${env:A}"),
             ("database.password", "${env:A}word}", "******"),

@@ -16,7 +16,9 @@ package enum ConnectPlugins {
     package static let sinks = Sink.postgresSinks + Sink.httpSinks + Sink.fileSinks
     package static let converters = delegates + [Converter.binaryData(delegates: delegates)]
     private static let delegates = Converter.plainConverters + Converter.registryConverters
-    package static let headerConverters = [Converter.headerConverter] + Converter.plainConverters
+    package static let headerConverters =
+        [Converter.headerConverter, Converter.binaryData(delegates: Converter.plainConverters)]
+        + Converter.plainConverters
     package static let transforms = ConnectPlugin<any RecordTransform>.transforms
     package static let predicates = ConnectPlugin<RecordPredicate>.predicates
 

@@ -79,8 +79,10 @@ package enum ConnectSecrets {
     private static func secretRanges(inURLs text: [UInt8]) -> [Range<Int>] {
         var starts = text.ranges(of: Array("://".utf8)).map(\.upperBound)
         // Such as `jdbc:postgresql:shop?password=…`, which names no host.
-        if starts.isEmpty, text.starts(with: "jdbc:".utf8) {
-            starts = [text.firstIndex(where: "?;".utf8.contains) ?? text.count]
+        if text.starts(with: "jdbc:".utf8), let mark = text.firstIndex(where: "?;".utf8.contains),
+            mark < starts.first ?? text.count
+        {
+            starts = [mark]
         }
         var ranges: [Range<Int>] = []
         for (start, next) in zip(starts, starts.dropFirst() + [text.count]) {
