@@ -113,7 +113,7 @@ class Bench(Lab):
         for slot in ("size", "bare"):
             self.database.sql(f"SELECT pg_create_logical_replication_slot('{slot}', 'pgoutput')")
         self.database.sql("".join(ROWS.format("orders", first, first + 999) for first in range(1, rows, 1000)))
-        print("| Reader | JSON | Rows a second | Of the limit | Processor time a row | Peak memory |\n|---|---|---:|---:|---:|---:|")
+        print("| Reader | JSON | Rows a second | Of pg_recvlogical | Processor time a row | Peak memory |\n|---|---|---:|---:|---:|---:|")
         bare = self.limit(rows)
         print(f"| pg_recvlogical | | {bare[0]:,.0f} | 1 | {bare[1]:.1f} µs | {bare[2]:.0f} MB |", flush=True)
         for who, form, settings in runs:
