@@ -66,6 +66,9 @@ import Testing
         arguments: [
             ("database.password", "word", "******"),
             ("url", "jdbc:p:d?password=x&a=b://c", "jdbc:p:d?password=******&a=b://c"),
+            ("url", "jdbc:p:d?proxy=http://ann:x@h", "jdbc:p:d?proxy=http://ann:******@h"),
+            ("url", "p://h/d?ca=file:///a&password=x", "p://h/d?ca=file:///a&password=******"),
+            ("url", "p://h/d?password=a://b:c@d&e=f", "p://h/d?password=******&e=f"),
             ("url", "jdbc:postgresql:d?password=x", "jdbc:postgresql:d?password=******"),
             ("database.password", "${env:A}", "${env:A}"),
             ("database.password", "${env:A}word}", "******"),

@@ -75,16 +75,17 @@ package enum ConnectSecrets {
         return (String(decoding: bytes, as: UTF8.self), secrets)
     }
 
-    /// The passwords in `scheme://user:password@host` and in `?password=…`, in order.
+    /// The passwords in `scheme://user:password@host` and in `?password=…`, in order and without overlaps.
     private static func secretRanges(inURLs text: [UInt8]) -> [Range<Int>] {
         var starts = text.ranges(of: Array("://".utf8)).map(\.upperBound)
         // Such as `jdbc:postgresql:shop?password=…`, which names no host.
         if text.starts(with: "jdbc:".utf8), let mark = text.firstIndex(where: "?;".utf8.contains),
             mark < starts.first ?? text.count
         {
-            starts = [mark]
+            starts.insert(mark, at: 0)
         }
         var ranges: [Range<Int>] = []
+        var isOutermost = true
         for (start, next) in zip(starts, starts.dropFirst() + [text.count]) {
             var rest = text[start..<next]
             // People leave slashes in passwords unescaped, so only a parameter ends the search for the @.
@@ -99,6 +100,9 @@ package enum ConnectSecrets {
             }
             guard let mark = rest.firstIndex(where: "?;".utf8.contains) else { continue }
             let separator = rest[mark] == UInt8(ascii: ";") ? rest[mark] : UInt8(ascii: "&")
+            // The first URL's parameters may hold other URLs, and go on after them.
+            if isOutermost { rest = text[mark...] }
+            isOutermost = false
             for parameter in rest[(mark + 1)...].split(separator: separator) {
                 guard let equals = parameter.firstIndex(of: UInt8(ascii: "=")),
                     isSecret(String(decoding: parameter[..<equals], as: UTF8.self))
@@ -106,7 +110,12 @@ package enum ConnectSecrets {
                 ranges.append(equals + 1..<parameter.endIndex)
             }
         }
-        return ranges
+        return ranges.sorted { $0.lowerBound < $1.lowerBound }.reduce(into: []) { merged, range in
+            guard let last = merged.last, range.lowerBound <= last.upperBound else {
+                return merged.append(range)
+            }
+            merged[merged.count - 1] = last.lowerBound..<max(last.upperBound, range.upperBound)
+        }
     }
 }
 
