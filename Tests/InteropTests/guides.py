@@ -4,7 +4,8 @@ A page runs from top to bottom in one shell, in an empty directory:
 
 - An `sh` block must succeed.
 - In a `console` block, each command after "$ " must succeed and print the lines below it.
-- A `properties` block whose first line is "# NAME.properties" is saved under that name.
+- A `properties`, `python` or `sql` block whose first line is a comment with only a file's name is
+  saved under that name.
 - `brokerd` runs in the background, as if in another terminal, and replaces the brokers before it.
 
 A comment on the line above a block changes that:
@@ -136,8 +137,8 @@ def follow(page: str, setup: str, directory: Path, programs: Path) -> None:
     script = [_SHELL_FUNCTIONS, "{", setup or ":", "} >.output-0 2>&1"]
     steps: list[tuple[str, list[str] | None, bool]] = [("the setup", None, False)]
     for block in blocks(page):
-        name = re.match(r"# (\w+\.properties)\n", block.text)
-        if block.language == "properties" and name:
+        name = re.match(r"(?:#|--) (\w+\.(?:properties|py|sql))\n", block.text)
+        if block.language in ("properties", "python", "sql") and name:
             script.append(f"printf %s {shlex.quote(block.text)} >{name[1]}")
         for command, shown in block.commands() if block.runs else []:
             prefix = "three_machines " if block.note == "on each of three machines" else ""

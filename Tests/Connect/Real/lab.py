@@ -28,6 +28,10 @@ PLAIN_JSON = {
 }
 
 
+def postgres_programs():
+    return Path(os.environ.get("APUS_POSTGRES_BIN") or max(glob.glob("/usr/lib/postgresql/*/bin")))
+
+
 def free_port():
     """For a server that cannot take port 0, or that must get its port again after a kill."""
     with socket.socket() as probe:
@@ -176,8 +180,7 @@ class Postgres(Process):
     """A server with logical replication and SCRAM logins. With `primary` it is a standby of that one."""
 
     def __init__(self, lab, *flags, primary=None):
-        found = os.environ.get("APUS_POSTGRES_BIN") or max(glob.glob("/usr/lib/postgresql/*/bin"))
-        self.bin, self.port = Path(found), free_port()
+        self.bin, self.port = postgres_programs(), free_port()
         # Its user may not be able to enter the test's own folder.
         self.home = Path(tempfile.mkdtemp(prefix="apus-postgres-"))
         lab.addCleanup(shutil.rmtree, self.home, True)

@@ -28,7 +28,7 @@ struct GuideTests {
             "README.md", "docs/library/store.md", "docs/client/guide.md",
             "docs/client/producing.md", "docs/client/consuming.md",
             "docs/library/embedded-broker.md", "docs/library/store-backups.md",
-            "docs/library/store-archives.md",
+            "docs/library/store-archives.md", "docs/tutorials/swift-service.md",
             "docs/library/typed-records.md", "docs/library/keys-and-tables.md",
             "docs/library/choosing.md", "docs/library/event-log.md", "docs/library/stream-jobs.md",
             "docs/library/schemas.md", "docs/library/sql.md", "docs/operating/connectors.md",
