@@ -163,6 +163,7 @@ def follow(page: str, setup: str, directory: Path, programs: Path) -> None:
         capture_output=True,
         text=True,
         check=False,
+        timeout=900,
     )
     outputs = [directory / f".output-{number}" for number in range(len(steps))]
     printed = [path.read_text(errors="replace") for path in outputs if path.exists()]

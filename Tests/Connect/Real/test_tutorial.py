@@ -17,6 +17,7 @@ as_user() {{ unshare --map-user=1 --map-group=1 "$@"; }}
 echo $PGPASSWORD >password
 as_user initdb -N -D database -U postgres -A scram-sha-256 --pwfile=password
 as_user pg_ctl -D database -l database.log -o "-k '' -c wal_level=logical -c fsync=off" -w start
+trap 'as_user pg_ctl -D database -m immediate stop' EXIT
 """
 
 

@@ -26,7 +26,7 @@ BROKER = "brokerd --override group.initial.rebalance.delay.ms=0"
 # The pages that are run, and what each assumes to be there already. The runbook's procedures need
 # broken clusters, so they have cases of their own.
 PAGES = {
-    "README.md": BROKER,
+    "README.md": "",
     "docs/tutorials/three-nodes.md": f'python3() {{ {shlex.quote(sys.executable)} "$@"; }}',
     "docs/operating/install.md": "",
     "docs/operating/cluster.md": "",
