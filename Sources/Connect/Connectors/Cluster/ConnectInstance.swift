@@ -94,7 +94,8 @@ package final class ConnectInstance: Sendable {
     /// - Parameter started: is called once it has reported and read the catalog.
     package func run(started: () -> Void = {}) async throws {
         defer { runs.update { $0.keep(only: []) } }
-        try await instance.run(statuses: { _ in self.statuses }, started: started) { first in
+        let statuses: @Sendable (Bool) -> [ConnectorStatus] = { _ in self.statuses }
+        try await instance.run(statuses: statuses, started: started) { first in
             var known = first
             try await self.instance.follow(
                 first,

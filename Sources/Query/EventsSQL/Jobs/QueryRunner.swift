@@ -62,10 +62,10 @@ package final class QueryRunner: Sendable {
     package func run(until stop: StopPoint, started: () -> Void = {}) async throws {
         // The last warnings give the final counts.
         defer { warnOfCounts(since: []) }
-        try await instance.run(
-            statuses: { $0 ? self.statusesToReport() : self.statuses.map(\.status) },
-            started: started
-        ) { catalog in
+        let statuses: @Sendable (Bool) -> [QueryStatus] = {
+            $0 ? self.statusesToReport() : self.statuses.map(\.status)
+        }
+        try await instance.run(statuses: statuses, started: started) { catalog in
             if stop.isAtEnd { return try await self.runToEnd(catalog) }
             try await withThrowingTaskGroup { group in
                 group.addTask { try await self.follow(catalog) }
@@ -113,11 +113,11 @@ package final class QueryRunner: Sendable {
             settle: { read in
                 followed.update(to: read)
                 return (followed.catalog, followed.problem)
-            }, items: \.queries, adopt: adopt
-        ) { query in
-            try? await self.attempt(query, until: .cancelled)
-            return true
-        }
+            }, items: \.queries, adopt: adopt,
+            attempt: { query in
+                try? await self.attempt(query, until: .cancelled)
+                return true
+            })
     }
 
     private func adopt(_ catalog: SQLCatalog) {
