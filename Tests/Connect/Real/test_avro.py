@@ -106,7 +106,7 @@ class AvroTests(Lab):
         source.says("scrub.invalid.names=true")
         self.assertEqual(source.wait(), 1)
         source = self.broker.connect(settings | self.avro(scrub_invalid_names="true"))
-        source.says("streams changes")
+        source.says("has copied")
         server.sql("""ALTER TABLE "my-sales" ADD note text, DROP old; UPDATE "my-sales" SET note = 'new';
             ALTER TABLE "my-sales" ALTER n TYPE bigint; UPDATE "my-sales" SET n = 5000000000; DELETE FROM "my-sales";""")
         topic = "my-shop.public.my-sales"
