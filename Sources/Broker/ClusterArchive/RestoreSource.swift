@@ -6,6 +6,9 @@ internal import ApusPrimitives
 internal import ApusWireProtocol
 
 /// The catalog that a restore starts from.
+///
+/// The bucket's identity is replaced only if it is missing or damaged in
+/// `CatalogStore.readAttempts` reads.
 struct RestoreSource: Sendable {
     let folder: String
     let identity: UUID128

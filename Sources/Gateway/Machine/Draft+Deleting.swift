@@ -1,6 +1,8 @@
 internal import ApusJSONText
 internal import ApusPrimitives
 
+/// A schema is deleted only if no other refers to it. The gateway cannot know which records use it,
+/// so it never reuses the id.
 extension Draft {
     mutating func delete(version number: Int32?, of subject: Subject, isPermanent: Bool)
         throws(RegistryError) -> [Int32]

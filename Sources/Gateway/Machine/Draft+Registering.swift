@@ -2,6 +2,7 @@ internal import ApusJSONText
 internal import ApusPrimitives
 internal import ApusSchemas
 
+/// An import may name an existing id or version only if that has the same schema.
 extension Draft {
     /// The record of the highest ids lists every context, and must fit.
     private static let contextLimit = 1000

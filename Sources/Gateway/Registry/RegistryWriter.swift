@@ -2,6 +2,9 @@ internal import ApusClient
 internal import ApusPrimitives
 
 /// Queues changes, and drives one `WriteRound` at a time for all that wait.
+///
+/// It writes only while no other registry's group has members, and no restore is filling the topic.
+/// A transaction fences other gateways.
 final class RegistryWriter: Sendable {
     private struct Request: Sendable {
         let change: Change

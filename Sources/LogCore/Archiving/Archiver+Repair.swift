@@ -6,6 +6,8 @@ internal import ApusRecordFormat
 /// Noticing that the archive has lost something, and uploading it again. All of this runs `exclusively`.
 ///
 /// A repair leaves the ledger ahead of the newest catalog, so an upload has to follow.
+///
+/// Records are given up only if neither a piece nor the log has them.
 extension Archiver {
     /// Whether the newest catalog has the ledger's heads.
     var isPublished: Bool { progress.withLock { $0.published != nil } }

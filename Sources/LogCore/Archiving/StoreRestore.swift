@@ -7,6 +7,9 @@ internal import ApusRecordFormat
 ///
 /// It first checks that all objects are there. A lost manifest or page is rebuilt in memory, and lost records
 /// fail the restore unless the caller accepts that.
+///
+/// It clears the directory only if that holds an unfinished restore. The restored store may upload
+/// only if no catalog is newer than the restored one.
 struct StoreRestore {
     private let path: String
     private let settings: ArchiveSettings

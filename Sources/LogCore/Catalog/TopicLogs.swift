@@ -2,6 +2,9 @@ internal import ApusLogEngine
 internal import ApusPrimitives
 
 /// Creates and deletes the logs that a line of the catalog describes.
+///
+/// A log is deleted only if the catalog on disk marks its topic as deleted, or if it has no topic
+/// id and never had a record.
 struct TopicLogs {
     private let directory: LogDirectory
 

@@ -6,6 +6,8 @@ internal import ApusPrimitives
 /// `apus broker decommission`: takes a broker out of the cluster, step by step.
 ///
 /// It keeps no state. Each step looks at the cluster first, so a second run goes on where the first one ended.
+///
+/// The broker is unregistered only once it is fenced and has no replicas.
 struct BrokerDecommission: ClusterCommand {
     static let help = """
         usage: apus broker decommission ID

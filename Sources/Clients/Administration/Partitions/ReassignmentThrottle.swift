@@ -6,6 +6,9 @@ package import ApusPrimitives
 /// Each topic lists the replicas that send and those that copy, and each of their brokers has a rate. The settings
 /// outlive the moves, and would then slow down a replica that catches up. So they are removed again: the rates first,
 /// because the lists tell a later run where rates are left. A list that is `*` stays as it is.
+///
+/// A broker's rate is removed only when no reassignment is left on it. An earlier rate is not
+/// restored.
 package struct ReassignmentThrottle {
     private static let sides = ["leader", "follower"]
     private static let topicsPerRequest = 200

@@ -13,6 +13,8 @@ internal import ApusWireProtocol
 ///
 /// If the cluster changes in a way that spoils the cut, the next attempt goes on from what was copied.
 /// At the end, `BackupLosses` keeps what the last backup had and this one lacks.
+///
+/// It writes only to a place that is empty or holds this cluster's backup, and that is not locked.
 package struct BackupRun {
     /// What the user asks for.
     package struct Request {

@@ -6,6 +6,9 @@ internal import ApusWireProtocol
 /// Copies committed batches from a cluster into a backup's files, one fetch in memory at a time.
 ///
 /// Invariant: `backup` lists exactly what was written, also after a throw.
+///
+/// It drops records from the backup only if the topic has the same id, and the cluster has removed
+/// them too.
 struct RecordCopier {
     private static let partitionsPerFetch = 500
 

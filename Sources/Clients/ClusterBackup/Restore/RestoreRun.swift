@@ -9,6 +9,8 @@ internal import ApusWireProtocol
 /// 3. Write the records, and then the offsets of groups and share groups.
 /// 4. Apply the real settings. Quotas and ACLs are last, since they could hinder the restore.
 /// 5. Delete the marker, unless the cluster has refused something.
+///
+/// It writes only to topics that do not exist yet, or that hold only this restore's records.
 package final class RestoreRun {
     /// What a topic has until all records are restored. The gateway's `SchemasTopic` recognizes them.
     private static let loadingSettings = [

@@ -18,6 +18,9 @@ package enum ConnectRefusal: Error {
 /// The connectors that the instances of one catalog share. Callable from any task.
 ///
 /// Each change is decided on the newest catalog, and decided again if another entry comes first.
+///
+/// A connector's secrets are deleted only once the catalog has accepted the entry that replaces or
+/// deletes them, or has not accepted their own.
 package final class ConnectCluster: Sendable {
     package let topics: CatalogTopics<ConnectCatalog, ConnectorStatus>
     package let log: EventLog

@@ -4,6 +4,9 @@ package import LogCore
 /// The local logs from which a job reads its state.
 ///
 /// On a store they are the state topic itself. For a cluster they are copies in a `CopyStore`.
+///
+/// A job takes over an existing `NAME-state` only if that has the inputs' partition count and no
+/// retention, and is not an input or an output.
 struct StateLogs: Sendable {
     private typealias Checkpoint = CopyStore.Checkpoint
 

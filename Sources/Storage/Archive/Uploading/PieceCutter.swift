@@ -10,6 +10,9 @@ internal import ApusRecordFormat
 /// expected the log checks the place.
 ///
 /// Invariant: a piece has no record beyond the committed offsets that it was cut from.
+///
+/// A piece that replaces a small last one begins at the same offset, in a log that has the
+/// archive's last epoch.
 struct PieceCutter {
     struct Cut: Sendable {
         let key: String
