@@ -7,8 +7,8 @@ internal import ApusWireProtocol
 
 /// The catalog that a restore starts from.
 ///
-/// The bucket's identity is replaced only if it is missing or damaged in
-/// `CatalogStore.readAttempts` reads.
+/// A restore writes the folder's identity only if it is missing, or if `CatalogStore.readAttempts`
+/// reads all find it damaged.
 struct RestoreSource: Sendable {
     let folder: String
     let identity: UUID128

@@ -11,8 +11,8 @@ internal import ApusPrimitives
 /// The rest is for progress. An instance waits outside the group while it has rivals. If it meets some
 /// inside, it leaves again, unless it was there first.
 ///
-/// It removes a member from the group only if that has this process's `instance` name and another
-/// shape.
+/// It removes a member from the group only if that has this process's `instance` name. The member
+/// must also be a rival, unless the group is rebalancing and so does not show its shapes.
 struct ShapeGate: Sendable {
     enum Verdict { case work, pause, leave }
 

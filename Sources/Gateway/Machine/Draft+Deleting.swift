@@ -1,8 +1,8 @@
 internal import ApusJSONText
 internal import ApusPrimitives
 
-/// A schema is deleted only if no other refers to it. The gateway cannot know which records use it,
-/// so it never reuses the id.
+/// A version that another schema refers to is not deleted. The gateway cannot know which records
+/// use a deleted schema, so only an import can give its id to another one.
 extension Draft {
     mutating func delete(version number: Int32?, of subject: Subject, isPermanent: Bool)
         throws(RegistryError) -> [Int32]

@@ -3,8 +3,8 @@ internal import ApusPrimitives
 
 /// Queues changes, and drives one `WriteRound` at a time for all that wait.
 ///
-/// It writes only while no other registry's group has members, and no restore is filling the topic.
-/// A transaction fences other gateways.
+/// Before it writes, it checks that no other registry's group has members and that no restore is
+/// filling the topic. That check holds for a second. A transaction fences other gateways.
 final class RegistryWriter: Sendable {
     private struct Request: Sendable {
         let change: Change

@@ -8,8 +8,8 @@ internal import ApusRecordFormat
 /// It first checks that all objects are there. A lost manifest or page is rebuilt in memory, and lost records
 /// fail the restore unless the caller accepts that.
 ///
-/// It clears the directory only if that holds an unfinished restore. The restored store may upload
-/// only if no catalog is newer than the restored one.
+/// It clears the directory only if that holds an unfinished restore. The restored store needs a
+/// takeover before it uploads, unless it has the newest catalog without losses and is not a drill.
 struct StoreRestore {
     private let path: String
     private let settings: ArchiveSettings

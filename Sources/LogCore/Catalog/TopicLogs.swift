@@ -3,8 +3,8 @@ internal import ApusPrimitives
 
 /// Creates and deletes the logs that a line of the catalog describes.
 ///
-/// A log is deleted only if the catalog on disk marks its topic as deleted, or if it has no topic
-/// id and never had a record.
+/// A log is deleted only if the catalog on disk marks its topic as deleted, or if it never had a
+/// record.
 struct TopicLogs {
     private let directory: LogDirectory
 

@@ -7,8 +7,8 @@ internal import ApusWireProtocol
 ///
 /// Invariant: `backup` lists exactly what was written, also after a throw.
 ///
-/// It drops records from the backup only if the topic has the same id, and the cluster has removed
-/// them too.
+/// It drops records that the same topic no longer has, and those that it is going to copy again.
+/// Records that the cluster has lost make it throw, unless `acceptsLoss` is set.
 struct RecordCopier {
     private static let partitionsPerFetch = 500
 

@@ -19,8 +19,8 @@ package enum ConnectRefusal: Error {
 ///
 /// Each change is decided on the newest catalog, and decided again if another entry comes first.
 ///
-/// A connector's secrets are deleted only once the catalog has accepted the entry that replaces or
-/// deletes them, or has not accepted their own.
+/// A connector's old secrets are deleted only once the catalog has accepted the entry that replaces
+/// or deletes them. If it does not accept that entry, the new secrets are deleted instead.
 package final class ConnectCluster: Sendable {
     package let topics: CatalogTopics<ConnectCatalog, ConnectorStatus>
     package let log: EventLog
