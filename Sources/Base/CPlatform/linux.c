@@ -14,6 +14,7 @@
 #include <sys/resource.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
+#include <sys/sysinfo.h>
 #include <sys/utsname.h>
 #include <sys/vfs.h>
 #include <sys/wait.h>
@@ -35,6 +36,21 @@ void apus_release_reserved(int descriptor) {
     apus_truncate(descriptor, status.st_size);
     // Retention uses this time for records that have none.
     futimens(descriptor, (const struct timespec[]){status.st_atim, status.st_mtim});
+}
+
+// Both calls take a count of 0 for the rest of the file.
+int apus_write_back(int descriptor, long position, long count, _Bool waits) {
+    if (count == 0) return 0;
+    unsigned flags = SYNC_FILE_RANGE_WRITE | (waits ? SYNC_FILE_RANGE_WAIT_AFTER : 0);
+    int result = RETRIED(sync_file_range(descriptor, position, count, flags));
+    // Sandboxes and some file systems refuse the call itself.
+    return result == -ENOSYS || result == -EPERM || result == -EOPNOTSUPP || result == -EINVAL || result == -ESPIPE
+               ? 0
+               : result;
+}
+
+void apus_drop_pages(int descriptor, long position, long count) {
+    if (count > 0) (void)posix_fadvise(descriptor, position, count, POSIX_FADV_DONTNEED);
 }
 
 // cachestat is one call instead of three. It fails before Linux 6.5, and on an overlay file system the pages belong
@@ -114,6 +130,11 @@ int apus_allowed_processors(void) {
 }
 
 // MARK: Memory
+
+int64_t apus_free_memory(void) {
+    struct sysinfo memory;
+    return sysinfo(&memory) == 0 ? (int64_t)memory.freeram * memory.mem_unit : 0;
+}
 
 void apus_bound_arenas(int count) { mallopt(M_ARENA_MAX, count); }
 

@@ -24,6 +24,13 @@ long apus_write_vectors_at(int descriptor, const struct apus_vector *vectors, in
 void apus_reserve(int descriptor, long position, long count) { (void)descriptor, (void)position, (void)count; }
 void apus_release_reserved(int descriptor) { (void)descriptor; }
 
+int apus_write_back(int descriptor, long position, long count, _Bool waits) {
+    (void)descriptor, (void)position, (void)count, (void)waits;
+    return 0;
+}
+
+void apus_drop_pages(int descriptor, long position, long count) { (void)descriptor, (void)position, (void)count; }
+
 _Bool apus_counts_as_cached(int descriptor, long position, long bytes, long pages) {
     (void)descriptor, (void)position, (void)bytes, (void)pages;
     return 0;
@@ -111,6 +118,7 @@ int apus_allowed_processors(void) { return (int)sysconf(_SC_NPROCESSORS_ONLN); }
 
 // MARK: Memory
 
+int64_t apus_free_memory(void) { return 0; }
 void apus_bound_arenas(int count) { (void)count; }
 void apus_map_large_blocks(int bytes) { (void)bytes; }
 void apus_prefer_huge_pages(void *start, size_t bytes) { (void)start, (void)bytes; }

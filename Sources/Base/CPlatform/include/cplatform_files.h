@@ -54,6 +54,13 @@ void apus_release_reserved(int descriptor);
 // Whether all these bytes are in the page cache. It does not wait for a disk.
 _Bool apus_is_cached(int descriptor, long position, long count);
 
+// Starts writing the changed pages to the disk, and waits for them if told to. That is not a sync. Where the system
+// cannot do it, it returns 0.
+int apus_write_back(int descriptor, long position, long count, _Bool waits);
+
+// A hint to free these pages of the page cache.
+void apus_drop_pages(int descriptor, long position, long count);
+
 // MARK: Durability
 
 // When these return 0, the file's content and size, or the directory's entries, survive a power cut.

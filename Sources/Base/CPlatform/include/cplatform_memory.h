@@ -30,6 +30,9 @@ void apus_free(void *memory);
 int64_t apus_machine_memory(void);
 int64_t apus_address_limit(void);
 
+// Bytes of the machine's memory that hold nothing, not even cached pages; 0 if that is unknown.
+int64_t apus_free_memory(void);
+
 // Has malloc keep at most `count` arenas. Each takes 64 MiB of addresses, and keeps what it has freed to
 // itself. Call it before there are other threads.
 void apus_bound_arenas(int count);

@@ -138,6 +138,7 @@ extension BackgroundLane {
         case .archiving: "archiving"
         case .objects: "objects"
         case .coordinating: "coordinating"
+        case .writeBack: "write-back"
         }
     }
 }

@@ -4,7 +4,7 @@ internal import CApusPlatform
 /// reference.
 final class PosixFile: File {
     let path: String
-    private let openDescriptor: CInt
+    let openDescriptor: CInt
 
     init(path: String, openDescriptor: CInt) {
         self.path = path

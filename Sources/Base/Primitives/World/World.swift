@@ -93,6 +93,8 @@ public enum BackgroundLane: Int, CaseIterable, Sendable {
     case objects
     /// Steps of coordinators that take too long for an event loop. A whole shard waits for each.
     case coordinating
+    /// Writing growing segments back to the disk, ahead of any sync. Nobody waits for it.
+    case writeBack
 
     /// Threads that the lane may have. A job that finds them all at work waits.
     public var threadCount: Int {
@@ -114,6 +116,8 @@ public enum BackgroundLane: Int, CaseIterable, Sendable {
         case .archiving: 2
         case .objects: 8
         case .coordinating: 2
+        // One for each log directory.
+        case .writeBack: 64
         }
     }
 
