@@ -259,6 +259,7 @@ final class Faults: FileFaults {
         var failingRead: Int?
     }
     let plan = Mutex(Plan())
+    let recordedCache = RecordedPageCache()
     let syncs = Atomic<Int>(0)
     let volumeSyncs = Atomic<Int>(0)
     let opens = Atomic<Int>(0)
@@ -290,6 +291,7 @@ final class Faults: FileFaults {
     }
 
     var skipsSyncs: Bool { true }
+    var pageCache: RecordedPageCache? { recordedCache }
     var volume: (any Volume)? { plan.withLock { $0.hasVolume } ? FaultyVolume(faults: self) : nil }
 
     func capacity(_: String) -> (total: Int, free: Int)? {

@@ -102,6 +102,17 @@ extension ConfigurationKey {
             arrive during a sync share the next one, across partitions. Apus only.
             """),
         .init(
+            "log.page.cache.management.enable", .boolean, default: "true", .low,
+            """
+            Whether the broker writes segments back steadily, frees the cached pages that followers \
+            and readers of old data no longer need, and pauses between the removals of large files. \
+            With false, all of it is left to the kernel. It has no effect on what is durable. Apus only.
+            """),
+        .init(
+            "internal.log.page.cache.step.bytes", .int, default: "8388608", limit: .atLeast(8),
+            .low,
+            isInternal: true, "For tests: the bytes that are written back at a time."),
+        .init(
             "log.flush.offset.checkpoint.interval.ms", .int, default: "60000", limit: .atLeast(0),
             .high,
             "Milliseconds between checkpoints of the recovery points."),

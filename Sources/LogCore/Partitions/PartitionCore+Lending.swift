@@ -20,6 +20,7 @@ extension PartitionCore {
         }
         guard let region = found.region else { return end }
         if region.count > room { buffer = ByteStorage(capacity: region.count) }
+        log.noteScan(of: region)
         var batches = RecordBatches(try region.bytes(in: buffer))
         let limit = log.configuration.decompressionLimit
         var (position, next) = (0, before)

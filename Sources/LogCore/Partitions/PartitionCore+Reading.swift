@@ -50,6 +50,7 @@ extension PartitionCore {
             guard let region = found.region else { break }
             bytesLeft -= region.count
             step = min(step * 2, maxBytes)
+            log.noteScan(of: region)
             let bytes = try region.bytes(in: ByteStorage(capacity: region.count))
             try decode(bytes, of: region, without: found.aborted, maxRecords, &room, into: &chunk)
             try region.requireProgress(from: before, to: chunk.next)

@@ -140,6 +140,7 @@ public final class LogStore: Sendable {
             directory = try LogDirectory.open(
                 path, world: world, defaults: TopicSettings().logConfiguration,
                 hooks: StoreDirectory.hooks(readsArchive: options.archive != nil),
+                pageCache: options.managesPageCache ? .standard : nil,
                 progress: { found in HeldLocks.asAnotherThread { progress(RecoveryProgress(found)) }
                 })
         } catch {

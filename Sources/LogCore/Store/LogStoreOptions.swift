@@ -16,6 +16,11 @@ extension LogStore {
         /// How many threads the async forms may use for the disk. They are made when needed.
         public var diskThreads = 8
 
+        /// Whether the store writes its segments back steadily, limits the memory that reading old records
+        /// takes, and pauses between the removals of large files. That keeps syncs short. With false, all of it
+        /// is left to the operating system. It has no effect on what is durable.
+        public var managesPageCache = true
+
         /// Archives the store continuously, so that `restore` can bring it back; nil for no archive.
         public var archive: ArchiveSettings?
 

@@ -106,3 +106,15 @@ private final class FaultyFile: File {
         if !faults.skipsSyncs { try base.synchronize() }
     }
 }
+
+extension FaultyFile: CachedFile {
+    func startWriteBack(_: Range<Int>) {}
+    func finishWriteBack(_ range: Range<Int>) throws(FileError) {
+        try faults.pageCache?.writeBack(range, of: path)
+    }
+    func dropPages(_ range: Range<Int>) { faults.pageCache?.drop(range, of: path) }
+    func isCached(_ range: Range<Int>) -> Bool {
+        range.lowerBound >= faults.pageCache?.state.withLock { $0.cachedFrom } ?? 0
+    }
+    var roomForOldPages: Int { faults.pageCache?.state.withLock { $0.roomForOldPages } ?? .max }
+}

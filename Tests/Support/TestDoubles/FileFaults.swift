@@ -26,6 +26,8 @@ package protocol FileFaults: Sendable {
     var volume: (any Volume)? { get }
     /// Whether syncs are only announced. That saves time, and only a power cut could show it.
     var skipsSyncs: Bool { get }
+    /// Gets the calls about the page cache. Without one they do nothing, and every page counts as cached.
+    var pageCache: RecordedPageCache? { get }
 }
 
 extension FileFaults {
@@ -42,4 +44,5 @@ extension FileFaults {
     package func capacity(_: String) -> (total: Int, free: Int)? { nil }
     package var volume: (any Volume)? { nil }
     package var skipsSyncs: Bool { false }
+    package var pageCache: RecordedPageCache? { nil }
 }

@@ -118,6 +118,7 @@ private struct StorageOpening {
 
     private func open(_ path: String) throws(LogError) -> LogDirectory {
         let lines = RecoveryLines(path: path, world: world)
+        let values = configuration.layers.values
         let directory = try LogDirectory.open(
             path, world: world, defaults: .unclaimed,
             // A quarter of the process' descriptors for logs, the rest for connections.
@@ -126,6 +127,8 @@ private struct StorageOpening {
             hooks: StoreDirectory.hooks,
             keepsInventory: configuration.roles.contains(.broker),
             neighbors: configuration.partitionDirectories.filter { $0 != path },
+            pageCache: values.bool("log.page.cache.management.enable")
+                ? PageCacheSizes(step: values.int("internal.log.page.cache.step.bytes")) : nil,
             configuration: { $0 == MetadataLog.partition ? Storage.metadataConfiguration : nil },
             progress: { lines.note($0) })
         do throws(LogStoreError) {

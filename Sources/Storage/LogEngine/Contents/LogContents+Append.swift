@@ -39,6 +39,7 @@ extension LogContents {
             throw .appendTooLarge(size: bytes.count, limit: configuration.largestSegmentSize)
         }
         if let logAppendTime { summary.maxTimestamp = logAppendTime }
+        demand.isCopy = false
         let isRollDue = try isRollDue(
             forBytes: bytes.count, maxTimestamp: summary.maxTimestamp,
             lastOffset: summary.lastOffset, now: now, configuration)
@@ -84,6 +85,7 @@ extension LogContents {
             expected = header.nextOffset
             position += header.sizeInBytes
         }
+        demand.isCopy = true
         let isRollDue = try isRollDue(
             forBytes: count, maxTimestamp: summary.maxTimestamp, lastOffset: summary.lastOffset,
             now: now, configuration)
@@ -226,6 +228,7 @@ extension LogContents {
         }
         segments[active].trusted.noteAppend(start..<start + bytes.count, at: summary.now)
         reserveAhead(grownFrom: start, configuration)
+        writeBehind(grownFrom: start, configuration)
         positions.noteAppend(
             PositionCache.Place(
                 offset: endOffset, segment: segments[active].baseOffset, position: start))

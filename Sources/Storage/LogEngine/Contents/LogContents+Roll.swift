@@ -90,6 +90,7 @@ extension LogContents {
             try segments[active].writeIndexes(files)
             if base > producers.snapshotOffset { try writeSnapshot(at: base) }
         }
+        writeRestBehind(configuration)
         try beginSegment(at: base, now: now, configuration)
     }
 

@@ -38,6 +38,7 @@ struct LogContents: Sendable {
     var positions = PositionCache()
     /// Set while the active segment grows fast.
     var spaceAhead: SpaceAhead?
+    var demand = PageDemand()
     /// Offsets of snapshot files, ascending.
     var snapshots: [Offset] = []
     /// Snapshots written since the last flush.

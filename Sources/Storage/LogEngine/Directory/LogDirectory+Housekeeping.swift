@@ -65,9 +65,9 @@ extension LogDirectory {
         context.world.log(.warn, "housekeeping of log \(log.topicPartition): \(error)")
     }
 
-    /// Removes files and directories whose delay is over.
+    /// Removes files and directories whose delay is over. It pauses between large files, unless the disk is full.
     package func runDeferredDeletions(now: MonotonicTime) {
-        context.removals.run(now: now, world: context.world)
+        context.removals.run(now: now, world: context.world) { isFull }
     }
 
     /// Writes the checkpoints of recovery points, log start offsets and high watermarks, each durably
@@ -120,6 +120,7 @@ extension LogDirectory {
         // Under `changes`, so that a log that is deleted meanwhile does not fail the close.
         try changes.withLock { (_) throws(LogError) in
             guard isLocked else { return }
+            context.pageCache?.writeBehind.stop()
             let all = logs
             defer {
                 commits.journal?.abandon()

@@ -75,6 +75,7 @@ package final class LogDirectory: Sendable {
     /// Gives up the directory as a crash would: the lock is released and nothing is written.
     package func abandon() {
         commits.journal?.abandon()
+        context.pageCache?.writeBehind.stop()
         state.withLock { $0.lock = nil }
     }
 
@@ -99,6 +100,7 @@ package final class LogDirectory: Sendable {
     ///   - keepsInventory: logs are compared with what they had (`LogInventory`).
     ///   - neighbors: the owner's other log directories, because a log may have been moved between them by hand.
     ///   - journalBytes: the most that the `Journal` grows to.
+    ///   - pageCache: nil leaves writing back and evicting to the kernel, and removes files without pauses.
     ///   - configuration: a topic's settings, if the caller knows them. They claim its logs.
     ///   - progress: called during recovery, from several threads but one at a time.
     /// - Throws: `lockedByAnotherProcess`, `directoryOfPartition`, `io`, `offline`, and what a hook throws.
@@ -106,7 +108,7 @@ package final class LogDirectory: Sendable {
         _ path: String, world: World, defaults: LogConfiguration = LogConfiguration(),
         openFiles: Int? = nil, producerBytes: Int = .max, hooks: Hooks = Hooks(),
         keepsInventory: Bool = false, neighbors: [String] = [],
-        journalBytes: Int = JournalFile.sizeLimit,
+        journalBytes: Int = JournalFile.sizeLimit, pageCache: PageCacheSizes? = .standard,
         configuration: (TopicPartition) -> LogConfiguration? = { _ in nil },
         progress: @escaping @Sendable (RecoveryReport.Progress) -> Void = { _ in }
     ) throws(LogError) -> LogDirectory {
@@ -123,7 +125,7 @@ package final class LogDirectory: Sendable {
             context = DirectoryContext(
                 world: world, path: path, volume: try files.volume(path),
                 descriptors: openFiles ?? files.descriptorLimit / 4, producerBytes: producerBytes,
-                inventory: keepsInventory ? LogInventory() : nil)
+                inventory: keepsInventory ? LogInventory() : nil, pageCache: pageCache)
         } catch {
             throw .io(error)
         }

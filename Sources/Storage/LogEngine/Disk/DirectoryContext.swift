@@ -8,9 +8,23 @@ internal import Synchronization
 /// going on would acknowledge records that do not exist. On a broker, a file that is missing from one log's directory
 /// fails only that log (`MissingFiles`).
 package final class DirectoryContext: Sendable {
+    struct PageCache: Sendable {
+        let sizes: PageCacheSizes
+        let writeBehind: WriteBehind
+        let oldPages: OldPages
+
+        fileprivate init(_ sizes: PageCacheSizes, _ world: World) {
+            self.sizes = sizes
+            writeBehind = WriteBehind(sizes)
+            oldPages = OldPages(sizes, world)
+        }
+    }
+
     package let world: World
     package let path: String
-    let removals = DeferredRemovals()
+    let removals: DeferredRemovals
+    /// nil if the page cache is left to the kernel.
+    let pageCache: PageCache?
     let syncs: SharedSyncs
     /// Files that must not be reopened by their paths are opened here. The pool uses it too.
     let unpooledFiles: SyncWatch
@@ -41,8 +55,10 @@ package final class DirectoryContext: Sendable {
     ///   - descriptors: how many files of logs may be open at a time.
     init(
         world: World, path: String, volume: (any Volume)?, descriptors: Int,
-        producerBytes: Int = .max, inventory: LogInventory? = nil
+        producerBytes: Int = .max, inventory: LogInventory? = nil, pageCache: PageCacheSizes? = nil
     ) {
+        self.pageCache = pageCache.map { PageCache($0, world) }
+        removals = DeferredRemovals(pacedBy: pageCache)
         self.inventory = inventory
         producerMemory = MemoryAllowance(limit: producerBytes)
         self.world = world

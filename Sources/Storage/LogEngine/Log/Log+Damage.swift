@@ -46,6 +46,8 @@ extension Log {
         from offset: Offset, byteCount: Int, isClosedOnly: Bool, checksEpochs: Bool = true
     ) throws(LogError) -> CheckedPart {
         guard let part = try part(from: offset, isClosedOnly, checksEpochs) else { return .end }
+        let start = part.start.position
+        noteScan(of: start..<start + max(min(byteCount, part.size - start), 0), in: part)
         if case .sound(let place) = part.check(byteCount: byteCount) {
             return .sound(
                 upTo: place.offset, byteCount: place.position - part.start.position)

@@ -45,6 +45,7 @@ extension Log {
             {
                 return try noteDamage(at: place, reason, in: earlier)
             }
+            noteScan(of: plan.range, in: plan.part)
             let finding = plan.part.check(byteCount: plan.range.count)
             var damage: DamagedPlace?
             if case .damage(let place, let reason) = finding {

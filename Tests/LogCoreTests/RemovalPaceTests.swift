@@ -1,0 +1,65 @@
+import ApusPrimitives
+import ApusTestDoubles
+import Synchronization
+import Testing
+
+@testable import ApusLogEngine
+
+@Suite("The pace of removals") struct RemovalPaceTests {
+    private final class PausingClock: Clock {
+        let pauses = Mutex<[Int64]>([])
+        let onPause = Mutex<(@Sendable () -> Void)?>(nil)
+        func monotonic() -> MonotonicTime { MonotonicTime(nanoseconds: 0) }
+        func wall() -> Timestamp { Timestamp(0) }
+        func pause(milliseconds: Int64) {
+            pauses.withLock { $0.append(milliseconds) }
+            onPause.withLock { $0 }?()
+        }
+    }
+
+    private let clock = PausingClock()
+    private let files = MemoryFileSystem()
+    private var world: World {
+        World(
+            clock: clock, random: PosixRandom(), files: files, background: BackgroundThreads(),
+            log: LogLines())
+    }
+
+    /// A directory of files with these sizes is due. A step is 100 bytes.
+    private func removals(_ sizes: [Int], isPaced: Bool = true) throws -> DeferredRemovals {
+        let removals = DeferredRemovals(pacedBy: isPaced ? PageCacheSizes(step: 100) : nil)
+        try files.createDirectory("/d")
+        for (number, size) in sizes.enumerated() {
+            try files.open("/d/\(number)", .create)
+                .write(Bytes([UInt8](repeating: 7, count: size)), at: 0)
+        }
+        removals.add(.directory("/d"), due: clock.monotonic())
+        return removals
+    }
+
+    @Test("a pause follows each step of bytes, and a reader's file keeps its size")
+    func pauses() throws {
+        let removals = try removals([300, 60, 60, 100_000, 10, 10])
+        let reader = try files.open("/d/3", .read)
+        removals.run(now: clock.monotonic(), world: world) { false }
+        #expect(clock.pauses.withLock { $0 } == [3, 1, 250])
+        #expect(try files.attributes("/d") == nil && reader.size() == 100_000)
+    }
+
+    @Test("there is none on a full disk, or if management is off", arguments: [true, false])
+    func none(isFull: Bool) throws {
+        try removals([300, 300], isPaced: isFull).run(now: clock.monotonic(), world: world) {
+            isFull
+        }
+        #expect(try clock.pauses.withLock { $0.isEmpty } && files.attributes("/d") == nil)
+    }
+
+    @Test("a need for room ends the pauses of a run that is under way")
+    func hurried() throws {
+        let removals = try removals([300, 300, 300, 300])
+        clock.onPause.withLock { [world] in $0 = { removals.runAll(world: world) } }
+        removals.run(now: clock.monotonic(), world: world) { false }
+        clock.onPause.withLock { $0 = nil }
+        #expect(clock.pauses.withLock { $0 } == [3])
+    }
+}
