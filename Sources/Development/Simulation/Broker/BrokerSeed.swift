@@ -55,6 +55,7 @@ package final class BrokerSeed: TroubledSeed {
         settings.overrides = [
             "log.acknowledge.after.flush=\(keepsCommits)",
             "log.retention.check.interval.ms=\(checkInterval)",
+            SimulatedDisk.writeBehindSetting(for: seed),
         ]
         scene = try BrokerScene(seed: random.next(), settings: settings, trace: trace)
         population = Population(scene: scene, keepsCommits: keepsCommits, random: &random)

@@ -84,7 +84,7 @@ package final class ClusterSeed: NodesSeed {
             of: Self.replicationFactor + (isBalanced ? 1 : 0), seed: random.next(),
             streaming: StreamingMix(seed: seed),
             overrides: [
-                "replica.lag.time.max.ms=\(lag)",
+                "replica.lag.time.max.ms=\(lag)", SimulatedDisk.writeBehindSetting(for: seed),
                 "offsets.topic.num.partitions=\(Self.offsetsPartitions)",
                 "default.replication.factor=\(Self.replicationFactor)", "min.insync.replicas=2",
             ] + liveness + retention + (isInterleaved ? SideLoad.settings : [])

@@ -12,6 +12,7 @@ internal import ApusPrimitives
 ///   becomes of the others: a later write may survive an earlier one, a write may survive in part,
 ///   a file may have its new size and zeros where data did not arrive. A rename is one step: one
 ///   of its two names is there afterwards. Changes to the names of one file survive in order.
+/// - Writing a file back makes nothing durable.
 /// - The death of the process loses nothing, and makes nothing durable either.
 /// - A failed sync writes some of the changes and forgets the others, as Linux does: whoever reads
 ///   still sees them, no later sync brings them to the disk.

@@ -19,6 +19,8 @@ package final class SimulatedDisk: FileSystem {
         var whenAppending: AppendObserver?
         /// By file, where its last write began, if that write failed.
         var failedWrites: [Int: Int] = [:]
+        /// By file, the number of the change at which a write-back failed.
+        var failedWriteBacks: [Int: Int] = [:]
         let defects: DiskDefects
         let clock: SimulatedClock?
         let costs: WorkCosts
@@ -182,7 +184,8 @@ package final class SimulatedDisk: FileSystem {
             core.state.files[id]?.handles += 1
             return id
         }
-        return SimulatedFile(path: path, id: id, disk: self)
+        return SimulatedFile(
+            path: path, id: id, openedAt: core.withLock { $0.state.changeCount }, disk: self)
     }
 
     package func createDirectory(_ path: String) throws(FileError) {

@@ -10,12 +10,15 @@ final class SimulatedFile: File {
 
     let path: String
     private let id: Int
+    /// The number of the disk's last change when the file was opened.
+    private let openedAt: Int
     private let disk: SimulatedDisk
     /// The position of the last write through this descriptor; -1 before the first.
     private let lastWrite = Atomic(-1)
     private let wasSynced = Atomic(false)
 
-    init(path: String, id: Int, disk: SimulatedDisk) {
+    init(path: String, id: Int, openedAt: Int, disk: SimulatedDisk) {
+        self.openedAt = openedAt
         self.path = path
         self.id = id
         self.disk = disk
@@ -111,18 +114,54 @@ final class SimulatedFile: File {
         try disk.change("sync", path) { (core) throws(Refusal) in
             try core.begin("sync", path)
             core.spendSync()
-            if core.failsBySeed(core.faults.failingSyncs) {
-                var random = SeededRandom(seed: core.random.next())
-                core.state.failSynchronizing(file: id) { _ in random.chance(2) }
-                throw Refusal(code: EIO)
-            }
+            if core.failedWriteBacks[id] ?? 0 > openedAt { throw Refusal(code: EIO) }
+            try core.failSyncBySeed(of: [id])
             if ignoresSync(core.defects) { return }
             core.state.synchronize(file: id)
         }
     }
 }
 
+/// Writing back is not syncing: the changes stay as unsynced as they were, and a power cut may take each of them.
+/// It can fail as a sync does, and then the descriptors that were open fail their syncs too.
+/// No page counts as cached, and there is little room for old ones.
+extension SimulatedFile: CachedFile {
+    func startWriteBack(_: Range<Int>) {}
+
+    func finishWriteBack(_ range: Range<Int>) throws(FileError) {
+        if range.isEmpty { return }
+        let operation = "write back \(range.count) bytes at \(range.lowerBound)"
+        try disk.change(operation, path) { (core) throws(Refusal) in
+            try core.begin(operation, path)
+            do throws(Refusal) { try core.failSyncBySeed(of: [id]) } catch {
+                core.failedWriteBacks[id] = core.state.changeCount
+                throw error
+            }
+            core.state.skipChange()
+        }
+    }
+
+    func dropPages(_: Range<Int>) {}
+    func isCached(_: Range<Int>) -> Bool { false }
+    var roomForOldPages: Int { 1000 }
+}
+
+extension SimulatedDisk {
+    /// A broker's setting. With every third seed, the few bytes of a simulation are enough for write-behind.
+    static func writeBehindSetting(for seed: UInt64) -> String {
+        "internal.log.page.cache.step.bytes=\(seed % 3 == 0 ? 1000 : 8 << 20)"
+    }
+}
+
 extension SimulatedDisk.Core {
+    /// If the seed says so, some unsynced changes of the files arrive, the others are forgotten, and this throws.
+    mutating func failSyncBySeed(of files: [Int]) throws(SimulatedDisk.Refusal) {
+        guard failsBySeed(faults.failingSyncs) else { return }
+        var fates = SeededRandom(seed: random.next())
+        for id in files { state.failSynchronizing(file: id) { _ in fates.chance(2) } }
+        throw SimulatedDisk.Refusal(code: EIO)
+    }
+
     /// How many bytes of a write happen, and the error it ends with.
     fileprivate mutating func fate(
         ofWrite count: Int, at position: Int, file: Int

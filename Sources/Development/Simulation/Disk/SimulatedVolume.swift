@@ -16,11 +16,8 @@ final class SimulatedVolume: Volume {
             try core.begin("sync file system", path)
             core.spendSync()
             let files = core.state.files.filter { !$0.value.unsynced.isEmpty }.keys.sorted()
-            if core.failsBySeed(core.faults.failingSyncs) {
-                var random = SeededRandom(seed: core.random.next())
-                for id in files { core.state.failSynchronizing(file: id) { _ in random.chance(2) } }
-                throw SimulatedDisk.Refusal(code: EIO)
-            }
+            if !core.failedWriteBacks.isEmpty { throw SimulatedDisk.Refusal(code: EIO) }
+            try core.failSyncBySeed(of: files)
             for id in files { core.state.synchronize(file: id) }
             for id in core.state.directories.keys.sorted() { core.state.synchronize(directory: id) }
         }

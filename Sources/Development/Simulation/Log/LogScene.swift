@@ -30,6 +30,8 @@ package final class LogScene {
     package var configuration: LogConfiguration
     /// Of the batches that are appended next.
     package var epoch = LeaderEpoch(0)
+    /// For the next start.
+    package var pageCache = PageCacheSizes.standard
     /// What the program leaves to other threads.
     let background = HoldableBackgroundWork()
     let recorder = CutRecorder()
@@ -136,6 +138,7 @@ package final class LogScene {
         do throws(LogError) {
             opened = try LogDirectory.open(
                 Self.path, world: makeWorld(), journalBytes: Self.journalBytes,
+                pageCache: pageCache,
                 configuration: { _ in configuration })
         } catch {
             return try outcome(of: error, "opening")

@@ -12,7 +12,7 @@ internal import ApusRecordFormat
 ///
 /// Half of the seeds have transactions; half have compacted logs, some of these with retention. A
 /// quarter have a disk that can be synced as a whole. A third commit two logs together, through the
-/// journal. No bit flips by itself.
+/// journal. Two in five write their segments behind. No bit flips by itself.
 package struct LogSeed {
     package let seed: UInt64
     private var random: SeededRandom
@@ -45,6 +45,7 @@ package struct LogSeed {
         scene = LogScene(
             configuration: configuration, seed: seed, defects: defects, hasVolume: hasVolume,
             trace: trace)
+        if seed % 5 < 2 { scene.pageCache = PageCacheSizes(step: 400) }
         partitions =
             random.chance(3) || hasVolume || seed % 3 == 2
             ? [LogSchedule.log, LogSchedule.other] : [LogSchedule.log]
