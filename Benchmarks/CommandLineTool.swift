@@ -38,7 +38,11 @@ enum CommandLineTool {
         Subject("SQL", [SQLScenario()]),
         Subject("Metadata and balancing", [MetadataScaleScenario(), BalancePlanScenario()]),
         Subject(
-            "Growth", [ConnectionGrowthScenario(), PartitionGrowthScenario(), OldDataScenario()]),
+            "Growth",
+            [
+                ConnectionGrowthScenario(), PartitionGrowthScenario(), OldDataScenario(),
+                BurstScenario(),
+            ]),
         Subject(
             "Groups",
             [
@@ -49,7 +53,7 @@ enum CommandLineTool {
         Subject(
             "Replication",
             [
-                ReplicationScenario.latency, ReplicationScenario.throughput,
+                ReplicationScenario.latency, BulkReplicationScenario(),
                 ReplicationScenario.idle, SequentialReplicationScenario(),
                 DurableReplicationScenario(),
             ]),

@@ -64,6 +64,10 @@ extension Workbench {
         "broker.session.timeout.ms=9000",
     ]
 
+    static func pageCacheSettings(_ isManaged: Bool) -> [String] {
+        isManaged ? [] : ["log.page.cache.management.enable=false"]
+    }
+
     /// Lends three nodes, with `min.insync.replicas=2`.
     ///
     /// - Parameters:
@@ -93,9 +97,10 @@ extension Workbench {
 
     /// Lends three nodes that have a topic of one partition. Its leader is the first of them.
     func withReplicatedTopic<Result>(
-        _ topic: String, _ body: ([Served]) throws(BenchmarkFailed) -> Result
+        _ topic: String, _ settings: [String] = [],
+        _ body: ([Served]) throws(BenchmarkFailed) -> Result
     ) throws(BenchmarkFailed) -> Result {
-        try withThreeNodes { (cluster) throws(BenchmarkFailed) in
+        try withThreeNodes(settings: { _ in settings }) { (cluster) throws(BenchmarkFailed) in
             var nodes = cluster.nodes
             nodes.swapAt(0, try cluster.createTopic(topic, partitions: 1)[0])
             return try body(nodes)

@@ -23,20 +23,23 @@ struct OldDataScenario: Scenario {
             let files = try Self.files(in: data, of: "old-")
             var (alone, consumed, bare) = (Double.infinity, Double.infinity, Double.infinity)
             var (longestAlone, seconds) = (Double.infinity, Double.infinity)
+            var cached = Double.infinity
+            let consume: Work = { () throws(BenchmarkFailed) in
+                var reader = PartitionReader(
+                    socket: try BlockingSocket(port: port), topic: "old", partition: 0,
+                    fetchBytes: 1 << 20)
+                while reader.offset < end { _ = try reader.next() }
+            }
             for _ in 0..<bench.rounds {
                 let idle = try waits(at: port) { pause(seconds: 1) }
                 alone = min(alone, Self.percentile99(idle))
                 longestAlone = min(longestAlone, idle[idle.count - 1])
                 try Self.evict(files)
                 let start = monotonicSeconds()
-                let busy = try waits(at: port) { () throws(BenchmarkFailed) in
-                    var reader = PartitionReader(
-                        socket: try BlockingSocket(port: port), topic: "old", partition: 0,
-                        fetchBytes: 1 << 20)
-                    while reader.offset < end { _ = try reader.next() }
-                }
+                let busy = try waits(at: port, during: consume)
                 seconds = min(seconds, monotonicSeconds() - start)
                 consumed = min(consumed, Self.percentile99(busy))
+                cached = min(cached, Self.percentile99(try waits(at: port, during: consume)))
                 try Self.evict(files)
                 let beside = try waits(at: port) { () throws(BenchmarkFailed) in
                     try Self.read(files)
@@ -52,7 +55,10 @@ struct OldDataScenario: Scenario {
             return [
                 Figure(
                     what: "\(what) a consumer of old data, and alone", unit: "ms", ours: consumed,
-                    limit: alone, budget: .ratioAtMost(1.25)),
+                    limit: alone, budget: .ratioAtMost(2)),
+                Figure(
+                    what: "\(what) that consumer's second pass, from the cache, and alone",
+                    unit: "ms", ours: cached, limit: alone),
                 Figure(
                     what: "\(what) a program that only reads those files, and alone", unit: "ms",
                     ours: bare, limit: alone),

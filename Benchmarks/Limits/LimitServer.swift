@@ -11,12 +11,15 @@ enum LimitServer {
         guard arguments.count >= 2, numbers.count == arguments.count - 2 else {
             throw BenchmarkFailed("a limit loop takes a name, a file and numbers")
         }
-        switch (arguments[0], numbers.count) {
-        case ("receive", 1...):
+        if let caching = BareCaching(rawValue: arguments[0]), let size = numbers.first {
             let followers = try numbers.dropFirst().map { (port) throws(BenchmarkFailed) in
                 try BlockingSocket(port: UInt16(clamping: port))
             }
-            try receive(into: try create(arguments[1]), size: numbers[0], followers)
+            let file = try create(arguments[1])
+            var behind = BareWriteBehind(caching, path: arguments[1])
+            return try receive(into: file, size: size, followers, &behind)
+        }
+        switch (arguments[0], numbers.count) {
         case ("replica", 1...):
             let loop = try ReplicaLoop(
                 file: try create(arguments[1]), size: numbers[0], followers: numbers.dropFirst())
@@ -119,7 +122,9 @@ enum LimitServer {
     /// stream a byte is sent back.
     ///
     /// - Parameter followers: each gets what was written, by `sendfile`.
-    private static func receive(into file: CInt, size: Int, _ followers: [BlockingSocket])
+    private static func receive(
+        into file: CInt, size: Int, _ followers: [BlockingSocket], _ behind: inout BareWriteBehind
+    )
         throws(BenchmarkFailed)
     {
         let connection = try accept()
@@ -141,6 +146,7 @@ enum LimitServer {
                     else { throw BenchmarkFailed("cannot send: \(lastError())") }
                 }
             }
+            try behind.noteGrowth(to: Int(end))
         }
         // Sent, so that the sum is not a value that nobody uses.
         unsafe send(connection, &sum, 1, CInt(MSG_NOSIGNAL))

@@ -103,18 +103,23 @@ struct NetworkScenario: Scenario {
 /// Receive, CRC, write and nothing else.
 ///
 /// - Parameter followers: so many more such loops get it all from this one. Their time is not counted.
-func bareReceiving(_ bench: Workbench, size: Int, count: Int, followers: Int = 0)
+func bareReceiving(
+    _ bench: Workbench, size: Int, count: Int, followers: Int = 0,
+    _ caching: BareCaching = .unmanaged
+)
     throws(BenchmarkFailed) -> Double
 {
     try bench.withDirectory { (directory) throws(BenchmarkFailed) in
+        let following = caching == .unmanaged ? caching : .freed
         // They are sent no length, and take four of the bytes for one.
         let others = try (0..<followers).map { (number) throws(BenchmarkFailed) in
             try bench.startLimit(
-                ["receive", "\(directory)/\(number)", String(size - 4)], in: directory)
+                [following.rawValue, "\(directory)/\(number)", String(size - 4)], in: directory)
         }
         defer { withExtendedLifetime(others) {} }
         let served = try bench.startLimit(
-            ["receive", directory + "/written", String(size)] + others.map { String($0.port) },
+            [caching.rawValue, directory + "/written", String(size)]
+                + others.map { String($0.port) },
             in: directory)
         let socket = try served.connect()
         let block = message(size)
