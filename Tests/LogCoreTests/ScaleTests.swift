@@ -64,6 +64,31 @@ private func descriptors(below path: String) throws -> Int {
         #expect(try descriptors(below: scene.path) == 0)
     }
 
+    @Test("if more logs take turns than the pool holds, most of its files stay open while in use")
+    func turns() throws {
+        let scene = try Scene()
+        let directory = try LogDirectory.open(scene.path, world: scene.world, openFiles: 200)
+        let logs = try directory.createLogs(
+            (0..<300).map {
+                .init(
+                    partition: Self.partition($0), topicID: TopicID(high: 1, low: 2),
+                    configuration: scene.configuration)
+            })
+        func opensInLast(of rounds: Int, _ busy: ArraySlice<Log>) throws -> Int {
+            var before = 0
+            for _ in 0..<rounds {
+                before = scene.faults.opens.load(ordering: .relaxed)
+                for log in busy { try log.append("a") }
+            }
+            return scene.faults.opens.load(ordering: .relaxed) - before
+        }
+        #expect(try opensInLast(of: 4, logs[...]) < 200)
+        #expect(try descriptors(below: scene.path) <= 200)
+        // The files that are no longer used make room.
+        #expect(try opensInLast(of: 40, logs.prefix(150)) == 0)
+        #expect(try opensInLast(of: 40, logs.suffix(150)) == 0)
+    }
+
     @Test("a flush holds no more descriptors than may, however many segments it has to sync")
     func longFlush() throws {
         let scene = try Scene { $0.segmentBytes = 200 }

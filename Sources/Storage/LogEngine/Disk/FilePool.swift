@@ -3,25 +3,38 @@ internal import Synchronization
 
 /// The files of one log directory, with a limit on their open descriptors.
 ///
-/// A caller keeps a file as long as it likes. The pool closes the descriptors that have been unused
-/// longest (a clock with a second chance), and reopens them on demand.
+/// A caller keeps a file as long as it likes. The pool closes descriptors that were not used lately, and
+/// reopens them on demand.
+///
+/// If more files take turns than the pool holds, the one that was unused longest is the next to be needed.
+/// So a full pool keeps most of its files while they are in use, and the others share a few *passing*
+/// places. Each of the two parts is a clock with a second chance.
 ///
 /// A sync or a send needs the descriptor itself, and gets it from `holding()`. Such files come on top
 /// of the limit, so no caller holds more than half of it.
 ///
 /// All other calls go straight to the directory's `SyncWatch`. Any thread may call it.
 final class FilePool: FileSystem {
-    /// The open files, and the hand of the clock.
+    /// The open files, and the hands of the clocks. The passing places come first.
     private struct Ring: Sendable {
         var slots: [FileSlot] = []
-        var hand = 0
+        var passingHand = 0
+        var keptHand = 0
+        /// So many more files get a passing place before the next kept one is checked.
+        var checkDelay = 0
     }
+
+    /// A pool with no more places than this has only passing ones.
+    private static let leastPassing = 64
+    /// The `checkDelay` after a kept file was found in use.
+    private static let checkInterval = 8
 
     private let inner: SyncWatch
     /// The most descriptors that are open at a time.
     let limit: Int
     private let ring = Guarded(Ring(), rank: .filePool)
     private let lostTrack = Atomic<Bool>(false)
+    private let unsyncedCloses = Atomic(0)
 
     init(_ inner: SyncWatch, limit: Int) {
         self.inner = inner
@@ -36,6 +49,9 @@ final class FilePool: FileSystem {
     /// system.
     func takeLostTrack() -> Bool { lostTrack.exchange(false, ordering: .acquiringAndReleasing) }
 
+    /// How many files with unsynced writes have been closed.
+    var unsyncedCloseCount: Int { unsyncedCloses.load(ordering: .acquiring) }
+
     func open(_ path: String, _ mode: OpenMode) throws(FileError) -> any File {
         let slot = FileSlot()
         let file = PooledFile(path: path, slot: slot, pool: self)
@@ -43,11 +59,9 @@ final class FilePool: FileSystem {
         return file
     }
 
-    /// The slot's file, opened again if need be.
-    fileprivate func current(_ slot: FileSlot, _ path: String) throws(FileError) -> WatchedFile {
-        if let file = slot.file { return file }
-        let file = try acquire(path, .readWrite)
-        return admit(slot, file)
+    /// Gives a slot without a descriptor its file again.
+    fileprivate func reopen(_ slot: FileSlot, _ path: String) throws(FileError) -> WatchedFile {
+        admit(slot, try acquire(path, .readWrite))
     }
 
     /// Opens a file. If the process has no descriptor left, it closes others in the pool first.
@@ -55,7 +69,7 @@ final class FilePool: FileSystem {
         do throws(FileError) {
             return try inner.openWatched(path, mode)
         } catch  where error.isOutOfDescriptors {
-            evict(toAtMost: openCount * 3 / 4, besides: nil)
+            closeQuarter()
             return try inner.openWatched(path, mode)
         }
     }
@@ -65,30 +79,45 @@ final class FilePool: FileSystem {
     private func admit(_ slot: FileSlot, _ file: WatchedFile) -> WatchedFile {
         let installed = slot.install(file)
         guard installed === file else { return installed }
-        ring.withLock { ring in
+        let closed = ring.withLock { (ring) -> WatchedFile? in
+            let victim = ring.slots.count < limit ? nil : nextVictim(&ring)
             slot.place = ring.slots.count
             ring.slots.append(slot)
+            // The last slot moves to the victim's place.
+            return victim.flatMap { take($0, &ring) }
         }
-        evict(toAtMost: limit, besides: slot)
+        // This closes the descriptor, outside the lock.
+        withExtendedLifetime(closed) {}
         return installed
     }
 
-    private func evict(toAtMost bound: Int, besides kept: FileSlot?) {
-        // Freeing this array closes the descriptors, outside the lock.
-        var closed: [WatchedFile] = []
-        ring.withLock { ring in
-            var looks = 2 * ring.slots.count + 1
-            while ring.slots.count > bound, looks > 0 {
-                looks -= 1
-                if ring.hand >= ring.slots.count { ring.hand = 0 }
-                let slot = ring.slots[ring.hand]
-                if slot === kept || slot.takeUsed() {
-                    ring.hand += 1
-                } else if let file = take(slot, &ring) {
-                    closed.append(file)
-                }
-            }
+    /// The file to close for another one.
+    ///
+    /// - Precondition: the ring is not empty.
+    private func nextVictim(_ ring: inout Ring) -> FileSlot {
+        let count = ring.slots.count
+        let passing = min(max(limit / 16, Self.leastPassing), count)
+        if ring.checkDelay > 0 {
+            ring.checkDelay -= 1
+        } else if passing < count {
+            ring.keptHand = (ring.keptHand + 1) % (count - passing)
+            let slot = ring.slots[passing + ring.keptHand]
+            if !slot.takeUsed() { return slot }
+            ring.checkDelay = Self.checkInterval
         }
+        // Other threads may use the files as fast as the hand passes them.
+        for _ in 0...passing {
+            ring.passingHand = (ring.passingHand + 1) % passing
+            if !ring.slots[ring.passingHand].takeUsed() { break }
+        }
+        return ring.slots[ring.passingHand]
+    }
+
+    private func closeQuarter() {
+        let closed = ring.withLock { ring in
+            (0..<(ring.slots.count + 3) / 4).map { _ in take(nextVictim(&ring), &ring) }
+        }
+        withExtendedLifetime(closed) {}
     }
 
     fileprivate func release(_ slot: FileSlot) {
@@ -106,7 +135,10 @@ final class FilePool: FileSystem {
         }
         slot.place = nil
         let (file, wasWritten) = slot.empty()
-        if wasWritten { lostTrack.store(true, ordering: .releasing) }
+        if wasWritten {
+            lostTrack.store(true, ordering: .releasing)
+            unsyncedCloses.wrappingAdd(1, ordering: .releasing)
+        }
         return file
     }
 }
@@ -118,6 +150,8 @@ final class FilePool: FileSystem {
 private final class FileSlot: @unchecked Sendable {
     private struct State: Sendable {
         var file: WatchedFile?
+        /// That of `file`, so that an append has one object less to load.
+        var inner: (any File)?
         var wasUsed = false
         var wasWritten = false
     }
@@ -134,10 +168,22 @@ private final class FileSlot: @unchecked Sendable {
         }
     }
 
+    /// The open file, which then counts as used and written.
+    @inline(__always)
+    var writable: (any File)? {
+        state.withLock { state in
+            if state.inner == nil { return nil }
+            state.wasUsed = true
+            state.wasWritten = true
+            return state.inner
+        }
+    }
+
     func install(_ file: WatchedFile) -> WatchedFile {
         state.withLock { state in
             if let earlier = state.file { return earlier }
             state.file = file
+            state.inner = file.inner
             state.wasUsed = true
             return file
         }
@@ -178,12 +224,16 @@ private final class PooledFile: File {
     deinit { pool.release(slot) }
 
     private var current: WatchedFile {
-        get throws(FileError) { try pool.current(slot, path) }
+        get throws(FileError) {
+            if let file = slot.file { return file }
+            return try pool.reopen(slot, path)
+        }
     }
 
     private var writable: any File {
         get throws(FileError) {
-            let file = try current
+            if let file = slot.writable { return file }
+            let file = try pool.reopen(slot, path)
             slot.noteWrite()
             return file.inner
         }
