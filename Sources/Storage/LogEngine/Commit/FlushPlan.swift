@@ -45,6 +45,8 @@ struct SegmentTail: Sendable {
     let file: any File
     let range: Range<Int>
     let truncationCount: Int
+    /// The batches, if the log still has them in memory.
+    let copy: Bytes?
 }
 
 /// How far a log is on disk, after a round.

@@ -80,6 +80,7 @@ final class Journal: Sendable {
         let room = min(Self.longestFrame, limit - JournalFile.firstFrame)
         var size = JournalFile.frameOverhead
         var chosen: [Int] = []
+        chosen.reserveCapacity(tails.count)
         for (index, (_, tail)) in tails.enumerated() where tail.range.count <= Self.longestTail {
             let more = JournalFile.entrySize(of: tail.segment, byteCount: tail.range.count)
             if JournalFile.padded(size + more) > room { continue }
@@ -94,6 +95,8 @@ final class Journal: Sendable {
             guard try makeRoom(for: JournalFile.padded(size), &state) else { return [] }
             var taken: [Int] = []
             var entries: [(id: JournalFile.SegmentID, run: JournalFile.Run)] = []
+            taken.reserveCapacity(chosen.count)
+            entries.reserveCapacity(chosen.count)
             for index in chosen {
                 let (log, tail) = tails[index]
                 guard log.admitToJournal(tail), let bytes = Self.batches(of: tail),
@@ -107,9 +110,11 @@ final class Journal: Sendable {
         }
     }
 
-    /// nil unless they read back intact. The segment's own sync then reports a write-back that has failed.
+    /// nil unless they are intact. The segment's own sync then reports a write-back that has failed.
     private static func batches(of tail: SegmentTail) -> Bytes? {
-        guard let bytes = try? tail.file.read(count: tail.range.count, at: tail.range.lowerBound)
+        guard
+            let bytes = tail.copy
+                ?? (try? tail.file.read(count: tail.range.count, at: tail.range.lowerBound))
         else { return nil }
         return JournalFile.areSoundBatches(bytes) ? bytes : nil
     }

@@ -235,6 +235,7 @@ extension LogContents {
         precondition(summary.lastOffset >= endOffset, "an append does not advance the log")
         endOffset = summary.lastOffset.advanced(by: 1)
         unflushedRecords += summary.recordCount
+        tailCopy.noteAppend(bytes)
         if unflushedSince == nil { unflushedSince = context.world.clock.monotonic() }
         if let single = summary.single {
             return try note(single, summary.marker, at: start, now: summary.now, configuration)

@@ -51,8 +51,10 @@ extension LogContents {
         if let tail, plan.files.count == 1 {
             plan.tail = SegmentTail(
                 segment: .init(partition: partition, baseOffset: segments[activeIndex].baseOffset),
-                file: plan.files[0], range: tail, truncationCount: truncationCount)
+                file: plan.files[0], range: tail, truncationCount: truncationCount,
+                copy: tailCopy.content(from: flushedPlace, count: tail.count, context.pool))
         }
+        tailCopy.notePlan(endingAt: plan.place, context.pool)
         // Keep this last. From here on these files count as synced, so nothing below may throw. Later
         // changes are for the next plan.
         for index in unsynced.prefix(segmentCount) { segments[index].noteSync() }
@@ -87,6 +89,7 @@ extension LogContents {
             segments[activeIndex].baseOffset == tail.segment.baseOffset
         else { return false }
         segments[activeIndex].markUnsynced()
+        tailCopy.noteJournaled()
         return true
     }
 
@@ -146,9 +149,10 @@ extension LogContents {
             end: min(endOffset, recoveryCeiling ?? endOffset))
     }
 
-    /// Closes the files that were not used since the last call, and frees reserved blocks.
+    /// Closes the files that were not used since the last call, and frees reserved blocks and the tail's copy.
     mutating func closeIdleFiles() throws(LogError) {
         if spaceAhead?.isStalled == true { releaseSpaceAhead() }
+        tailCopy = TailCopy()
         try context.writing { () throws(FileError) in
             for index in segments.indices { try segments[index].closeIfIdle(files) }
         }

@@ -59,6 +59,7 @@ struct LogContents: Sendable {
     var undoneWriteCount = 0
     /// Where the last flush ended. See `unsyncedTail`.
     var flushedPlace: FlushedPlace?
+    var tailCopy = TailCopy()
     /// During a truncation, no flush may raise the recovery point above this.
     var recoveryCeiling: Offset?
     /// A truncation is under way, and appends have to wait.
