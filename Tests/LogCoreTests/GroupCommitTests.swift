@@ -31,6 +31,22 @@ private final class OneThread: BackgroundWork {
     }
 }
 
+/// An event loop whose turn the test ends.
+private final class ManualLoop: JobLoop {
+    let isCurrent = true
+    private let jobs = Mutex<[@Sendable () -> Void]>([])
+
+    func execute(_ job: @escaping @Sendable () -> Void) { jobs.withLock { $0.append(job) } }
+
+    /// Returns how many jobs it has run.
+    @discardableResult
+    func endTurn() -> Int {
+        let due = jobs.withLock { exchange(&$0, with: []) }
+        for job in due { job() }
+        return due.count
+    }
+}
+
 /// What completions said.
 private final class Outcomes: Sendable {
     private let heard = Mutex<[LogError?]>([])
@@ -75,6 +91,12 @@ private struct Logs {
         self.logs = logs
     }
 
+    /// Appends a record to a log, and asks for its commit as `loop` would.
+    func commit(_ number: Int, on loop: ManualLoop?, _ outcomes: Outcomes) throws {
+        let end = try logs[number].append("a").lastOffset.advanced(by: 1)
+        logs[number].commit(upTo: end, on: loop, then: outcomes.note)
+    }
+
     var syncs: Int { scene.faults.syncs.load(ordering: .relaxed) }
     var volumeSyncs: Int { scene.faults.volumeSyncs.load(ordering: .relaxed) }
 }
@@ -102,6 +124,46 @@ private func onThreads(
         #expect(scene.syncs == before + 1)
         try log.commit(upTo: end)
         #expect(scene.syncs == before + 1, "what is on disk is not synced again")
+    }
+
+    @Test("a loop's commits of one turn share a round, and one job brings it their results")
+    func oneTurn() throws {
+        let scene = try Logs(2, background: OneThread(.atOnce))
+        let (loop, outcomes, before) = (ManualLoop(), Outcomes(), scene.syncs)
+        for number in [0, 1, 0, 1] { try scene.commit(number, on: loop, outcomes) }
+        #expect(scene.syncs == before)
+        #expect(loop.endTurn() == 1)
+        #expect(scene.syncs == before + 2)
+        #expect(outcomes.all.isEmpty)
+        #expect(loop.endTurn() == 1)
+        #expect(outcomes.all.map { $0 == nil } == [true, true, true, true])
+    }
+
+    @Test("a loop that hangs delays no other caller", arguments: ["loop", "job", "thread"])
+    func hangingLoop(caller: String) throws {
+        let scene = try Logs(2, background: OneThread(.atOnce))
+        let (hanging, other, outcomes) = (ManualLoop(), ManualLoop(), Outcomes())
+        try scene.commit(0, on: hanging, outcomes)
+        if caller == "thread" {
+            try scene.logs[1].commit(upTo: try scene.logs[1].append("a").lastOffset.advanced(by: 1))
+        } else {
+            try scene.commit(1, on: caller == "loop" ? other : nil, Outcomes())
+            other.endTurn()
+        }
+        for log in scene.logs { #expect(try log.recoveryPoint == Offset(2)) }
+        hanging.endTurn()
+        #expect(outcomes.all.map { $0 == nil } == [true])
+    }
+
+    @Test("a loop's commit fails if the background queue is full when its turn ends")
+    func refusedAfterTurn() throws {
+        let background = OneThread(.atOnce)
+        let scene = try Logs(1, background: background)
+        let (loop, outcomes) = (ManualLoop(), Outcomes())
+        try scene.commit(0, on: loop, outcomes)
+        background.mode.withLock { $0 = .refuse }
+        while loop.endTurn() > 0 {}
+        #expect(outcomes.all.map { if case .syncRefused = $0 { true } else { false } } == [true])
     }
 
     @Test("an offset after the log's end is refused")

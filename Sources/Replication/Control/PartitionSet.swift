@@ -61,7 +61,7 @@ package final class PartitionSet: Sendable {
         context = PartitionContext(
             node: node, clock: world.clock, maxLag: configuration.replicaLagMilliseconds,
             life: { cluster.life(of: $0) }, propose: control.propose, soon: control.soon,
-            liveness: view.liveness,
+            loops: network.loops, liveness: view.liveness,
             alterPartition: { request, done in
                 var request = request
                 (request.brokerId, request.brokerEpoch) = (node.rawValue, epoch.rawValue)

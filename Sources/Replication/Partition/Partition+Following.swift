@@ -115,7 +115,9 @@ extension Partition {
     func whenFlushed(_ body: @escaping @Sendable (Refusal?) -> Void) {
         let log = currentLog
         do throws(LogError) {
-            log.commit(upTo: try log.logEndOffset) { body($0.map { Refusal($0) }) }
+            log.commit(upTo: try log.logEndOffset, on: context.currentLoop) {
+                body($0.map { Refusal($0) })
+            }
         } catch {
             body(Refusal(error))
         }

@@ -177,7 +177,9 @@ extension Partition {
     ) {
         guard result.awaitsReplicas else { return whenOnDiskAsLeader(result, body) }
         let wait = CommitWait(isWanted: isWanted) { [self] refusal in
-            if refusal != nil || !result.isFlushDue { return body(refusal) }
+            if refusal != nil || !result.isFlushDue || isFlushedAsLeader(result) {
+                return body(refusal)
+            }
             whenOnDiskAsLeader(result, body)
         }
         let end = result.lastOffset.advanced(by: 1)

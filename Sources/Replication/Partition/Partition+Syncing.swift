@@ -29,7 +29,7 @@ extension Partition {
 
     /// Calls `body` once, from any thread, when the records below `end` are on disk (nil) or will not be.
     func sync(_ log: Log, upTo end: Offset, _ body: @escaping @Sendable (Refusal?) -> Void) {
-        log.commit(upTo: end) { [self] error in
+        log.commit(upTo: end, on: context.currentLoop) { [self] error in
             let refusal = error.map(Self.refusal(ofFlush:))
             perform { state, wakeups in
                 guard let refusal else {
@@ -43,6 +43,17 @@ extension Partition {
                 }
             }
             body(refusal)
+        }
+    }
+
+    /// Whether the records of an append are on this leader's disk and can be read, and no earlier wait for the disk is open.
+    func isFlushedAsLeader(_ result: AppendResult) -> Bool {
+        withState { state in
+            guard state.machine.isLeading, state.machine.role?.epoch == result.leaderEpoch,
+                state.machine.role?.highWatermark ?? .none > result.lastOffset,
+                state.flushes.isEmpty
+            else { return false }
+            return (try? state.log.recoveryPoint) ?? .none > result.lastOffset
         }
     }
 

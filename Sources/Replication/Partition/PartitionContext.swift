@@ -19,6 +19,8 @@ final class PartitionContext: Sendable {
     let propose: @Sendable (Partition) -> Void
     /// Queues a job for a loop, unless the broker stops. It may be called under a partition's lock.
     let soon: @Sendable (@escaping @Sendable () -> Void) -> Void
+    /// The loops that serve clients.
+    private let loops: [any JobLoop]
     /// Whether `__transaction_state` has `acknowledge.after.flush`.
     let syncsTransactions = Atomic(false)
     /// Has the coordinators asked about the open transactions of a new leader. It takes no partition's lock.
@@ -51,7 +53,7 @@ final class PartitionContext: Sendable {
         life: @escaping @Sendable (BrokerID) -> BrokerIncarnation?,
         propose: @escaping @Sendable (Partition) -> Void,
         soon: @escaping @Sendable (@escaping @Sendable () -> Void) -> Void = { _ in },
-        liveness: Liveness = Liveness(),
+        loops: [any JobLoop] = [], liveness: Liveness = Liveness(),
         alterPartition: @escaping AlterPartition = { $1(nil) },
         warn: @escaping @Sendable (String) -> Void = { _ in }, bucket: Bucket? = nil
     ) {
@@ -61,11 +63,15 @@ final class PartitionContext: Sendable {
         self.life = life
         self.propose = propose
         self.soon = soon
+        self.loops = loops
         self.liveness = liveness
         self.alterPartition = alterPartition
         self.warn = warn
         self.bucket = bucket
     }
+
+    /// nil on any thread but a client loop.
+    var currentLoop: (any JobLoop)? { loops.first { $0.isCurrent } }
 
     func fillGaps(of ids: Set<TopicPartition>) { whenDefectsAreFound.withLock { $0 }(ids) }
 

@@ -17,15 +17,21 @@ struct CommitRound {
     private let waiters: [CommitWaiter]
     /// In the order in which the logs were first waited for.
     private var parts: [Part] = []
-    private var numbers: [ObjectIdentifier: Int] = [:]
+    /// For each waiter, the index of its part.
+    private var numbers: [Int] = []
 
     init(_ waiters: [CommitWaiter]) {
         self.waiters = waiters
+        parts.reserveCapacity(waiters.count)
+        numbers.reserveCapacity(waiters.count)
+        var known = [ObjectIdentifier: Int](minimumCapacity: waiters.count)
         for waiter in waiters {
-            if let number = numbers[ObjectIdentifier(waiter.log)] {
+            if let number = known[ObjectIdentifier(waiter.log)] {
                 parts[number].depth = max(parts[number].depth, waiter.depth)
+                numbers.append(number)
             } else {
-                numbers[ObjectIdentifier(waiter.log)] = parts.count
+                known[ObjectIdentifier(waiter.log)] = parts.count
+                numbers.append(parts.count)
                 parts.append(Part(log: waiter.log, depth: waiter.depth))
             }
         }
@@ -41,6 +47,8 @@ struct CommitRound {
                     parts[index].depth, descriptors: descriptors - held)
                 parts[index].isGathered = true
                 held += parts[index].plan?.syncCount ?? 0
+                // A plan has a tail only if the epochs of its records are on disk.
+                if parts[index].plan?.tail != nil { continue }
                 parts[index].epochFile = try parts[index].log.stageEpochs()
                 if parts[index].epochFile != nil { held += 1 }
             } catch {
@@ -71,16 +79,21 @@ struct CommitRound {
 
     /// Offers the plans' tails to the journal. Those that it takes have nothing left to sync.
     mutating func writeTails(to journal: Journal) {
-        let offered = parts.indices.filter { parts[$0].error == nil && parts[$0].plan?.tail != nil }
-        let tails = offered.compactMap { index in
-            parts[index].plan?.tail.map { (parts[index].log, $0) }
+        var offered: [Int] = []
+        var tails: [(log: any Flushable, tail: SegmentTail)] = []
+        offered.reserveCapacity(parts.count)
+        tails.reserveCapacity(parts.count)
+        for index in parts.indices where parts[index].error == nil {
+            guard let tail = parts[index].plan?.tail else { continue }
+            offered.append(index)
+            tails.append((parts[index].log, tail))
         }
         // After an error the directory is offline, so `conclude` fails every log.
         for number in (try? journal.append(tails)) ?? [] { parts[offered[number]].plan?.files = [] }
     }
 
     /// The number of files and directories to sync.
-    var syncCount: Int { parts.reduce(0) { $0 + ($1.plan?.syncCount ?? 0) } }
+    var syncCount: Int { parts.indices.reduce(0) { $0 + (parts[$1].plan?.syncCount ?? 0) } }
 
     /// Syncs the planned files. It stops once the directory is offline.
     mutating func synchronize(_ syncs: SharedSyncs, isWhole: Bool) {
@@ -136,10 +149,10 @@ struct CommitRound {
             }
         }
         var unresolved: [CommitWaiter] = []
-        for waiter in waiters {
-            guard let number = numbers[ObjectIdentifier(waiter.log)] else { continue }
+        var results = CommitResults()
+        for (waiter, number) in zip(waiters, numbers) {
             if let error = parts[number].error {
-                waiter.resolve(error)
+                results.resolve(waiter, error)
                 continue
             }
             guard let progress = parts[number].progress else {
@@ -147,15 +160,17 @@ struct CommitRound {
                 continue
             }
             if waiter.target <= progress.flushedEnd {
-                waiter.resolve(nil)
+                results.resolve(waiter, nil)
             } else if waiter.target > progress.end {
-                waiter.resolve(
+                results.resolve(
+                    waiter,
                     .offsetOutOfRange(
                         requested: waiter.target, start: progress.start, end: progress.end))
             } else {
                 unresolved.append(waiter)
             }
         }
+        results.deliver()
         return unresolved
     }
 }

@@ -2,22 +2,26 @@
 ///
 /// States:
 /// - *idle*: there are no waiters.
+/// - *deferred*: an event loop will have the background job submitted when its turn ends. Until then it adds waiters.
 /// - *scheduled*: a background job has been submitted, and will run a round for all waiters.
 /// - *syncing*: one thread, the leader, runs a round. Those in `waiting` get the next one.
 ///
-/// Inputs: waiters join, the background job starts, a round ends.
-/// Invariants: there is at most one leader. While there are waiters, there is a leader or a scheduled
-/// job.
+/// Inputs: waiters join, a loop's turn ends, the background job starts, a round ends.
+/// Invariants: there is at most one leader. While there are waiters, there is a leader, or a job is
+/// deferred or scheduled.
 /// Bound: each waiter is a thread, or a request that counts against its connection's limit.
 struct CommitRounds: Sendable {
-    private enum Phase: Sendable { case idle, scheduled, syncing }
+    private enum Phase: Sendable, Equatable {
+        case idle, scheduled, syncing
+        case deferred(byLoop: ObjectIdentifier)
+    }
 
     /// What the caller of `join` has to do.
     enum Joined {
-        /// Run a round for these waiters.
-        case lead([CommitWaiter])
         /// Submit a background job.
         case schedule
+        /// Call `endDeferral` when the loop's turn ends.
+        case deferSchedule
         /// Nothing, because a round will follow.
         case wait
     }
@@ -35,21 +39,34 @@ struct CommitRounds: Sendable {
     private var phase = Phase.idle
     private var waiting: [CommitWaiter] = []
 
-    /// - Parameter canLead: the caller's thread may block on a sync.
-    mutating func join(_ waiters: [CommitWaiter], canLead: Bool) -> Joined {
+    /// For a thread that may block on a sync. Returns the waiters of the round that it has to run, or nil if another
+    /// thread leads.
+    mutating func join(blocking waiters: [CommitWaiter]) -> [CommitWaiter]? {
         waiting += waiters
-        switch phase {
-        case .syncing: return .wait
-        case .idle, .scheduled:
-            // The scheduled job may be delayed, so a thread that can block leads at once.
-            if canLead {
-                phase = .syncing
-                return .lead(take())
-            }
-            if phase == .scheduled { return .wait }
+        if phase == .syncing { return nil }
+        // The job may be delayed, so this thread leads at once.
+        phase = .syncing
+        return take()
+    }
+
+    /// - Parameter loop: the event loop that calls, if any.
+    mutating func join(_ waiter: CommitWaiter, on loop: ObjectIdentifier?) -> Joined {
+        waiting.append(waiter)
+        if phase == .syncing || phase == .scheduled { return .wait }
+        guard let loop else {
             phase = .scheduled
             return .schedule
         }
+        // No loop relies on another one, which may hang on another disk.
+        let before = exchange(&phase, with: .deferred(byLoop: loop))
+        return before == phase ? .wait : .deferSchedule
+    }
+
+    /// Returns whether the caller has to submit the background job.
+    mutating func endDeferral() -> Bool {
+        guard case .deferred = phase else { return false }
+        phase = .scheduled
+        return true
     }
 
     /// The background job starts. Returns nil if a thread has taken its round.

@@ -13,8 +13,8 @@ struct CommitWaiter: Sendable {
     enum Owner: Sendable {
         /// One of the requests of a thread that sleeps until all of them are resolved.
         case thread(CommitTicket, request: Int)
-        /// Called once, from the thread that ran the sync.
-        case completion(@Sendable (LogError?) -> Void)
+        /// Called once, on the loop or else from the thread that ran the sync.
+        case completion(@Sendable (LogError?) -> Void, on: (any JobLoop)?)
     }
 
     let log: any Flushable
@@ -26,12 +26,31 @@ struct CommitWaiter: Sendable {
         if case .thread(let ticket, _) = owner { return ticket }
         return nil
     }
+}
+
+/// Resolves waiters. Each loop gets one job for all of its own, so it wakes once and handles them in one turn.
+struct CommitResults {
+    private typealias Result = (body: @Sendable (LogError?) -> Void, error: LogError?)
+
+    private var loops: [(loop: any JobLoop, results: [Result])] = []
 
     /// - Parameter error: nil when everything below the target is on disk.
-    func resolve(_ error: LogError?) {
-        switch owner {
+    mutating func resolve(_ waiter: CommitWaiter, _ error: LogError?) {
+        switch waiter.owner {
         case .thread(let ticket, let request): ticket.resolve(request, error)
-        case .completion(let body): body(error)
+        case .completion(let body, nil): body(error)
+        case .completion(let body, let loop?):
+            if let index = loops.firstIndex(where: { $0.loop === loop }) {
+                loops[index].results.append((body, error))
+            } else {
+                loops.append((loop, [(body, error)]))
+            }
+        }
+    }
+
+    consuming func deliver() {
+        for (loop, results) in loops {
+            loop.execute { for (body, error) in results { body(error) } }
         }
     }
 }

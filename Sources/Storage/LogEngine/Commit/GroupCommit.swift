@@ -15,6 +15,8 @@ internal import ApusPrimitives
 /// A waiting thread runs the round itself unless another one is running it (`CommitRounds`). So a
 /// program with one thread never sleeps here. A completion must not wait for a sync.
 ///
+/// An event loop's requests of one turn share a round, and one job brings the loop all its results of a round.
+///
 /// The metadata log has its own rounds, which sync file by file and use no journal. A sync of the whole file system waits
 /// for all dirty pages, and a quorum that waits that long loses its leader.
 final class GroupCommit: Sendable {
@@ -71,31 +73,43 @@ final class GroupCommit: Sendable {
                 log: request.log, target: request.target, depth: depth,
                 owner: .thread(ticket, request: number))
         }
-        switch rounds.withLock({ $0.join(waiters, canLead: true) }) {
-        case .lead(let first): lead(first, ticket)
-        case .wait, .schedule:
-            if ticket.sleep() { lead(rounds.withLock { $0.take() }, ticket) }
+        if let first = rounds.withLock({ $0.join(blocking: waiters) }) {
+            lead(first, ticket)
+        } else if ticket.sleep() {
+            lead(rounds.withLock { $0.take() }, ticket)
         }
         return ticket.errors
     }
 
-    /// Calls `body` once, from a background thread, when the log is on disk or has failed. If the
-    /// background queue is full, it calls `body` at once with `syncRefused`.
+    /// Calls `body` once, on `loop` or else on a background thread, when the log is on disk or has failed.
+    /// If the background queue is full, `body` gets `syncRefused`, possibly at once.
     func commit(
-        _ request: Request, _ depth: CommitDepth, then body: @escaping @Sendable (LogError?) -> Void
+        _ request: Request, _ depth: CommitDepth, on loop: (any JobLoop)?,
+        then body: @escaping @Sendable (LogError?) -> Void
     ) {
         if let metadata, Self.isForMetadata(request) {
-            return metadata.commit(request, depth, then: body)
+            return metadata.commit(request, depth, on: loop, then: body)
         }
         let waiter = CommitWaiter(
-            log: request.log, target: request.target, depth: depth, owner: .completion(body))
-        guard case .schedule = rounds.withLock({ $0.join([waiter], canLead: false) }) else {
-            return
+            log: request.log, target: request.target, depth: depth,
+            owner: .completion(body, on: loop))
+        switch rounds.withLock({ $0.join(waiter, on: loop.map { ObjectIdentifier($0) }) }) {
+        case .wait: break
+        case .schedule: scheduleOrRefuse()
+        case .deferSchedule:
+            loop?.execute { [self] in
+                if rounds.withLock({ $0.endDeferral() }) { scheduleOrRefuse() }
+            }
         }
+    }
+
+    private func scheduleOrRefuse() {
         if schedule() { return }
+        var results = CommitResults()
         for waiter in rounds.withLock({ $0.abandon() }) {
-            waiter.resolve(.syncRefused(waiter.log.topicPartition))
+            results.resolve(waiter, .syncRefused(waiter.log.topicPartition))
         }
+        results.deliver()
     }
 
     private func schedule() -> Bool {

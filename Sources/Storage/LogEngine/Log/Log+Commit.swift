@@ -16,13 +16,19 @@ extension Log {
     ///
     /// `body` usually runs on a background thread. It runs before this returns if the records are on
     /// disk already, or if the background queue is full (`syncRefused`). It must not block.
-    package func commit(upTo offset: Offset, then body: @escaping @Sendable (LogError?) -> Void) {
+    ///
+    /// - Parameter loop: the event loop that calls. The sync then starts when its turn ends, and `body` runs on it
+    ///   instead of a background thread, unless it has ended.
+    package func commit(
+        upTo offset: Offset, on loop: (any JobLoop)? = nil,
+        then body: @escaping @Sendable (LogError?) -> Void
+    ) {
         do throws(LogError) {
             if try isOnDisk(below: offset) { return body(nil) }
         } catch {
             return body(error)
         }
-        commits.commit((self, offset), .records, then: body)
+        commits.commit((self, offset), .records, on: loop, then: body)
     }
 
     /// Returns when everything appended before the call is on disk, index entries too. Appends go
