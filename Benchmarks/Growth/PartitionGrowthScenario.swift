@@ -68,8 +68,9 @@ struct PartitionGrowthScenario: Scenario {
             }
             return (sum(\.processorSeconds) - before) * 1e6 / Double(turns * Self.topicSize)
         }
-        var written = Growth(what: "a record written", unit: "CPU µs")
-        var read = Growth(what: "a record written and consumed", unit: "CPU µs")
+        var written = Growth(what: "a record written", unit: "CPU µs", budget: .ratioAtMost(1.4))
+        var read = Growth(
+            what: "a record written and consumed", unit: "CPU µs", budget: .ratioAtMost(1.4))
         var memory = Growth(what: "memory a replica", unit: "bytes")
         let (before, turns) = (sum(\.residentBytes), bench.scaled(200))
         for size in Growth.sizes {
