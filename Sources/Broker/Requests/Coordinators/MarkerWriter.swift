@@ -147,6 +147,6 @@ extension Refusal {
 extension BrokerConfiguration {
     /// Whether one log directory has all partitions and coordinators. A power cut then takes the ends of all their logs.
     fileprivate func losesLogsTogether(in cluster: MetadataImage) -> Bool {
-        partitionDirectories.count == 1 && quorum.isAlone && cluster.brokers.count == 1
+        cluster.brokers.count == 1 && quorum.isAlone && partitionDirectories.count == 1
     }
 }
