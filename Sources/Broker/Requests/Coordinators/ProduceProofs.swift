@@ -70,11 +70,17 @@ struct ProduceProofs: Sendable {
         }
     }
 
+    var hasRefusal: Bool {
+        known.contains { $0.contains { if case .failure? = $0 { true } else { false } } }
+    }
+
     /// Takes in what the coordinator says of the question's partitions.
-    mutating func answered(_ codes: [ErrorCode], version: Int16) {
-        guard let question = question.take() else { return }
-        for (index, code) in zip(askedPlaces.indices, codes) where code != .noError {
-            let (place, partition) = (askedPlaces[index], question.partitions[index])
+    ///
+    /// - Parameter errors: of the partitions that it does not confirm, maybe among others.
+    mutating func answered(errors: [TopicPartition: ErrorCode], version: Int16) {
+        guard let question = question.take(), !errors.isEmpty else { return }
+        for (place, partition) in zip(askedPlaces, question.partitions) {
+            guard let code = errors[partition] else { continue }
             known[place.topic][place.part] = .failure(
                 Refusal(
                     code.ofProduce(version),
@@ -120,6 +126,9 @@ extension ErrorCode {
         case .producerFenced: .invalidProducerEpoch
         case .networkException, .coordinatorLoadInProgress, .coordinatorNotAvailable,
             .notCoordinator:
+            .notEnoughReplicas
+        // Kafka says this if it does not know another partition of the question.
+        case .operationNotAttempted:
             .notEnoughReplicas
         case .concurrentTransactions:
             version < ProduceProofs.firstVersionThatAdds ? .notEnoughReplicas : self

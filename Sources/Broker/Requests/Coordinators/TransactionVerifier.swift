@@ -14,7 +14,7 @@ struct TransactionVerifier: Sendable {
     struct Question: Sendable {
         let transactionalID: String
         let writer: TransactionalWriter
-        let partitions: [TopicPartition]
+        var partitions: [TopicPartition]
         /// The partitions are to be added, where they are not in the transaction.
         let adds: Bool
     }
@@ -63,7 +63,7 @@ struct TransactionVerifier: Sendable {
     /// calls `later` once, from any thread, at the latest when a partition's leader epoch ends.
     ///
     /// A coordinator on this broker mostly answers at once. The caller then goes on outside of the shard's step, and
-    /// needs no other turn of its loop: librdkafka sends a request for each partition.
+    /// needs no other turn of its loop.
     ///
     /// - Parameters:
     ///   - cluster: the view in which this broker leads the partitions.
@@ -169,6 +169,25 @@ struct TransactionVerifier: Sendable {
 }
 
 extension TransactionVerifier.Question {
+    /// Asks about each of their partitions once. nil without questions.
+    ///
+    /// - Precondition: all are of the same transaction.
+    init?(merging questions: [Self]) {
+        guard let first = questions.first else { return nil }
+        self = first
+        if questions.count == 1 { return }
+        partitions = []
+        for partition in questions.flatMap(\.partitions).sorted() where partition != partitions.last
+        {
+            partitions.append(partition)
+        }
+    }
+
+    func isOfSameTransaction(as other: Self) -> Bool {
+        transactionalID.exact == other.transactionalID.exact && writer == other.writer
+            && adds == other.adds
+    }
+
     fileprivate func all(_ code: ErrorCode) -> [ErrorCode] { partitions.map { _ in code } }
 }
 

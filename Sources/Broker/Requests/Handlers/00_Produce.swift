@@ -26,7 +26,8 @@ internal import ApusWireProtocol
 ///   they cannot be used, as their record formats are gone (KIP-724).
 /// - With acks -1 the answer waits until all replicas in sync have the records.
 /// - Transactional batches (KIP-98) are taken from who names its transactional id. Before the first one
-///   in a partition the transaction's coordinator is asked (KIP-890).
+///   in a partition the transaction's coordinator is asked (KIP-890). Requests that follow each other closely share
+///   the question (`UnverifiedProduces`).
 /// - A broker that has fenced itself closes the connection if another broker may lead one of the partitions.
 /// - Small requests for one partition that are received together share one append (`JoinedProduces`).
 /// - ACLs and quotas apply as to any request. A connection remembers what it may write to (`ConnectionMemo`).
@@ -36,7 +37,7 @@ final class ProduceHandler: Sendable {
     /// Bytes that the compressed batches of one request may expand to together: as many as a request
     /// may have.
     private let contentLimit: Int
-    private let verifier: TransactionVerifier
+    let verifier: TransactionVerifier
     private let decompression = DecompressionPool()
 
     init(view: CurrentView, world: World, contentLimit: Int, verifier: TransactionVerifier) {
@@ -113,6 +114,7 @@ final class ProduceHandler: Sendable {
             return call.close("a produce request that names a partition twice")
         }
         if view.liveness.isSelfFenced, turnsAway(request, call, in: cluster) { return }
+        if memo.waiting != nil, wait(request, call, in: cluster, &memo, delay: delay) { return }
         if delay == 0, memo.deferred != nil || call.connection.hasMoreInput,
             JoinedProduces.suits(request, call), join(request, call, in: cluster, &memo)
         {
@@ -130,12 +132,34 @@ final class ProduceHandler: Sendable {
         begin(&append, call, &memo, delay: delay)
     }
 
+    /// Lets the request wait with earlier ones for their coordinator, or after them. Returns false if none waits.
+    @inline(never) private func wait(
+        _ request: FlatProduceRequest, _ call: Call<ProduceResponse>, in cluster: ClusterView,
+        _ memo: inout ConnectionMemo, delay: Int32?
+    ) -> Bool {
+        guard memo.waiting?.isWaiting == true, let unverified = memo.waiting as? UnverifiedProduces
+        else { return false }
+        let append = ProduceAppend(
+            request, correlationID: call.head.correlationID, cluster: cluster, &memo)
+        if unverified.suits(append) {
+            unverified.add(append, call, delay: delay, &memo)
+            return true
+        }
+        guard let earlier = memo.finishEarlier() else { return false }
+        earlier.holdBack(bytes: call.requestBytes) { [self] in
+            var memo = ConnectionMemo()
+            handle(request, call, in: view.now, &memo, delay: delay)
+            memo.finishDeferred()
+        }
+        return true
+    }
+
     /// Adds the request to those before it, or lets it wait for those after it. Returns false if it does neither.
     @inline(never) private func join(
         _ request: FlatProduceRequest, _ call: Call<ProduceResponse>, in cluster: ClusterView,
         _ memo: inout ConnectionMemo
     ) -> Bool {
-        var budget = ValidationBudget(.loop, contentLimit: contentLimit, pool: decompression)
+        var budget = budget(.loop)
         if let joined = memo.deferred as? JoinedProduces {
             guard joined.add(request, call, in: cluster, &budget) else { return false }
             // Here rather than in the router, so that the time counts for the client's quota.
@@ -180,59 +204,52 @@ final class ProduceHandler: Sendable {
         _ append: inout ProduceAppend, _ call: Call<ProduceResponse>, _ memo: inout ConnectionMemo,
         delay: Int32?
     ) {
-        if append.request.transactionalID != nil, let question = append.proofs?.question {
-            guard let codes = verify(question, append, call) else { return }
-            append.proofs?.answered(codes, version: call.version)
+        if append.request.transactionalID != nil, append.proofs?.question != nil {
+            return verify(append, call, &memo, delay: delay)
         }
-        run(&append, call, &memo, delay: delay)
+        var budget = budget(.loop)
+        if !run(&append, call, &budget, &memo, delay: delay) { runInBackground(append, call) }
     }
 
-    /// Appends on the loop, and answers. What is too much work goes on in the background.
-    private func run(
-        _ append: inout ProduceAppend, _ call: Call<ProduceResponse>, _ memo: inout ConnectionMemo,
-        delay: Int32? = nil
-    ) {
-        var budget = ValidationBudget(.loop, contentLimit: contentLimit, pool: decompression)
-        if append.run(&budget, in: world, view.clocks, &memo) {
-            conclude(append, call, delay: delay)
-        } else {
-            runInBackground(append, call)
-        }
-    }
-
-    /// Asks the coordinator about a transaction that has no records yet in some partition. Returns what it
-    /// says at once. With nil the append goes on when it has answered, and later requests of the connection wait,
-    /// as its batches have an order.
+    /// For a transaction that has no records yet in some partition.
     @inline(never) private func verify(
-        _ question: TransactionVerifier.Question, _ append: ProduceAppend,
-        _ call: Call<ProduceResponse>
-    ) -> [ErrorCode]? {
-        let connection = call.connection
-        let codes = verifier.verify(question, in: append.cluster, keeping: call.requestBytes) {
-            [self] codes in
-            connection.loop.execute { [self] in
-                var (append, memo) = (append, ConnectionMemo())
-                append.proofs?.answered(codes, version: call.version)
-                run(&append, call, &memo)
-                connection.unmute()
-            }
-        }
-        if codes == nil { connection.mute() }
-        return codes
+        _ append: ProduceAppend, _ call: Call<ProduceResponse>, _ memo: inout ConnectionMemo,
+        delay: Int32?
+    ) {
+        let unverified = memo.waiting as? UnverifiedProduces ?? UnverifiedProduces(for: self)
+        memo.waiting = unverified
+        unverified.add(append, call, delay: delay, &memo)
+    }
+
+    @inline(__always) func budget(_ place: ValidationBudget.Place) -> ValidationBudget {
+        ValidationBudget(place, contentLimit: contentLimit, pool: decompression)
+    }
+
+    /// Appends, and answers. Returns false, without an answer, if the rest is too much work for the budget.
+    func run(
+        _ append: inout ProduceAppend, _ call: Call<ProduceResponse>,
+        _ budget: inout ValidationBudget, _ memo: inout ConnectionMemo, delay: Int32? = nil
+    ) -> Bool {
+        guard append.run(&budget, in: world, view.clocks, &memo) else { return false }
+        conclude(append, call, delay: delay)
+        return true
     }
 
     /// Appends what is left of a request away from the loop.
-    @inline(never) private func runInBackground(
-        _ append: ProduceAppend, _ call: Call<ProduceResponse>
+    ///
+    /// - Parameter done: called there afterwards, unless the connection is closed first.
+    @inline(never) func runInBackground(
+        _ append: ProduceAppend, _ call: Call<ProduceResponse>,
+        _ done: (@Sendable () -> Void)? = nil
     ) {
         let isTaken = call.connection.carryOut(
             call.slot, with: append, in: world.background, .producing
         ) { [self] append, _ in
             var (append, memo) = (append, ConnectionMemo())
-            var budget = ValidationBudget(
-                .background, contentLimit: contentLimit, pool: decompression)
+            var budget = budget(.background)
             _ = append.run(&budget, in: world, view.clocks, &memo)
             conclude(append, call)
+            done?()
         }
         if !isTaken { call.close("the background queue is full for Produce") }
     }

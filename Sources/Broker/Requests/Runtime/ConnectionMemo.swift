@@ -8,13 +8,23 @@ protocol DeferredWork: AnyObject {
     func finish(_ memo: inout ConnectionMemo)
 }
 
+/// Requests that wait for something while their connection is still read, so that similar ones can join them.
+protocol WaitingRequests: AnyObject {
+    var isWaiting: Bool { get }
+    /// Mutes the connection, and runs `request` after those that wait, unless the connection is closed by then.
+    ///
+    /// - Parameter bytes: what `request` keeps of memory.
+    /// - Precondition: `isWaiting`.
+    func holdBack(bytes: Int, _ request: @escaping () -> Void)
+}
+
 /// What one connection remembers between requests, because a client asks much the same each time. Used on the
 /// connection's loop only.
 ///
 /// Invariants:
-/// - It only saves work. With a new memo a request gets the same response.
+/// - It only saves work. With a new memo a request gets the same response, unless earlier ones are `waiting`.
 /// - It remembers permissions, never denials, and only until the metadata or the principal changes.
-/// - It is small, and keeps no metadata, partition or frame alive, except in `deferred`.
+/// - It is small, and keeps no metadata, partition or frame alive, except in `deferred` and `waiting`.
 /// - `deferred` is set only while the connection has more input, and is finished before any other request begins.
 struct ConnectionMemo {
     /// A topic by its name or its id, as a request gives it.
@@ -56,8 +66,20 @@ struct ConnectionMemo {
     /// Nothing is deferred before this time.
     var defersFrom = MonotonicTime(nanoseconds: .min)
 
+    var waiting: (any WaitingRequests)?
+    /// Whether the connection's next request gets this memo too. Otherwise a request that waits must mute the connection.
+    let isKept: Bool
+
+    init(isKept: Bool = false) { self.isKept = isKept }
+
     @inline(__always) mutating func finishDeferred() {
         if deferred != nil { deferred.take()?.finish(&self) }
+    }
+
+    /// Finishes what is deferred. Returns the requests that a new one still must not overtake.
+    @inline(__always) mutating func finishEarlier() -> (any WaitingRequests)? {
+        finishDeferred()
+        return waiting?.isWaiting == true ? waiting : nil
     }
 
     /// Reads the rest of a request's header, and forgets what held for another principal or client id.

@@ -200,7 +200,11 @@ package final class RequestRouter: ConnectionHandler, Sendable {
         do throws(DecodeError) {
             var reader = ByteReader(frame, elements: rules.maximumElements)
             let key = APIKey(rawValue: try reader.readInt16())
-            if key != .produce { memo.finishDeferred() }
+            if key != .produce, let earlier = memo.finishEarlier() {
+                return earlier.holdBack(bytes: frame.count) { [self] in
+                    serve(frame, on: connection, as: principal)
+                }
+            }
             let version = try reader.readInt16()
             guard key.rawValue >= 0, key.rawValue < routes.count,
                 let route = routes[Int(key.rawValue)]
@@ -237,7 +241,10 @@ package final class RequestRouter: ConnectionHandler, Sendable {
             guard case .tooManyElements = error.reason, let background = rules.background else {
                 throw error
             }
-            serveLarge(route, body, head, connection, meter, in: background)
+            let serve = { [self] in serveLarge(route, body, head, connection, meter, in: background)
+            }
+            guard let earlier = memo.finishEarlier() else { return serve() }
+            earlier.holdBack(bytes: body.bytes.count, serve)
         }
     }
 
@@ -309,7 +316,7 @@ package final class RequestRouter: ConnectionHandler, Sendable {
 /// Gives the frames of a connection without logins to the router.
 final class AnonymousSession: ConnectionHandler {
     private let router: RequestRouter
-    private var memo = ConnectionMemo()
+    private var memo = ConnectionMemo(isKept: true)
     private let principal = Principal.anonymous
     private var isIdentified = false
 

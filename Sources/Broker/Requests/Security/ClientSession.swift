@@ -37,7 +37,7 @@ final class ClientSession: ConnectionHandler {
     private let security: ListenerSecurity
     private let users: CurrentView?
     private let strangers: NewestConnections
-    private var memo = ConnectionMemo()
+    private var memo = ConnectionMemo(isKept: true)
     private var state: State
     /// Set until the first login.
     private let loginTimeout: Alarm

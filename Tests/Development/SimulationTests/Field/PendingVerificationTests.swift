@@ -47,13 +47,15 @@ struct PendingVerificationTests {
 
         /// Sends the request to `old`, and replaces that as the leader while the request waits.
         func response<Request: RequestMessage>(
-            to request: Request, version: Int16, writing topic: String
+            to request: Request, followedBy next: Request? = nil, version: Int16,
+            writing topic: String
         ) throws -> Request.Response {
             _ = try script.field.caller(old).call(ApiVersionsRequest(), version: 0)
             script.mute(old, at: 6 - old - new)
             let start = script.scene.agenda.now
             let pending = script.send(request, version: version, over: script.field.caller(old))
             try script.scene.pass(milliseconds: 100)
+            if let next { script.field.caller(old).send(next, version: version) }
             try elect(new, for: topic)
             let response = try script.response(to: pending)
             #expect((100..<1000).contains(script.scene.agenda.now.milliseconds(since: start)))
@@ -61,18 +63,26 @@ struct PendingVerificationTests {
         }
     }
 
-    @Test("a producer gets retriable errors, also for a partition that has kept its leader")
-    func records() throws {
+    @Test(
+        "a producer gets retriable errors, also for a partition that has kept its leader",
+        arguments: [false, true])
+    func records(anotherRequestWaits: Bool) throws {
         let field = try Field()
         let replicas = [field.old, field.new, 6 - field.old - field.new]
-        try field.script.createTopic(replicas: [replicas, replicas])
+        try field.script.createTopic(replicas: [replicas, replicas, replicas])
         var builder = RecordBatchBuilder(
             producer: .init(id: ProducerID(7), epoch: ProducerEpoch(0), baseSequence: 0),
             isTransactional: true)
         builder.append(timestamp: field.script.scene.agenda.clock.wall(), key: nil, value: nil)
-        var request = ProduceRequest(try builder.build(), to: RaceScript.topic, partitions: 0..<2)
-        request.transactionalId = "id"
-        let response = try field.response(to: request, version: 12, writing: RaceScript.topic)
+        let batch = try builder.build()
+        func request(to partitions: Range<Int32>) -> ProduceRequest {
+            var request = ProduceRequest(batch, to: RaceScript.topic, partitions: partitions)
+            request.transactionalId = "id"
+            return request
+        }
+        let response = try field.response(
+            to: request(to: 0..<2), followedBy: anotherRequestWaits ? request(to: 2..<3) : nil,
+            version: 12, writing: RaceScript.topic)
         let codes = response.responses[0].partitionResponses.map {
             ErrorCode(rawValue: $0.errorCode)
         }
