@@ -100,7 +100,7 @@ struct Comparison {
             Measured with `\(command)` on \(Results.machine()). Do not edit.
             \(warming)
             A figure with a range is the median of \(bench.rounds) further rounds, with the lowest and the highest. The start is measured once.
-            [Performance](../docs/reference/performance.md) explains the method.
+            [The method](METHOD.md) has the details.
 
             | What | Unit | Kafka | Apus | Apus / Kafka |
             |---|---|---:|---:|---:|

@@ -48,7 +48,7 @@ struct Results {
             Measured with `\(command)` on \(machine). Do not edit.
             \(spread)
             The limit is the least that the machine must do for the same work, measured in the same run.
-            Between machines, compare ratios. [Performance](../docs/reference/performance.md) explains the method.
+            Between machines, compare ratios. [The method](METHOD.md) has the details.
 
             """
         let heading =

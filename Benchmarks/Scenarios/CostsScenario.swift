@@ -45,7 +45,7 @@ struct CostsScenario: Scenario {
             case .replicate: [183_000, 75, 7000]
             case .fetch: [18_100, 11.5, 1630]
             case .commit: [75_000, 41, 4900]
-            case .transaction: [358_000, 128, 16_500]
+            case .transaction: [372_000, 128, 16_500]
             case .append: [6660, 2.1, 240]
             case .lend: [1600, 0.1, 2800]
             case .read: [7150, 5.1, 8800]
