@@ -127,7 +127,8 @@ extension ErrorCode {
         case .networkException, .coordinatorLoadInProgress, .coordinatorNotAvailable,
             .notCoordinator:
             .notEnoughReplicas
-        // Kafka says this if it does not know another partition of the question.
+        // Kafka says this if it does not know another partition of the question. Its leaders pass the error on,
+        // but here that partition may be another request's, so this one can be sent again.
         case .operationNotAttempted:
             .notEnoughReplicas
         case .concurrentTransactions:

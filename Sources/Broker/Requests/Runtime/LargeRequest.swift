@@ -44,6 +44,8 @@ extension RequestRouter {
         _ meter: RequestMeter?, in background: any BackgroundWork
     ) {
         let slot = connection.reserveReply()
+        // The slot of a request that was held back does not know its size.
+        connection.whenEnding(slot, .keeping(bytes: reader.bytes.count)) {}
         let isTaken = connection.carryOut(slot, with: reader, in: background, .requests) {
             [self] reader, _ in
             var (reader, memo) = (reader, ConnectionMemo())
