@@ -40,6 +40,15 @@ import Testing
         #expect(zip(dropped, dropped.dropFirst()).allSatisfy { $0.upperBound >= $1.lowerBound })
     }
 
+    @Test("pages that the kernel has read ahead count as old too")
+    func readAhead() throws {
+        test.cache.state.withLock { $0.roomForOldPages = 0 }
+        try scan(0..<2)
+        test.cache.state.withLock { $0.cachedFrom = 0 }
+        try scan(2..<20)
+        #expect(test.droppedEnd() == 8000)
+    }
+
     @Test("freed records are checked again before they are sent")
     func trust() throws {
         try scan(0..<20)

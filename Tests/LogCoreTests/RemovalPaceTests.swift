@@ -18,7 +18,7 @@ import Testing
     }
 
     private let clock = PausingClock()
-    private let files = MemoryFileSystem()
+    private let files = MemoryFileSystem(capacity: 1 << 20, clock: PosixClock())
     private var world: World {
         World(
             clock: clock, random: PosixRandom(), files: files, background: BackgroundThreads(),
@@ -51,15 +51,30 @@ import Testing
         try removals([300, 300], isPaced: isFull).run(now: clock.monotonic(), world: world) {
             isFull
         }
-        #expect(try clock.pauses.withLock { $0.isEmpty } && files.attributes("/d") == nil)
+        #expect(clock.pauses.withLock { $0.isEmpty })
+        #expect(files.attributes("/d") == nil)
     }
 
-    @Test("a need for room ends the pauses of a run that is under way")
-    func hurried() throws {
+    @Test("a need for room removes the files that a paused run has not reached")
+    func needForRoom() throws {
         let removals = try removals([300, 300, 300, 300])
-        clock.onPause.withLock { [world] in $0 = { removals.runAll(world: world) } }
+        clock.onPause.withLock { [world] in
+            $0 = {
+                #expect(removals.runAll(world: world))
+                #expect((try? world.files.list("/d")) == nil)
+            }
+        }
         removals.run(now: clock.monotonic(), world: world) { false }
         clock.onPause.withLock { $0 = nil }
+        #expect(clock.pauses.withLock { $0 } == [3] && removals.count == 0)
+    }
+
+    @Test("a close ends the pauses of a run that is under way")
+    func closing() throws {
+        let removals = try removals([300, 300, 300, 300])
+        clock.onPause.withLock { $0 = { removals.endPauses() } }
+        removals.run(now: clock.monotonic(), world: world) { false }
         #expect(clock.pauses.withLock { $0 } == [3])
+        #expect(files.attributes("/d") == nil)
     }
 }

@@ -46,7 +46,10 @@ import Testing
         let test = try PageCacheScene { $0.segmentBytes = 10_000 }
         try test.append(80, asFollower: true)
         let ends = stride(from: 0, to: 80, by: 10).map { test.droppedEnd(ofSegment: $0) }
-        #expect(ends == [10_000, 10_000, 10_000, 10_000, 8000, 0, 0, 0])
+        // The fifth segment waits for the next round.
+        #expect(ends == [10_000, 10_000, 10_000, 10_000, 0, 0, 0, 0])
+        try test.append(16, asFollower: true)
+        #expect(test.droppedEnd(ofSegment: 40) == 10_000 && test.droppedEnd(ofSegment: 70) == 0)
     }
 
     @Test("a follower keeps its pages until nobody has read for five minutes")
@@ -61,6 +64,15 @@ import Testing
         test.scene.clock.advance(by: 1000)
         try test.append(8, asFollower: true)
         #expect(test.droppedEnd() == 24_000)
+    }
+
+    @Test("a reader keeps the pages that wait to be freed, also in earlier segments")
+    func lateReader() throws {
+        let test = try PageCacheScene { $0.segmentBytes = 10_000 }
+        try test.append(80, asFollower: true, keepsUp: false)
+        _ = try test.log.read(from: .zero, maxBytes: 1000)
+        test.lane.run()
+        #expect(!test.cache.written.isEmpty && test.cache.dropped.isEmpty)
     }
 
     @Test("a follower of a compacted log keeps its pages")
@@ -137,7 +149,9 @@ import Testing
         options.managesPageCache = isManaged
         let store = try LogStore.open(scene.path, options: options, world: scene.world)
         let topic = try store.createTopic("t")
-        for _ in 0..<9 { try topic.append(String(repeating: "x", count: 1_000_000)) }
+        for _ in 0..<9 {
+            try topic.append(RecordBytes(String(repeating: "x", count: 1_000_000)))
+        }
         lane.run()
         #expect(scene.faults.recordedCache.written.map(\.range) == (isManaged ? [0..<8 << 20] : []))
         try store.close()

@@ -41,12 +41,11 @@ void apus_release_reserved(int descriptor) {
 // Both calls take a count of 0 for the rest of the file.
 int apus_write_back(int descriptor, long position, long count, _Bool waits) {
     if (count == 0) return 0;
-    unsigned flags = SYNC_FILE_RANGE_WRITE | (waits ? SYNC_FILE_RANGE_WAIT_AFTER : 0);
-    int result = RETRIED(sync_file_range(descriptor, position, count, flags));
-    // Sandboxes and some file systems refuse the call itself.
-    return result == -ENOSYS || result == -EPERM || result == -EOPNOTSUPP || result == -EINVAL || result == -ESPIPE
-               ? 0
-               : result;
+    int result = RETRIED(sync_file_range(descriptor, position, count, SYNC_FILE_RANGE_WRITE));
+    // Sandboxes and some file systems refuse the call itself. Only a wait consumes an error, so none is lost here.
+    if (result == -ENOSYS || result == -EPERM || result == -EOPNOTSUPP || result == -EINVAL || result == -ESPIPE) return 0;
+    if (result < 0 || !waits) return result;
+    return RETRIED(sync_file_range(descriptor, position, count, SYNC_FILE_RANGE_WAIT_AFTER));
 }
 
 void apus_drop_pages(int descriptor, long position, long count) {

@@ -213,6 +213,7 @@ extension LogStore {
     /// - Throws: `offline`; `incomplete` on a full disk. The store is closed all the same, and the next
     ///   opening checks it.
     public func close() throws {
+        reserve.owned?.endBackgroundWork()
         var isPassOwed = false
         // A backup holds this lock, and must not hold up the close. The next opening then runs the pass.
         retention.withLockIfAvailable { _ in isPassOwed = transactions.backlog?.isPassOwed == true }

@@ -8,7 +8,9 @@ struct PageDemand: Sendable {
     /// The last append copied a leader's batches.
     var isCopy = false
     /// Records have been read since the active segment last grew by a piece.
-    var wasRead = false
+    fileprivate var wasRead = false
+    /// Pages may be waiting to be freed.
+    fileprivate var hasGivenUp = false
     /// Until then, the log counts as having readers.
     fileprivate var readUntil = MonotonicTime(nanoseconds: .min)
     /// The segments before this offset have been given up, or are left to the kernel. nil until the first piece.
@@ -27,6 +29,14 @@ extension LogContents {
         // The page at the end is still being appended to.
         let finished = start - start % piece..<size - size % piece
         if !finished.isEmpty { writeBehind(finished, configuration) }
+    }
+
+    /// A reader has got records. Pages that it is about to check must not be freed afterwards.
+    @inline(__always) mutating func noteReader() {
+        demand.wasRead = true
+        guard demand.hasGivenUp else { return }
+        demand.hasGivenUp = false
+        context.pageCache?.writeBehind.keepPages(in: directory)
     }
 
     /// The active segment is about to be rolled.
@@ -58,6 +68,7 @@ extension LogContents {
     private mutating func giveUpPages(
         beforeLast tail: Int, _ finished: Range<Int>, _ writeBehind: WriteBehind
     ) {
+        demand.hasGivenUp = true
         var kept = tail
         let first = demand.settledEnd.flatMap(segmentIndex(for:)) ?? 0
         var settledEnd: Offset?

@@ -52,7 +52,7 @@ extension LogContents {
         let region = FileRegion(file: file, position: position, count: count)
         var found = slice(offset, region: region, isTruncated: !(isWhole && isLast))
         if withTrust { found.trust = trust(in: position..<position + count, ofSegment: index) }
-        demand.wasRead = true
+        noteReader()
         return (found, index)
     }
 

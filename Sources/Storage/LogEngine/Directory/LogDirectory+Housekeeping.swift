@@ -70,6 +70,12 @@ extension LogDirectory {
         context.removals.run(now: now, world: context.world) { isFull }
     }
 
+    /// Stops writing behind, and lets removals go on without pauses. Call it before waiting for housekeeping to end.
+    package func endBackgroundWork() {
+        context.pageCache?.writeBehind.stop()
+        context.removals.endPauses()
+    }
+
     /// Writes the checkpoints of recovery points, log start offsets and high watermarks, each durably
     /// and only if it has changed. It does nothing after `close`.
     package func writeCheckpoints() throws(LogError) {
@@ -120,7 +126,7 @@ extension LogDirectory {
         // Under `changes`, so that a log that is deleted meanwhile does not fail the close.
         try changes.withLock { (_) throws(LogError) in
             guard isLocked else { return }
-            context.pageCache?.writeBehind.stop()
+            endBackgroundWork()
             let all = logs
             defer {
                 commits.journal?.abandon()

@@ -75,7 +75,7 @@ package final class LogDirectory: Sendable {
     /// Gives up the directory as a crash would: the lock is released and nothing is written.
     package func abandon() {
         commits.journal?.abandon()
-        context.pageCache?.writeBehind.stop()
+        endBackgroundWork()
         state.withLock { $0.lock = nil }
     }
 

@@ -21,49 +21,51 @@ final class DeferredRemovals: Sendable {
         let target: Target
     }
 
+    private struct State: Sendable {
+        /// By the order in which they were added. Each stays until it is removed, so that `runAll` finds it.
+        var entries: [Int: Entry] = [:]
+        var addedCount = 0
+        /// The bytes that are removed between two pauses; nil for no pauses.
+        var step: Int?
+    }
+
     private static let bound = 100_000
     private static let longestPauseMilliseconds: Int64 = 250
-    private let entries = Guarded<[Entry]>([])
+    private let state: Guarded<State>
     /// The files that have been removed so far.
     let removedCount = Atomic(0)
-    /// Grows whenever room is needed at once, which ends the pauses of a run that is under way.
-    private let urgentCount = Atomic(0)
-    /// The bytes that are removed between two pauses; nil for no pauses.
-    private let step: Int?
 
-    init(pacedBy sizes: PageCacheSizes?) { step = sizes?.step }
+    init(pacedBy sizes: PageCacheSizes?) { state = Guarded(State(step: sizes?.step)) }
 
     func add(_ target: Target, due: MonotonicTime) {
-        entries.withLock { entries in
-            let isFull = entries.count >= Self.bound
-            entries.append(
-                Entry(due: isFull ? MonotonicTime(nanoseconds: .min) : due, target: target))
+        state.withLock { state in
+            let isFull = state.entries.count >= Self.bound
+            state.addedCount += 1
+            state.entries[state.addedCount] = Entry(
+                due: isFull ? MonotonicTime(nanoseconds: .min) : due, target: target)
         }
     }
 
-    var count: Int { entries.withLock { $0.count } }
+    var count: Int { state.withLock { $0.entries.count } }
+
+    /// There are no pauses from now on, because a close waits.
+    func endPauses() { state.withLock { $0.step = nil } }
 
     /// Removes everything without waiting, to make room on a full disk. Returns whether there was anything.
     @discardableResult
     func runAll(world: World) -> Bool {
-        urgentCount.wrappingAdd(1, ordering: .relaxed)
         if count == 0 { return false }
         run(now: MonotonicTime(nanoseconds: .max), world: world) { true }
         return true
     }
 
-    /// Removes what is due. A failure is logged, and the next start tries again.
+    /// Removes what is due. A failure is logged, and the next start tries again. Several threads may run at once.
     func run(now: MonotonicTime, world: World, isUrgent: () -> Bool) {
-        let urgentBefore = urgentCount.load(ordering: .relaxed)
-        let due = entries.withLock { entries in
-            let due = entries.filter { $0.due <= now }
-            if !due.isEmpty { entries.removeAll { $0.due <= now } }
-            return due
-        }
+        let due = state.withLock { $0.entries.filter { $0.value.due <= now } }
         var (freed, since) = (0, world.clock.monotonic())
-        func removeFile(_ path: String) throws(FileError) {
-            let isPaced = !isUrgent() && urgentCount.load(ordering: .relaxed) == urgentBefore
-            if let step, isPaced {
+        /// Returns false if another thread has finished the entry. Its names may be in use again then.
+        func removeFile(_ path: String, of number: Int) throws(FileError) -> Bool {
+            if let step = state.withLock({ $0.step }), !isUrgent() {
                 if freed >= step {
                     // As long as the removals took, and a millisecond a step, because a file system may free later.
                     let spent = world.clock.monotonic().milliseconds(since: since)
@@ -73,15 +75,24 @@ final class DeferredRemovals: Sendable {
                 }
                 freed += (try? world.files.attributes(path))?.size ?? 0
             }
-            try world.files.remove(path)
-            removedCount.wrappingAdd(1, ordering: .relaxed)
+            guard state.withLock({ $0.entries[number] != nil }) else { return false }
+            do throws(FileError) {
+                try world.files.remove(path)
+                removedCount.wrappingAdd(1, ordering: .relaxed)
+            } catch  where error.isMissing {}
+            return true
         }
-        for entry in due {
+        entries: for (number, entry) in due.sorted(by: { $0.key < $1.key }) {
+            defer { state.withLock { $0.entries[number] = nil } }
             do throws(FileError) {
                 switch entry.target {
-                case .file(let path): try removeFile(path)
+                case .file(let path): _ = try removeFile(path, of: number)
                 case .directory(let path):
-                    for name in try world.files.list(path) { try removeFile(path + "/" + name) }
+                    for name in try world.files.list(path) {
+                        guard try removeFile(path + "/" + name, of: number) else {
+                            continue entries
+                        }
+                    }
                     try world.files.removeDirectory(path)
                 }
             } catch {

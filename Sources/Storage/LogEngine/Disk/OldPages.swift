@@ -16,8 +16,15 @@ final class OldPages: Sendable {
     private struct Scan: Sendable {
         let path: String
         var range: Range<Int>
+        /// The page before this position was not cached when the reader came near it.
+        let uncachedEnd: Int
         let time: MonotonicTime
         let willFree: Notice?
+
+        /// A read may end inside a batch, and the next one then begins with that batch.
+        func continues(at start: Int) -> Bool {
+            (range.lowerBound...range.upperBound).contains(start)
+        }
     }
     private struct State: Sendable {
         var open: [String: [Scan]] = [:]
@@ -49,9 +56,10 @@ final class OldPages: Sendable {
             let file = ((segment as? WatchedFile)?.inner ?? segment) as? any CachedFile
         else { return }
         let room = file.roomForOldPages
-        if room == .max || !comesFromDisk(range, of: file) { return }
+        guard room < .max, let end = uncachedEnd(from: range, of: file) else { return }
         let scan = Scan(
-            path: file.path, range: range, time: world.clock.monotonic(), willFree: willFree)
+            path: file.path, range: range, uncachedEnd: end, time: world.clock.monotonic(),
+            willFree: willFree)
         let surplus = state.withLock { state in
             add(scan, &state)
             return takeSurplus(beyond: room, &state)
@@ -64,21 +72,26 @@ final class OldPages: Sendable {
         }
     }
 
-    /// The kernel reads ahead, so a reader of old data finds its range in the cache, but not the page a step further on.
-    private func comesFromDisk(_ range: Range<Int>, of file: any CachedFile) -> Bool {
-        guard let size = try? file.size(), range.upperBound <= size else { return false }
+    /// How far the reader of this range gets its data from the disk; nil if it does not.
+    ///
+    /// The kernel reads ahead, so a reader of old data finds its range in the cache, but not the page a step further
+    /// on. Near the end of the file, only its earlier reads can tell.
+    private func uncachedEnd(from range: Range<Int>, of file: any CachedFile) -> Int? {
+        guard let size = try? file.size(), range.upperBound <= size else { return nil }
         let ahead = min(range.upperBound + sizes.step, size)
-        return !file.isCached(ahead - 1..<ahead) || !file.isCached(range)
+        if !file.isCached(ahead - 1..<ahead) { return ahead }
+        let path = file.path
+        let known = state.withLock { state in
+            state.open[path]?.first { $0.continues(at: range.lowerBound) }?.uncachedEnd
+        }
+        if let known, known >= range.upperBound { return known }
+        return file.isCached(range) ? nil : range.upperBound
     }
 
     private func add(_ scan: Scan, _ state: inout State) {
         let start = scan.range.lowerBound
         pass(in: scan.path, &state) { earlier in
-            // A read may end inside a batch, and the next one then begins with that batch.
-            guard (earlier.range.lowerBound...earlier.range.upperBound).contains(start) else {
-                return nil
-            }
-            return earlier.range.lowerBound..<start
+            earlier.continues(at: start) ? earlier.range.lowerBound..<start : nil
         }
         if scan.time >= state.nextExpiry {
             state.nextExpiry = scan.time.adding(milliseconds: Self.openMilliseconds)

@@ -4,7 +4,8 @@ internal import ApusPrimitives
 /// Left to itself, the kernel gathers gigabytes, and each small sync then waits for them.
 ///
 /// States: *gathering* less than a step; *running*, with one job on the lane `writeBack`; *stopped*.
-/// Inputs: a range of a segment is complete; a segment's first bytes are no longer needed; the stop.
+/// Inputs: a range of a segment is complete; a segment's first bytes are no longer needed; a log has a reader again;
+/// the stop.
 /// Effects: each round writes back one step, waits for it, and then frees pages. Segments take turns.
 ///
 /// Nothing here counts as a sync, and no append waits for it. If the disk is slower than the appends, the
@@ -12,7 +13,7 @@ internal import ApusPrimitives
 ///
 /// Each file is opened again by its path. Linux reports a failed write-back once to each descriptor, so
 /// waiting on the segment's own could hide the error from a sync that runs at the same time. If the path
-/// names another file by then, only some work is wasted.
+/// names another file by then, that one is written back or loses clean pages, as it might at any time.
 ///
 /// Any thread may call it, also under a log's lock. Bound: 10,000 files; further ones are left to the kernel.
 final class WriteBehind: Sendable {
@@ -61,6 +62,19 @@ final class WriteBehind: Sendable {
         if starts { submit(context) }
     }
 
+    /// Frees no more pages of the files in this directory, until `add` gives them up again.
+    func keepPages(in directory: String) {
+        let prefix = directory + "/"
+        state.withLock { state in
+            for index in state.work.indices
+            where state.work.values[index].unneededEnd > 0
+                && state.work.keys[index].hasPrefix(prefix)
+            {
+                state.work.values[index].unneededEnd = 0
+            }
+        }
+    }
+
     /// Forgets all work, because the directory may get another owner. A round that has begun goes on.
     func stop() { state.withLock { $0 = State(phase: .stopped) } }
 
@@ -80,8 +94,8 @@ final class WriteBehind: Sendable {
                 do throws(FileError) {
                     try Self.run(round, context.world.files)
                 } catch {
-                    stop()
                     _ = context.fail(error)
+                    stop()
                 }
             }
         }

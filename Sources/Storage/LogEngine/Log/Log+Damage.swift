@@ -96,7 +96,7 @@ extension Log {
                 found.position == place.position
             else { return .notNeeded }
             guard let count = part.fit(batches, at: found) else { return .doesNotFit }
-            // No new entry has this place, because the journal takes only intact batches.
+            // A later entry can have this place only with intact batches, which are those that are written here.
             try releaseJournal()
             // A partial write leaves the place as damaged as before.
             try context.writing { () throws(FileError) in
