@@ -100,7 +100,8 @@ extension Workbench {
         _ topic: String, _ settings: [String] = [],
         _ body: ([Served]) throws(BenchmarkFailed) -> Result
     ) throws(BenchmarkFailed) -> Result {
-        try withThreeNodes(settings: { _ in settings }) { (cluster) throws(BenchmarkFailed) in
+        let ofNode: (Int) -> [String] = { _ in settings }
+        return try withThreeNodes(settings: ofNode) { (cluster) throws(BenchmarkFailed) in
             var nodes = cluster.nodes
             nodes.swapAt(0, try cluster.createTopic(topic, partitions: 1)[0])
             return try body(nodes)

@@ -30,10 +30,11 @@ struct BurstScenario: Scenario {
     private func slowestCreation(_ bench: Workbench, isManaged: Bool) throws(BenchmarkFailed)
         -> Double
     {
-        let settings =
+        func settings(of _: Int) -> [String] {
             ["log.segment.delete.delay.ms=1000", "log.retention.check.interval.ms=1000"]
-            + Workbench.pageCacheSettings(isManaged)
-        return try bench.withThreeNodes(settings: { _ in settings }) {
+                + Workbench.pageCacheSettings(isManaged)
+        }
+        return try bench.withThreeNodes(settings: settings) {
             (cluster) throws(BenchmarkFailed) in
             let leaders = try cluster.createTopic("burst", partitions: Self.partitions)
             try synchronizeFileSystem(of: bench.directory)
