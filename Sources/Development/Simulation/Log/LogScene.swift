@@ -421,6 +421,10 @@ package final class LogScene {
             told = (try log.logStartOffset, try log.logEndOffset, try log.recoveryPoint)
         } catch {
             if disk.isOff { return }
+            // An append does not wait for its write-back, so only the next call learns that it failed.
+            if case .offline(_, let cause) = error, cause.operation.hasPrefix("write back") {
+                return
+            }
             throw Violation("asking for the bounds of \(partition) fails: \(error)")
         }
         guard let ledger = ledger(partition) else { return }
