@@ -55,8 +55,11 @@ struct FieldTests {
             // is nothing like that.
             try field.scene.pass(milliseconds: 700)
             producer.pause()
-            try field.scene.within(30_000, "everything is settled") {
-                producer.isSettled && consumer.isAtEnd
+            try field.scene.within(30_000, "everything is settled") { producer.isSettled }
+            // The last acknowledgement may arrive before the last fetch response, but not long before.
+            let end = try field.insist { try field.end() }
+            try field.scene.within(20, "the consumer is at the end") {
+                consumer.isAtEnd && consumer.readings[0].position == end
             }
             let position = consumer.readings[0].position
             let behind = laggard.readings[0].position
