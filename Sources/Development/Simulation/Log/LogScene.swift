@@ -274,6 +274,11 @@ package final class LogScene {
         if outcome == .refused {
             makers[partition]?.resume(after: ledger.batches)
         } else if outcome == .done {
+            // An append does not wait for its write-back, so it succeeds even if that fails.
+            if let cause = directory?.failure, !disk.isOff {
+                return try self.outcome(
+                    of: .offline(directory: Self.path, cause: cause), "writing \(partition) back")
+            }
             try acknowledge(partition, log)
         }
         return outcome
@@ -421,10 +426,6 @@ package final class LogScene {
             told = (try log.logStartOffset, try log.logEndOffset, try log.recoveryPoint)
         } catch {
             if disk.isOff { return }
-            // An append does not wait for its write-back, so only the next call learns that it failed.
-            if case .offline(_, let cause) = error, cause.operation.hasPrefix("write back") {
-                return
-            }
             throw Violation("asking for the bounds of \(partition) fails: \(error)")
         }
         guard let ledger = ledger(partition) else { return }
