@@ -275,7 +275,7 @@ package final class LogScene {
             makers[partition]?.resume(after: ledger.batches)
         } else if outcome == .done {
             // An append does not wait for its write-back, so it succeeds even if that fails.
-            if let cause = directory?.failure, !disk.isOff {
+            if let cause = directory?.failure {
                 return try self.outcome(
                     of: .offline(directory: Self.path, cause: cause), "writing \(partition) back")
             }
