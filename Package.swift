@@ -348,7 +348,7 @@ let testTargets: [Target] = [
     tests(
         "CoordinationTests", ["CAllocations", "Coordination", "GroupsAndTransactions"],
         exclude: ["Quorum/Golden"]),
-    tests("ReplicationTests", ["Replication"]),
+    tests("ReplicationTests", ["Replication"], exclude: ["Scenarios"]),
     tests("Broker/ConsoleTests", ["Console"]),
     tests("Broker/ClusterArchiveTests", ["BrokerHarness", "apus"]),
     tests("Broker/ServerTests", ["Daemon", "LogShapes", "apus"]),

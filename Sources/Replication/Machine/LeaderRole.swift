@@ -155,9 +155,21 @@ package struct LeaderRole: Sendable {
     /// Whether the log is too far ahead of the disk.
     package var needsSync: Bool { limit.needsSync(logEnd: logEnd) }
 
-    /// Whether the follower has said that it has everything below the offset.
-    package func isCopied(upTo end: Offset, by replica: BrokerID) -> Bool {
-        followers[replica].map { $0.progress.logEnd >= end } ?? false
+    /// The followers that are not known to have everything below `end`, of those that are in sync, are proposed
+    /// to be, or are to succeed this leader.
+    func followers(lacking end: Offset, successor: BrokerID) -> [BrokerID] {
+        assignment.replicas.filter { replica in
+            let isMember =
+                assignment.inSync.contains(replica) || pending?.inSync.contains(replica) == true
+            if replica == leader || isMember && highWatermark >= end { return false }
+            return (isMember || replica == successor)
+                && followers[replica]?.progress.logEnd ?? .none < end
+        }
+    }
+
+    /// Whether the records below `end` have been acknowledged. With too few replicas in sync, only acks=1 can be.
+    func hasAcknowledged(upTo end: Offset) -> Bool {
+        (hasMinimum ? highWatermark : limit.end) >= end
     }
 
     /// How commits stand, for the decision on a handover. The caller adds the replicas.

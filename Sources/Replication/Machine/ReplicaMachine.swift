@@ -8,6 +8,7 @@ package import ApusPrimitives
 /// - Only the leader of the current epoch has a `LeaderRole`, and never while its log is being truncated.
 /// - A truncation and a move exclude each other, and an election ends neither.
 /// - A retired replica stays retired.
+/// - A hold ends with its leader epoch, or at its deadline.
 package struct ReplicaMachine: Sendable {
     package enum Phase: Sendable, Equatable {
         /// The partition has no leader.
@@ -39,6 +40,10 @@ package struct ReplicaMachine: Sendable {
         case joinCheckDue(milliseconds: Int64)
         case proposalAccepted(LeaderRole.Proposal, inSync: [BrokerID], PartitionEpoch)
         case proposalRefused(LeaderRole.Proposal)
+        /// The controller is about to elect a successor.
+        case holdRequested(Intake.Hold)
+        /// The deadline of a requested hold has come.
+        case holdExpired(MonotonicTime)
         /// Only while following, or for an install while `mustStartEpoch`.
         case truncationStarted
         case truncationEnded
@@ -59,6 +64,10 @@ package struct ReplicaMachine: Sendable {
         package static var wakeFollowers: Self { Self(rawValue: 4) }
         /// Have `openProposal` sent to the controller.
         package static var propose: Self { Self(rawValue: 8) }
+        /// Tell the controller that it may elect the successor.
+        package static var drained: Self { Self(rawValue: 16) }
+        /// Append or refuse the writes that were held.
+        package static var releaseHeld: Self { Self(rawValue: 32) }
     }
 
     package let node: BrokerID
@@ -76,6 +85,7 @@ package struct ReplicaMachine: Sendable {
     /// It outlasts a move: the controller may have accepted its proposal, and a new role would commit
     /// without the proposed replica.
     package private(set) var role: LeaderRole?
+    package private(set) var intake = Intake.open
 
     package init(node: BrokerID, _ leadership: Leadership, minInSyncReplicas: Int, maxLag: Int64) {
         self.node = node
@@ -102,6 +112,13 @@ package struct ReplicaMachine: Sendable {
     package var isLeading: Bool { if case .leading = phase { true } else { false } }
     package var mustStartEpoch: Bool { isLeading && role == nil }
     package var canMove: Bool { phase == .idle || phase == .following || phase == .leading }
+
+    package var isHolding: Bool { if case .open = intake { false } else { true } }
+
+    package var followersDelayingHold: [BrokerID] {
+        guard case .draining(let hold) = intake, let end = hold.end else { return [] }
+        return role?.followers(lacking: end, successor: hold.successor) ?? []
+    }
 
     /// How many replicas must be in sync for acks=all.
     package var requiredInSync: Int { min(minInSyncReplicas, leadership.inSyncLimit) }
@@ -135,6 +152,7 @@ package struct ReplicaMachine: Sendable {
         if role?.proposeJoining(follower, mayJoin: mayJoin, isWelcome: isWelcome()) != nil {
             effects.insert(.propose)
         }
+        if isHolding { advanceHold(&effects) }
         return effects
     }
 
@@ -185,6 +203,14 @@ package struct ReplicaMachine: Sendable {
             apply(assignment, at: now, mayJoin, &effects)
         case .proposalRefused(let proposal):
             if role?.openProposal == proposal { role?.proposalRefused() }
+        case .holdRequested(let hold):
+            guard hold.epoch >= leadership.epoch else { break }
+            intake.begin(hold)
+            // The log stops growing, so a follower can join without the high watermark waiting for it.
+            role?.stopAwaiting(Set(leadership.assignment.replicas))
+            if isLeading { advanceHighWatermark(at: now, mayJoin) }
+        case .holdExpired(let deadline):
+            if let hold = intake.hold, hold.deadline <= deadline { endHold(&effects) }
         case .truncationStarted:
             precondition(phase == .following || mustStartEpoch, "a leader truncates its log")
             phase = .truncating
@@ -207,7 +233,9 @@ package struct ReplicaMachine: Sendable {
         case .retired(let isDeleted):
             (phase, role) = (.retired(isDeleted: isDeleted), nil)
             effects.insert(.endWaits)
+            if isHolding { endHold(&effects) }
         }
+        if isHolding { advanceHold(&effects) }
         precondition(leadership.epoch >= before.epoch, "the leader epoch went back")
         guard let role else { return }
         precondition(role.epoch == leadership.epoch, "a leader's role outlived its epoch")
@@ -215,6 +243,28 @@ package struct ReplicaMachine: Sendable {
         precondition(
             role.highWatermark >= before.highWatermark ?? .zero, "the high watermark went back")
         if role.highWatermark != before.highWatermark { effects.insert(.highWatermarkMoved) }
+    }
+
+    private mutating func advanceHold(_ effects: inout Effects) {
+        if let hold = intake.hold, leadership.epoch > hold.epoch { return endHold(&effects) }
+        guard case .draining(let hold) = intake else { return }
+        if let end = hold.end {
+            guard let role else { return }
+            var isDrained = followersDelayingHold.isEmpty && role.hasAcknowledged(upTo: end)
+            #if APUS_SABOTAGE
+            if isSabotaged("holdForSuccessorOnly") {
+                isDrained = !followersDelayingHold.contains(hold.successor)
+            }
+            #endif
+            if !isDrained { return }
+        }
+        intake = .drained(hold)
+        effects.insert(.drained)
+    }
+
+    private mutating func endHold(_ effects: inout Effects) {
+        intake = .open
+        effects.insert(.releaseHeld)
     }
 
     private func isOpen(_ proposal: LeaderRole.Proposal) -> Bool {

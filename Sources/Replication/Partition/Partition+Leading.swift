@@ -18,10 +18,12 @@ extension Partition {
         try log.beginEpoch(state.machine.leadership.epoch)
         let end = try log.logEndOffset
         let committed = max(log.knownHighWatermark ?? .zero, try log.logStartOffset, archived)
-        // Nobody needs waking: the election woke every waiter, and a waiter's read starts the epoch.
+        // No fetch needs waking: the election woke every waiter, and a waiter's read starts the epoch.
         var wakeups = Wakeups()
         let limit = try readLimit(&state)
         step(.epochStarted(logEnd: end, highWatermark: committed, limit: limit), &state, &wakeups)
+        // A hold may be drained now.
+        for (wait, refusal) in wakeups.commits { context.soon { wait.complete(refusal) } }
         state.hasFailedRecovery = false
         try? recoverIfDue(&state)
         if state.machine.role?.needsSync == true { context.soon { [self] in noteFlush() } }
@@ -99,22 +101,32 @@ extension Partition {
         _ batches: Bytes, acks: Int16, now: Timestamp, on terms: AppendTerms = AppendTerms()
     ) throws(Refusal) -> AppendResult {
         let result = try perform { (state, wakeups) throws(Refusal) in
-            try check(terms, &state)
-            if state.hold != nil, acks != 0 { try requireNoHold(terms, &state) }
-            let hasRefused = !state.refused.isEmpty
-            if hasRefused { try requireOrder(of: batches, &state) }
-            let result = try append(
-                batches, acks: acks, now: now, mustFlush: mustFlush(terms), &state, &wakeups)
-            if hasRefused { noteAccepted(batches, &state) }
-            // A repeated batch may belong to the previous transaction.
-            if !result.duplicate { state.verifications.note(terms.transaction) }
-            return result
+            try append(batches, acks: acks, now: now, on: terms, &state, &wakeups)
         }
-        if let meter, !result.duplicate {
-            meter.count(.messagesIn, Int(result.lastOffset.distance(from: result.firstOffset)) + 1)
-            meter.count(.bytesIn, batches.count)
-        }
+        count(result, bytes: batches.count)
         return result
+    }
+
+    @inline(__always) func append(
+        _ batches: Bytes, acks: Int16, now: Timestamp, on terms: AppendTerms, _ state: inout State,
+        _ wakeups: inout Wakeups
+    ) throws(Refusal) -> AppendResult {
+        try check(terms, &state)
+        if state.machine.isHolding, acks != 0 { try requireNoHold(terms) }
+        let hasRefused = !state.refused.isEmpty
+        if hasRefused { try requireOrder(of: batches, &state) }
+        let result = try append(
+            batches, acks: acks, now: now, mustFlush: mustFlush(terms), &state, &wakeups)
+        if hasRefused { noteAccepted(batches, &state) }
+        // A repeated batch may belong to the previous transaction.
+        if !result.duplicate { state.verifications.note(terms.transaction) }
+        return result
+    }
+
+    @inline(__always) func count(_ result: AppendResult, bytes: Int) {
+        guard let meter, !result.duplicate else { return }
+        meter.count(.messagesIn, Int(result.lastOffset.distance(from: result.firstOffset)) + 1)
+        meter.count(.bytesIn, bytes)
     }
 
     private func append(

@@ -167,7 +167,6 @@ extension Partition {
                         by: follower.id, progress, at: context.clock.monotonic(),
                         mayJoin: context.mayJoin, isWelcome: context.liveness.welcomes(follower.id))
                     carryOut(effects, &state, &wakeups)
-                    if state.hold != nil { noteCatchUps(&state, &wakeups) }
                 }
                 var next = sent ?? offset
                 let isLost = lacks(next, &state)

@@ -31,8 +31,7 @@ package final class Partition: Sendable {
         var awaitsRefill = false
         /// nil unless the topic is tiered.
         var tier: Tier?
-        /// nil unless this leader is about to be replaced by plan.
-        var hold: WriteHold?
+        var held = HoldWaits()
         /// A sync is under way that no producer waits for.
         var isSyncing = false
         /// The operator has been told that this leader cannot leave its gap.
@@ -138,10 +137,11 @@ package final class Partition: Sendable {
             let waits =
                 state.commits.popAll() + state.flushes.popAll() + state.confirmations.removeAll()
             wakeups.commits += waits.map { ($0, notLeading(state.machine.phase)) }
-            if state.hold != nil { endHoldIfOver(&state, &wakeups) }
         }
         if effects.contains(.wakeFollowers) { wakeups.add(state.followers) }
         if effects.contains(.propose) { wakeups.hasProposal = true }
+        if effects.contains(.drained) { noteDrained(&state, &wakeups) }
+        if effects.contains(.releaseHeld) { releaseHeld(&state, &wakeups) }
     }
 
     /// Gives the log the leader's high watermark, and wakes those who waited for it.

@@ -14,7 +14,8 @@ internal import ApusWireProtocol
 ///   1: answered once the batch is in the log. With `acknowledge.after.flush`, and where
 ///   `flush.messages` is reached, the answer waits until the batch is on disk, or until `timeoutMs` is
 ///   over.
-/// - A refusal since another broker leads names it (KIP-951). During a handover it waits for the new leader (`WriteHold`).
+/// - A refusal since another broker leads names it (KIP-951).
+/// - During a planned handover a batch waits, and is appended if this broker still leads afterwards (`HeldWrite`).
 /// - What is too much work for an event loop is done by a background thread (`ValidationBudget`). The
 ///   connection is muted until then, so requests are carried out in their order.
 /// - Records are read and held against their batch's header: see `ProduceValidation`. Those refused

@@ -6,8 +6,8 @@ internal import ApusWireProtocol
 
 /// HoldWrites, version 0: the controller is about to move partitions that this broker leads. Kafka has no such request.
 ///
-/// Producers are held (`WriteHold`) until each partition's leader epoch ends, or for `holdMilliseconds`. The response comes when
-/// every successor has caught up, or after `catchUpMilliseconds`. A partition without a replica here has nothing to hold.
+/// Producers are held (`Intake`) until each partition's leader epoch ends, or for `holdMilliseconds`. The response comes when
+/// every hold is drained, or after `catchUpMilliseconds`. A partition without a replica here has nothing to hold.
 struct HoldWritesHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...0
 

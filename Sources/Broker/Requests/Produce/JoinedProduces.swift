@@ -107,7 +107,8 @@ final class JoinedProduces: DeferredWork {
             var append = ProduceAppend(
                 member.request, correlationID: member.call.head.correlationID, cluster: cluster,
                 &memo)
-            append.run(only: member.batch, to: partition) { () throws(Refusal) in
+            append.run(only: member.batch, to: partition, now: validation.now) {
+                () throws(Refusal) in
                 guard let joined else {
                     let result = try partition.append(member.batch, acks: acks, now: validation.now)
                     return (result, result.firstOffset)

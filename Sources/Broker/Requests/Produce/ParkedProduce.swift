@@ -10,7 +10,7 @@ internal import ApusWireProtocol
 /// States: *waiting* for some of its partitions, and *answered*. Inputs: the end of each wait, from
 /// whichever thread, the deadline, and the end of the connection. The effect is the answer, once, on the
 /// connection's loop. A partition that is not done at the deadline gets REQUEST_TIMED_OUT; its
-/// records stay in the log.
+/// records stay in the log. A batch that is still held then is never appended.
 ///
 /// Waits that are open then are given up: the connection, which bounds the requests without an answer, no
 /// longer counts this one.
@@ -21,8 +21,8 @@ final class ParkedProduce: Sendable {
             case acknowledgement(AppendResult)
             /// Nothing was appended, for a reason that holds only if the leader epoch is not over.
             case confirmation(Refusal, LeaderEpoch)
-            /// Nothing was appended, because the leader is handing over.
-            case handover
+            /// Nothing was appended yet, because the leader is about to hand over.
+            case held(HeldWrite)
         }
 
         let place: ProduceProofs.Place
@@ -36,9 +36,19 @@ final class ParkedProduce: Sendable {
         ) {
             switch kind {
             case .acknowledgement(let appended):
+                guard appended.isFlushDue || appended.awaitsReplicas else { return done(nil) }
                 partition.whenAcknowledged(appended, while: isWanted, done)
             case .confirmation(let refusal, let epoch): partition.confirm(refusal, in: epoch, done)
-            case .handover: partition.whenHoldEnds(done)
+            case .held(let write):
+                let kept: @Sendable () -> HeldWrite? = { write }
+                partition.appendAfterHold(kept) { result in
+                    switch result {
+                    case .success(let appended):
+                        Wait(place: place, partition: partition, kind: .acknowledgement(appended))
+                            .whenOver(while: isWanted, done)
+                    case .failure(let refusal): done(refusal)
+                    }
+                }
             }
         }
     }
@@ -52,6 +62,8 @@ final class ParkedProduce: Sendable {
         /// Partitions that are not done yet.
         var open: Int
         var deadline: TimerToken?
+        /// Held batches that have been appended since. `response` lacks their offsets.
+        var released: [(place: ProduceProofs.Place, result: AppendResult)] = []
     }
     private let loop: any EventLoop
     private let view: CurrentView
@@ -79,13 +91,38 @@ final class ParkedProduce: Sendable {
             return waiting?.call
         }
         guard let call = started else { return }
-        let isWanted: @Sendable () -> Bool = { [self] in waiting.withLock { $0 != nil } }
-        for (number, wait) in waits.enumerated() {
-            wait.whenOver(while: isWanted) { [self] in finish(number, $0) }
-        }
+        for (number, wait) in waits.enumerated() { begin(wait, number) }
         if call.connection.isClosed { return answer() }
         let bytes = call.requestBytes + AbandonedRequests.overhead * waits.count
         call.connection.whenEnding(call.slot, .keeping(bytes: bytes)) { [self] in answerIfClosed() }
+    }
+
+    private func begin(_ wait: Wait, _ number: Int) {
+        let isWanted: @Sendable () -> Bool = { [self] in waiting.withLock { $0 != nil } }
+        guard case .held = wait.kind else {
+            return wait.whenOver(while: isWanted) { [self] in finish(number, $0) }
+        }
+        // The partition gets no reference to the records, so they are freed with the answer.
+        let (place, partition) = (wait.place, wait.partition)
+        let write: @Sendable () -> HeldWrite? = { [self] in heldWrite(number) }
+        partition.appendAfterHold(write) { [self] result in
+            switch result {
+            case .success(let appended):
+                waiting.withLock { $0?.released.append((place, appended)) }
+                begin(
+                    Wait(place: place, partition: partition, kind: .acknowledgement(appended)),
+                    number)
+            case .failure(let refusal):
+                partition.meter?.count(.failedProduces)
+                finish(number, refusal)
+            }
+        }
+    }
+
+    private func heldWrite(_ number: Int) -> HeldWrite? {
+        waiting.withLock {
+            if case .held(let write)? = $0?.waits[number]?.kind { write } else { nil }
+        }
     }
 
     private func finish(_ number: Int, _ refusal: Refusal?) {
@@ -114,7 +151,14 @@ final class ParkedProduce: Sendable {
             last.failures.append(.init(place: wait.place, refusal: Self.late))
         }
         if last.call.connection.isClosed { return last.call.answerNothing() }
-        last.call.answer(last.response, last.failures, knowing: view)
+        if last.released.isEmpty {
+            return last.call.answer(last.response, last.failures, knowing: view)
+        }
+        var response = last.response.decoded(with: last.failures)
+        for (place, result) in last.released {
+            response.responses[place.topic].partitionResponses[place.part].fill(result)
+        }
+        last.call.answer(response, knowing: view)
     }
 
     private static let late = Refusal(

@@ -112,8 +112,15 @@ extension ProduceAppend {
         if let proofs, let header = RecordBatchHeader(transactional: batch) {
             terms.transaction = .within(try proofs.write(header, at: next))
         }
-        let result = try partition.append(batch, acks: request.acks, now: validation.now, on: terms)
-        accept(result, at: result.firstOffset, in: partition, index)
+        do throws(Refusal) {
+            let result = try partition.append(
+                batch, acks: request.acks, now: validation.now, on: terms)
+            accept(result, at: result.firstOffset, in: partition, index)
+        } catch {
+            guard error == Partition.holding else { throw error }
+            hold(
+                HeldWrite(batch, acks: request.acks, now: validation.now, on: terms), in: partition)
+        }
         return true
     }
 
@@ -121,7 +128,7 @@ extension ProduceAppend {
     ///
     /// - Parameter append: gives the result of the append that the batch is a part of, and the batch's offset.
     @inline(__always) mutating func run(
-        only batch: Bytes, to partition: Partition,
+        only batch: Bytes, to partition: Partition, now: Timestamp,
         by append: () throws(Refusal) -> (AppendResult, Offset)
     ) {
         let (topic, index) = (request.topic(at: topicPosition), partition.id.partition.rawValue)
@@ -130,8 +137,14 @@ extension ProduceAppend {
             let (result, offset) = try append()
             accept(result, at: offset, in: partition, index)
         } catch {
-            partition.meter?.count(.failedProduces)
-            refuse(batch, to: partition, index, error)
+            if error == Partition.holding {
+                hold(
+                    HeldWrite(batch, acks: request.acks, now: now, on: AppendTerms()), in: partition
+                )
+            } else {
+                partition.meter?.count(.failedProduces)
+                refuse(batch, to: partition, index, error)
+            }
         }
         partition.meter?.count(.produces)
         response.endTopic()
@@ -149,6 +162,13 @@ extension ProduceAppend {
         }
     }
 
+    @inline(never) private mutating func hold(_ write: HeldWrite, in partition: Partition) {
+        response.add(
+            partition: partition.id.partition.rawValue, baseOffset: .none, logAppendTime: .none,
+            logStartOffset: .none)
+        waits.append(.init(place: next, partition: partition, kind: .held(write)))
+    }
+
     /// - Parameter replica: this broker's, whether it leads or not.
     @inline(never) private mutating func refuse(
         _ records: Bytes, to replica: Partition?, _ index: Int32, _ refusal: Refusal
@@ -158,11 +178,6 @@ extension ProduceAppend {
         var refusal = refusal
         if refusal.code != .outOfOrderSequenceNumber {
             replica?.noteRefusal(of: records, refusal)
-            if refusal.code == .notLeaderOrFollower, request.acks != 0, let replica,
-                replica.isHoldingWrites
-            {
-                return waits.append(.init(place: next, partition: replica, kind: .handover))
-            }
         } else if let earlier = replica?.earlierRefusal(before: records) {
             refusal = earlier
         } else if let replica, request.acks != 0, cluster.image.brokers.count > 1,
@@ -196,7 +211,7 @@ extension Call<ProduceResponse> {
 }
 
 extension FlatProduceResponse {
-    @inline(never) fileprivate func decoded(with failures: [ProduceAppend.Failure])
+    @inline(never) func decoded(with failures: [ProduceAppend.Failure])
         -> ProduceResponse
     {
         var response = decoded()
@@ -232,6 +247,14 @@ extension ClusterView {
 }
 
 extension ProduceResponse.PartitionProduceResponse {
+    /// Leaves an error as it is.
+    mutating func fill(_ result: AppendResult) {
+        guard errorCode == 0 else { return }
+        baseOffset = result.firstOffset.rawValue
+        logAppendTimeMs = result.logAppendTime.rawValue
+        logStartOffset = result.logStartOffset.rawValue
+    }
+
     mutating func fill(_ refusal: Refusal) {
         errorCode = refusal.code.rawValue
         errorMessage = refusal.message

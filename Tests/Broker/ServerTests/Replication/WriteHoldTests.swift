@@ -36,25 +36,52 @@ struct WriteHoldTests {
         #expect([1, -1, 0].map(isTaken) == [false, false, true])
     }
 
-    @Test("responds when the successor has all that it has acknowledged")
+    /// Adds a line to `ended` with the offset or the error.
+    private func appendAfterHold(_ value: String, isWanted: Bool = true) throws {
+        let write = HeldWrite(try batch([value]), acks: 1, now: now, on: AppendTerms())
+        let wanted: @Sendable () -> HeldWrite? = { isWanted ? write : nil }
+        partition.appendAfterHold(wanted) { [ended] result in
+            switch result {
+            case .success(let appended): ended.write(.info, "\(value) at \(appended.firstOffset)")
+            case .failure(let refusal):
+                ended.write(.info, "\(value) moves: \(refusal.code == .notLeaderOrFollower)")
+            }
+        }
+    }
+
+    @Test("responds when every in-sync follower has what was appended before the hold")
     func catchUp() throws {
         #expect(isTaken(acks: 0))
-        try lone.fetch(by: 3, from: 2)
-        try lone.fetch(by: 2, from: 0)
-        #expect(ended.all.isEmpty)
         try lone.fetch(by: 2, from: 2)
+        try lone.fetch(by: 3, from: 0)
+        #expect(ended.all.isEmpty && partition.followersDelayingHold == [BrokerID(3)])
+        try lone.fetch(by: 3, from: 2)
         #expect(ended.all == ["info caught up"] && !isTaken(acks: 1))
     }
 
-    @Test("tells held producers of the new leader when there is one")
+    @Test("refuses held writes when there is a new leader")
     func election() throws {
-        try lone.fetch(by: 2, from: 2)
-        partition.whenHoldEnds { [ended] in
-            ended.write(.info, "\($0?.code == .notLeaderOrFollower)")
-        }
-        #expect(ended.all.count == 1)
+        try appendAfterHold("c")
+        #expect(ended.all.isEmpty)
         try lone.elect(2, epoch: 7, followers: [1, 3])
-        #expect(ended.all.last == "info true" && !partition.isHoldingWrites)
+        #expect(ended.all == ["info lagging", "info c moves: true"])
+    }
+
+    @Test("appends held writes in their order if it leads on", arguments: [false, true])
+    func release(isEpochRenewed: Bool) throws {
+        try appendAfterHold("c")
+        try appendAfterHold("d", isWanted: false)
+        try appendAfterHold("e")
+        if isEpochRenewed {
+            try lone.elect(1, epoch: 7, followers: [2, 3])
+        } else {
+            partition.endHold(dueAt: deadline)
+        }
+        try appendAfterHold("f")
+        #expect(
+            ended.all.dropFirst() == [
+                "info c at 2", "info d moves: true", "info e at 3", "info f at 4",
+            ])
     }
 
     @Test("takes writes again at the latest deadline, if no election comes")

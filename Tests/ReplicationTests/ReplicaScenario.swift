@@ -1,0 +1,151 @@
+import ApusPrimitives
+
+@testable import ApusReplication
+
+/// Runs the `ReplicaMachine` of broker 1, for a partition on brokers 1 to 3, by a text.
+///
+/// A line that begins with `>` is a command. The indented lines after it are what the command has changed: first those of
+/// the `facts` that differ, then the effects. Other lines are comments.
+///
+/// | Command | Meaning |
+/// |---|---|
+/// | `elect L epoch E in-sync 1,2,3` | the metadata has a new leader epoch |
+/// | `in-sync 1,2` | the metadata has another in-sync set |
+/// | `minimum N` | `min.insync.replicas`, 2 at first |
+/// | `synced yes`, `synced no` | `acknowledge.after.flush`, yes at first |
+/// | `start` | the leader starts its epoch |
+/// | `append N`, `flush N` | the leader's log, or its part on disk, ends at N |
+/// | `fetch F N` | follower F says that its log ends at N |
+/// | `hold for F [epoch E]` | the controller asks for a hold of 2 s, with F as the successor |
+/// | `wait MS` | time passes |
+/// | `retire` | the replica is reassigned to another broker |
+///
+/// A new input is a case of `perform`. A new state is a line of `facts`, and a new effect one of `effectNames`.
+struct ReplicaScenario {
+    private static let effectNames: [(ReplicaMachine.Effects, String)] = [
+        (.endWaits, "ends waits"), (.drained, "answers the controller"),
+        (.releaseHeld, "releases held writes"),
+    ]
+
+    private var machine = ReplicaMachine(
+        node: BrokerID(1), leadership(.none, LeaderEpoch(0), inSync: [], PartitionEpoch(0)),
+        minInSyncReplicas: 2, maxLag: 30_000)
+    private var now = MonotonicTime(nanoseconds: 0)
+    private var logEnd = Offset.zero
+    private var flushedEnd = Offset.zero
+    private var committed = Offset.zero
+    private var isSynced = true
+    private var deadlines: [MonotonicTime] = []
+    private var effects: ReplicaMachine.Effects = []
+    private var output = ""
+
+    /// Returns the text with the results that its commands have now.
+    static func replay(_ text: String) -> String {
+        var scenario = Self()
+        for line in text.split(separator: "\n", omittingEmptySubsequences: false).dropLast()
+        where !line.hasPrefix(" ") {
+            scenario.output += line + "\n"
+            if line.hasPrefix(">") { scenario.run(Command(line.dropFirst())) }
+        }
+        return scenario.output
+    }
+
+    /// What holds now. A fact is shown when it becomes true.
+    private var facts: [String] {
+        var facts = ["\(machine.phase)"]
+        if let role = machine.role {
+            facts.append("high watermark \(role.highWatermark)")
+            if let proposal = role.openProposal { facts.append("proposes \(proposal.inSync)") }
+        }
+        switch machine.intake {
+        case .open: facts.append("holds nothing")
+        case .draining: facts.append("draining, waits for \(machine.followersDelayingHold)")
+        case .drained: facts.append("drained")
+        }
+        return facts
+    }
+
+    private mutating func run(_ command: Command) {
+        let before = facts
+        perform(command)
+        committed = machine.role?.highWatermark ?? committed
+        let done = exchange(&effects, with: [])
+        let lines =
+            facts.filter { !before.contains($0) }
+            + Self.effectNames.filter { done.contains($0.0) }.map(\.1)
+        for line in lines { output += "  \(line)\n" }
+    }
+
+    private mutating func perform(_ command: Command) {
+        switch command.words[0] {
+        case "elect":
+            publish(command.broker(1), LeaderEpoch(Int32(command[3])), inSync: command.brokers(5))
+        case "in-sync":
+            publish(machine.leadership.leader, machine.leadership.epoch, inSync: command.brokers(1))
+        case "minimum": step(.minimumChanged(Int(command[1])))
+        case "synced":
+            isSynced = command.words[1] == "yes"
+            step(.limitChanged(limit))
+        case "start": step(.epochStarted(logEnd: logEnd, highWatermark: committed, limit: limit))
+        case "append":
+            logEnd = Offset(command[1])
+            let now = now
+            _ = machine.appended(upTo: logEnd, at: now) { _, _ in true }
+        case "flush":
+            flushedEnd = Offset(command[1])
+            step(.limitChanged(limit))
+        case "fetch":
+            let progress = LeaderRole.Progress(
+                logEnd: Offset(command[2]), logStart: .zero, brokerEpoch: .none)
+            effects = machine.fetched(by: command.broker(1), progress, at: now) { _, _ in true }
+        case "hold": hold(command)
+        case "wait":
+            now = now.adding(milliseconds: command[1])
+            for deadline in deadlines where deadline <= now { step(.holdExpired(deadline)) }
+            deadlines.removeAll { [now] in $0 <= now }
+        case "retire": step(.retired(isDeleted: false))
+        default: output += "  unknown command\n"
+        }
+    }
+
+    private var limit: ReadLimit { ReadLimit(flushedEnd: flushedEnd, isSynced: isSynced) }
+
+    private mutating func step(_ event: ReplicaMachine.Event) {
+        machine.step(event, at: now, mayJoin: { _, _ in true }, into: &effects)
+    }
+
+    private mutating func hold(_ command: Command) {
+        let hold = Intake.Hold(
+            epoch: command.words.count > 4
+                ? LeaderEpoch(Int32(command[4])) : machine.leadership.epoch,
+            deadline: now.adding(milliseconds: 2000), successor: command.broker(2),
+            end: logEnd > .zero ? logEnd : nil)
+        deadlines.append(hold.deadline)
+        step(.holdRequested(hold))
+    }
+
+    private mutating func publish(_ leader: BrokerID, _ epoch: LeaderEpoch, inSync: [BrokerID]) {
+        let change = PartitionEpoch(machine.leadership.assignment.partitionEpoch.rawValue + 1)
+        step(.metadataChanged(Self.leadership(leader, epoch, inSync: inSync, change)))
+    }
+
+    private static func leadership(
+        _ leader: BrokerID, _ epoch: LeaderEpoch, inSync: [BrokerID], _ change: PartitionEpoch
+    ) -> Leadership {
+        let assignment = LeaderRole.Assignment(
+            replicas: [1, 2, 3].map { BrokerID($0) }, inSync: inSync, partitionEpoch: change)
+        return Leadership(leader: leader, epoch: epoch, assignment: assignment, inSyncLimit: 3)
+    }
+
+    private struct Command {
+        let words: [Substring]
+
+        init(_ line: Substring) { words = line.split(separator: " ") }
+
+        subscript(place: Int) -> Int64 { Int64(words[place])! }
+        func broker(_ place: Int) -> BrokerID { BrokerID(Int32(self[place])) }
+        func brokers(_ place: Int) -> [BrokerID] {
+            words[place].split(separator: ",").map { BrokerID(Int32($0)!) }
+        }
+    }
+}
