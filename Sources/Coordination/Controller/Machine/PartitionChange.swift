@@ -134,7 +134,7 @@ struct PartitionChange {
 
     private mutating func chooseLeader(in image: MetadataImage, _ passing: PassingBroker?) {
         let able = zip(after.replicas, after.directories).filter { replica, directory in
-            passing.canLead(replica, from: directory, in: image)
+            passing.canLead(replica, from: directory, leads: replica == before.leader, in: image)
         }.map(\.0)
         let clean = able.filter(after.isr.contains)
         if election == .preferred, let first = after.replicas.first, clean.first == first {
@@ -187,14 +187,16 @@ enum PassingBroker {
 
 extension PassingBroker? {
     /// Whether a broker is there to lead partitions, with the log directory of its replica.
+    ///
+    /// - Parameter leads: it leads this partition already. A broker that is stopping keeps that until it hands over.
     fileprivate func canLead(
-        _ id: BrokerID, from directory: UUID128, in image: MetadataImage
+        _ id: BrokerID, from directory: UUID128, leads: Bool, in image: MetadataImage
     ) -> Bool {
         guard let broker = image.broker(id), broker.hasOnline(directory) else { return false }
         switch self {
         case .going(id)?, .lost(id)?, .restarted(id)?: return false
         case .coming(id)?: return true
-        default: return broker.isActive
+        default: return leads ? !broker.isFenced : broker.isActive
         }
     }
 
