@@ -47,6 +47,7 @@ package final class CatalogInstance<Catalog: RevisedCatalog, Status: ReportedSta
         try await topics.publish(report(isRunning: true, statuses))
         var failure: (any Error)?
         do {
+            if let warning = try await topics.requireSync() { warn(warning) }
             let catalog = try await topics.catalog()
             started()
             try await withThrowingTaskGroup { group in

@@ -92,9 +92,19 @@ package final class CatalogTopics<Catalog: RevisedCatalog, Status: ReportedStatu
         var trial = try await catalog()
         guard trial.revisions.current == revision else { return false }
         try trial.replay(entry)
-        try await log.backend.ensure(entriesTopic, partitions: 1, keeping: .forever, isState: false)
+        var request = TopicRequest(entriesTopic, partitions: 1)
+        request.retention = -1
+        request.settings = ["retention.bytes": "-1"]
+        request.isSynced = true
+        try await log.backend.ensure(request)
         try await append(entry, to: entriesTopic)
         return try await catalog().revisions.hasAccepted(revision: revision, token: token)
+    }
+
+    /// Makes the topic of the entries a synced one, if it exists. Returns a warning if it may not.
+    func requireSync() async throws -> String? {
+        guard try await log.facts(of: entriesTopic) != nil else { return nil }
+        return try await log.backend.requireSync(of: entriesTopic)
     }
 
     // MARK: Reports

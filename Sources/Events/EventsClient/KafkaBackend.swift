@@ -55,7 +55,10 @@ package struct KafkaBackend: EventBackend {
     }
 
     package func ensure(_ request: TopicRequest) async throws {
-        if try await exists(request.name) { return }
+        if try await exists(request.name) {
+            if request.isSynced { _ = try await requireSync(of: request.name) }
+            return
+        }
         var (own, replicas) = (["cleanup.policy": request.cleanup.rawValue], request.replicas)
         if let model = request.model {
             let theirs = try await settings(of: model)
@@ -71,9 +74,16 @@ package struct KafkaBackend: EventBackend {
         if request.keepsDefaults { own["cleanup.policy"] = nil }
         own.merge(request.settings) { $1 }
         if let retention = request.retention { own["retention.ms"] = "\(retention)" }
-        try await translating {
-            try await create(request.name, request.partitions, replicas: replicas, settings: own)
+        let make: @Sendable ([String: String]) async throws -> Void = { [replicas] in
+            try await create(request.name, request.partitions, replicas: replicas, settings: $0)
         }
+        try await translating {
+            try await request.isSynced ? KafkaAdmin.creatingSynced(own, make) : make(own)
+        }
+    }
+
+    package func requireSync(of topic: String) async throws -> String? {
+        try await translating { try await session.kafka.admin.requireSync(of: topic) }
     }
 
     /// Asked before a topic is created, because a program that may not create topics may still use those

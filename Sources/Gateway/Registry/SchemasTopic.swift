@@ -19,7 +19,8 @@ struct SchemasTopic: Sendable {
     var name: String { settings.topic }
     var partition: KafkaPartition { KafkaPartition(name, 0) }
 
-    /// Throws `UnusableTopic` if it could lose schemas or their order.
+    /// Throws `UnusableTopic` if it could lose schemas or their order. Makes it a synced topic, or a power cut could
+    /// give one id to two schemas.
     ///
     /// - Returns: its id, if the cluster has topic ids.
     func prepare(mayCreate: Bool) async throws -> String? {
@@ -43,6 +44,9 @@ struct SchemasTopic: Sendable {
             throw UnusableTopic(
                 description: "the topic \(name) has cleanup.policy=\(policy), and would lose "
                     + "schemas. Set cleanup.policy=compact on it")
+        }
+        if !settings.isReadOnly, let warning = try await kafka.admin.requireSync(of: name) {
+            log(.warn, warning)
         }
         return id
     }
@@ -69,8 +73,10 @@ struct SchemasTopic: Sendable {
         var topic = ["cleanup.policy": "compact", Self.electionSetting: "false"]
         if replicas >= 3 { topic["min.insync.replicas"] = "2" }
         do {
-            try await kafka.admin.createTopic(
-                name, partitions: 1, replicationFactor: Int16(clamping: replicas), settings: topic)
+            try await KafkaAdmin.creatingSynced(topic) {
+                try await kafka.admin.createTopic(
+                    name, partitions: 1, replicationFactor: Int16(clamping: replicas), settings: $0)
+            }
             let level: LogLevel = replicas < settings.replicationFactor ? .warn : .info
             let count = "\(replicas) of \(settings.replicationFactor) replicas"
             log(level, "created the topic \(name) with \(count)")

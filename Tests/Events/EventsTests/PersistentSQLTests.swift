@@ -1,9 +1,28 @@
+import ApusEventsNode
 import ApusEventsSQL
 import ApusTestSupport
 import Testing
 
 @Suite("Persistent queries on every backend", SharedBackends(), .timeLimit(.minutes(5)))
 struct PersistentSQLTests {
+    @Test("the catalog is synced on a node that opts out", arguments: [false, true])
+    func syncedCatalog(existsAlready: Bool) async throws {
+        let node = try await Node.temporary(options: Site.options)
+        try await withKafka(KafkaSettings(node.bootstrapServers)) { kafka in
+            func isSynced(_ topic: String) async throws -> Bool {
+                try await kafka.admin.settings(ofTopic: topic)[KafkaAdmin.syncSetting] == "true"
+            }
+            if existsAlready { try await kafka.admin.createTopic("_apus-sql-catalog") }
+            _ = try await kafka.log.execute(
+                sql:
+                    "CREATE STREAM o (n INT) WITH (KAFKA_TOPIC = 'o', VALUE_FORMAT = 'JSON', PARTITIONS = 1)"
+            )
+            try await eventually { try await isSynced("_apus-sql-catalog") }
+            #expect(try await !isSynced("o"))
+        }
+        _ = await node.stop()
+    }
+
     @Test(
         "instances that start together define a query once, skip the backlog, and stop it when it is dropped",
         arguments: Backend.allCases)

@@ -62,6 +62,9 @@ struct RevokedBackend: EventBackend {
         try await base.ensure(topic, partitions: partitions, forCopiesFrom: sources)
     }
     func ensure(_ request: TopicRequest) async throws { try await base.ensure(request) }
+    func requireSync(of topic: String) async throws -> String? {
+        try await base.requireSync(of: topic)
+    }
     func describe(_ topic: String) async throws -> TopicFacts { try await base.describe(topic) }
     func describe(_ all: [String]) async throws -> [TopicFacts] { try await base.describe(all) }
     func topicNames() async throws -> [String] { try await base.topicNames() }

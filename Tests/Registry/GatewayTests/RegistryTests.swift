@@ -16,6 +16,26 @@ struct RegistryTests {
     }
 
     @Test(
+        "its topic is synced in a cluster that opts out, unless the topic itself does",
+        arguments: [nil, [:], [KafkaAdmin.syncSetting: "false"]] as [[String: String]?])
+    func synced(existing: [String: String]?) async throws {
+        let broker = try RunningRegistry.broker()
+        try await withKafka(KafkaSettings(broker.address)) { kafka in
+            if var settings = existing {
+                settings["cleanup.policy"] = "compact"
+                try await kafka.admin.createTopic("_schemas", partitions: 1, settings: settings)
+            }
+            await (try RunningRegistry(broker)).stop()
+            let expected = existing?[KafkaAdmin.syncSetting] ?? "true"
+            try await eventually {
+                try await kafka.admin.settings(ofTopic: "_schemas")[KafkaAdmin.syncSetting]
+                    == expected
+            }
+        }
+        broker.stop()
+    }
+
+    @Test(
         "two instances give out distinct ids, share transactions, and know each other's ids at once"
     )
     func racing() async throws {

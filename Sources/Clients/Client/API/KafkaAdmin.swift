@@ -12,7 +12,7 @@ extension Kafka {
 /// so `topicExists` or `unknownTopic` may be the result of its own first attempt. Brokers learn of a
 /// change one after another, so a description may not show it at once.
 public struct KafkaAdmin: Sendable {
-    fileprivate let admin: Admin
+    let admin: Admin
 
     private var cluster: Cluster { admin.cluster }
 
@@ -244,7 +244,7 @@ public struct KafkaAdmin: Sendable {
         try (all[group] ?? .failure(.missing(.group(group)))).get()
     }
 
-    private func reading<Value>(_ call: () async throws -> Value) async throws -> Value {
+    func reading<Value>(_ call: () async throws -> Value) async throws -> Value {
         do { return try await call() } catch let error as ClientError {
             throw KafkaError(error, isOutcomeUnknown: false)
         }

@@ -31,6 +31,8 @@ package final class RestoreRun {
     private let reportRefusal: (ClientError) -> Void
     private var wasRefused = false
     private var brokerCount = 1
+    /// False for Kafka, which has no setting for syncs.
+    private var canSync = true
     private var cluster: Cluster { session.cluster }
     private var admin: Admin { Admin(cluster) }
 
@@ -168,7 +170,9 @@ package final class RestoreRun {
                 "the cluster has only \(brokerCount.counted("broker")), which lowers the replication "
                     + "factor of \(reduced.counted("topic"))")
         }
-        let tiersNewTopics = try await allSettings(of: marker.topic)[Self.tiering] == "true"
+        let defaults = try await allSettings(of: marker.topic)
+        let tiersNewTopics = defaults[Self.tiering] == "true"
+        canSync = defaults[KafkaAdmin.syncSetting] != nil
         var created: [String: ClusterMetadata.Topic] = [:]
         for topic in topics {
             let (name, count) = (topic.name, topic.partitionCount)
@@ -283,11 +287,15 @@ package final class RestoreRun {
         }
     }
 
-    /// Without the settings that name the old brokers, and with no more replicas than there are brokers.
+    /// Without the settings that name the old brokers or that Kafka lacks, and with no more replicas than there are brokers.
     private func fitted(
         _ settings: [String: String], of owner: SettingOwner, isQuiet: Bool = false
     ) -> [String: String] {
         var settings = settings.filter { !$0.key.hasSuffix(".replication.throttled.replicas") }
+        if !canSync, settings.removeValue(forKey: KafkaAdmin.syncSetting) == "true", !isQuiet {
+            session.note(
+                "\(owner): this cluster has no \(KafkaAdmin.syncSetting), so it does not sync")
+        }
         if let wanted = settings[Self.minInSync].flatMap({ Int($0) }), wanted > brokerCount {
             settings[Self.minInSync] = "\(brokerCount)"
             if !isQuiet {

@@ -30,6 +30,7 @@ struct SecretsTopic: Sendable {
     func store(_ value: JSONValue, as key: String) async throws {
         var request = TopicRequest(name, partitions: 1)
         request.isCompacted = true
+        request.isSynced = true
         // Otherwise a quiet topic would never be compacted.
         request.settings = ["max.compaction.lag.ms": "3600000", "segment.ms": "3600000"]
         try await log.backend.ensure(request)

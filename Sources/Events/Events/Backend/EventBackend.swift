@@ -16,6 +16,8 @@ package protocol EventBackend: Sendable {
     func ensure(_ topic: String, partitions: Int, forCopiesFrom sources: [String]) async throws
     /// Likewise, with the settings that the request asks for.
     func ensure(_ request: TopicRequest) async throws
+    /// Has a cluster acknowledge an existing topic's records only once they are on disk. Returns a warning if it may not.
+    func requireSync(of topic: String) async throws -> String?
     func describe(_ topic: String) async throws -> TopicFacts
     /// Describes several topics with one request. Throws `unknownTopic` if one is missing.
     func describe(_ topics: [String]) async throws -> [TopicFacts]
@@ -137,6 +139,8 @@ package struct TopicRequest: Sendable {
     package var segmentBytes: Int?
     /// Whether the cluster decides on the cleanup policy, unless `settings` has one.
     package var keepsDefaults = false
+    /// Whether the topic is synced even in a cluster that opts out, and even if it exists already. A store ignores it.
+    package var isSynced = false
     /// Further settings by Kafka's names, which are ASCII. A store ignores them.
     package var settings: [String: String] = [:]
 

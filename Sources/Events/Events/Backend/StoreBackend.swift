@@ -51,6 +51,9 @@ struct StoreBackend: EventBackend {
         }
     }
 
+    /// Every write of this backend waits for the disk.
+    func requireSync(of topic: String) -> String? { nil }
+
     func describe(_ name: String) async throws -> TopicFacts { try await describe([name])[0] }
 
     func describe(_ names: [String]) async throws -> [TopicFacts] {

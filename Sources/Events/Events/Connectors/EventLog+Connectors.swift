@@ -20,11 +20,7 @@ extension EventLog {
         async throws
     {
         let topic = SourceTopic(of: try Self.checked(name), backend)
-        if try await topic.ensure() {
-            hooks.inform(
-                "\(topic.name) is a synced topic, so that no power cut separates records from their position; the "
-                    + "cluster's transactions and offset commits now wait for the disk")
-        }
+        try await topic.ensure()
         var request = connectorRequest(reading: [topic.name], as: name)
         request.isLease = true
         try await backend.work(request) { feed in

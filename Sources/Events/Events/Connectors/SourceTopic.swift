@@ -32,22 +32,14 @@ package struct SourceTopic: Sendable {
 
     var place: Place { Place(name, 0) }
 
-    /// Returns whether it has created a synced topic. Only with one does a power cut leave every transaction whole.
-    @discardableResult func ensure() async throws -> Bool {
-        if try await EventLog(backend).facts(of: name) != nil { return false }
+    /// The topic is synced, so that no power cut separates records from their position.
+    func ensure() async throws {
+        if try await EventLog(backend).facts(of: name) != nil { return }
         var request = TopicRequest(name, partitions: 1)
         request.isCompacted = true
         request.segmentBytes = 4 << 20
-        request.settings = ["acknowledge.after.flush": "true"]
-        do {
-            try await backend.ensure(request)
-            return backend.store == nil
-        } catch let error as EventLogError where error.kind == .invalidArgument {
-            // Kafka does not have that setting.
-            request.settings = [:]
-            try await backend.ensure(request)
-            return false
-        }
+        request.isSynced = true
+        try await backend.ensure(request)
     }
 
     /// Waits for the transactions that are open. It reads from the end, further back each time, until it has both keys.
