@@ -29,6 +29,9 @@ final class SeededRandom: RandomSource {
 struct FewSettings: ConfigurationSchema {
     static let unclean = "unclean.leader.election.enable"
 
+    /// The settings that the controller's own defaults switch on.
+    var onByDefault: Set<String> = []
+
     func shape(of name: String, for type: ConfigResourceType) -> SettingShape? {
         switch (type, name) {
         case (.topic, "cleanup.policy"): .list
@@ -70,7 +73,7 @@ struct FewSettings: ConfigurationSchema {
     }
 
     func isOn(_ name: String, in image: MetadataImage) -> (ResourceConfiguration) -> Bool {
-        { $0[name] == "true" }
+        { $0[name].map { $0 == "true" } ?? onByDefault.contains(name) }
     }
 
     func balanceSettings(in image: MetadataImage) -> BalanceSettings? {
@@ -109,12 +112,12 @@ struct Scenario {
     /// A new cluster with live brokers, numbered from 0.
     init(
         brokers: Int = 1, racks: [String] = [], settings: ControllerSettings = ControllerSettings(),
-        seed: UInt64 = 1
+        seed: UInt64 = 1, schema: FewSettings = FewSettings()
     ) throws {
         random = SeededRandom(seed: seed)
         machine = ControllerMachine(
             from: MetadataImage(clusterID: Self.clusterID), settings: settings,
-            schema: FewSettings())
+            schema: schema)
         commit(try machine.activate())
         for id in 0..<brokers {
             try start(broker: Int32(id), rack: racks.isEmpty ? nil : racks[id % racks.count])

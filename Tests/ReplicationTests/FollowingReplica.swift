@@ -19,7 +19,7 @@ final class FollowingReplica {
 
     /// - Parameter settings: the topic's overrides.
     init(settings: [String: String] = [:]) throws {
-        let broker = try BrokerConfiguration()
+        let broker = try BrokerConfiguration(["log.acknowledge.after.flush": "false"])
         let topic = TopicConfiguration(overrides: settings, broker: broker)
         let id = TopicPartition(topic: "t", partition: PartitionIndex(0))
         let topicID = TopicID(high: 1, low: 2)

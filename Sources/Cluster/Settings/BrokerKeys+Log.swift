@@ -95,11 +95,12 @@ extension ConfigurationKey {
             log.flush.interval.ms. At least a second; see log.retention.check.interval.ms.
             """),
         .init(
-            "log.acknowledge.after.flush", .boolean, default: "false", .high, update: .clusterWide,
+            "log.acknowledge.after.flush", .boolean, default: "true", .high, update: .clusterWide,
             """
             Whether produce requests are acknowledged only once the records are on disk: the \
             leader's with acks=1, and that of every in-sync replica with acks=all. Requests that \
-            arrive during a sync share the next one, across partitions. Apus only.
+            arrive during a sync share the next one, across partitions. With false, a power cut \
+            can lose acknowledged records, as in Kafka. Apus only.
             """),
         .init(
             "log.page.cache.management.enable", .boolean, default: "true", .low,

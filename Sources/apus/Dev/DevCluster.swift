@@ -11,9 +11,10 @@ struct DevCluster {
         let hasConnectors: Bool
     }
 
-    /// What a test wants that Kafka does not do by itself: a new group reads at once.
+    /// A new group reads at once. Writes do not wait for the disk, because the data is deleted anyway.
     private static let settings = [
         "listeners=PLAINTEXT://127.0.0.1:0", "group.initial.rebalance.delay.ms=0",
+        "log.acknowledge.after.flush=false",
     ]
 
     private let directory: String

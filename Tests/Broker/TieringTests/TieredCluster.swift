@@ -54,6 +54,7 @@ final class TieredCluster {
             "controller.quorum.voters": "1@127.0.0.1:\(port)", "offsets.topic.num.partitions": "1",
             "share.coordinator.state.topic.num.partitions": "1",
             "transaction.partition.verification.enable": "false",
+            "log.acknowledge.after.flush": "false",
         ]
         let tiny = [
             "piece.bytes": 700, "small.piece.bytes": 200, "page.entries": 4, "range.bytes": 512,

@@ -169,6 +169,7 @@ final class Site: Sendable {
         "num.network.threads": "1", "group.initial.rebalance.delay.ms": "0",
         "offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
         "log.cleaner.enable": "false", "broker.session.timeout.ms": "60000",
+        "log.acknowledge.after.flush": "false",
     ]
 
     static var options: Node.Options {

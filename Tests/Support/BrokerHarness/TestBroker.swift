@@ -33,6 +33,7 @@ package final class TestBroker: Sendable {
         try world.files.createDirectory(directory)
         let defaults = [
             "log.dirs=\(directory)/data", "num.network.threads=1",
+            "log.acknowledge.after.flush=false",
             // Records of tests are years old, and a test may take long on a machine that is busy.
             "log.retention.ms=-1",
             "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=2",

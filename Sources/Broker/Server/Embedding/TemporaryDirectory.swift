@@ -16,7 +16,8 @@ final class TemporaryDirectory: Sendable {
 
     deinit { PosixFileSystem().removeTree(path) }
 
-    /// The default settings of a temporary node: small, and quick to form groups.
+    /// The default settings of a temporary node: small, and quick to form groups. It does not wait for the disk, because
+    /// its data is deleted anyway.
     func settings(ofNode id: Int) -> [String: String] {
         [
             "node.id": "\(id)", "log.dirs": "\(path)/\(id)",
@@ -24,6 +25,7 @@ final class TemporaryDirectory: Sendable {
             "group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "2",
             "transaction.state.log.num.partitions": "2",
             "share.coordinator.state.topic.num.partitions": "2",
+            "log.acknowledge.after.flush": "false",
         ]
     }
 }

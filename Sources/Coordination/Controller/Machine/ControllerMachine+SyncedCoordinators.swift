@@ -8,8 +8,12 @@ extension ControllerMachine {
     /// Makes the coordinators' topics as durable as the synced topics, whose groups and transactions they keep. Returns a line
     /// for the log on each topic that changes.
     ///
-    /// They are synced too. If a synced topic can come back without one of its replicas (`LogComparison`), they get the
-    /// `min.insync.replicas` of 2 that this takes. A topic's own setting stays, and nothing is ever taken back.
+    /// - If a topic has asked for syncs itself, they get the setting too. The controller cannot see the brokers' own settings,
+    ///   so it does that even if its own default has syncs. Any other topic has the same default as they have.
+    /// - If a topic that may be synced can come back without one of its replicas (`LogComparison`), they get the
+    ///   `min.insync.replicas` of 2 that this takes.
+    ///
+    /// Their own settings stay, and nothing is ever taken back.
     package func syncInternalTopics() -> Decision<[String]> {
         #if APUS_SABOTAGE
         if isSabotaged("unsyncedCoordinators") { return Decision([]) }
@@ -17,26 +21,29 @@ extension ControllerMachine {
         let image = self.image
         let internalTopics = settings.internalTopics.map(\.name).sorted().compactMap(image.topic)
         if internalTopics.isEmpty { return Decision([]) }
-        let isSynced = schema.isOn(Self.syncSetting, in: image)
-        // Any other topic has the defaults, like the coordinators' topics.
+        let mayBeSynced = schema.isOn(Self.syncSetting, in: image)
         let synced = image.configuredResources.compactMap { resource -> TopicImage? in
             guard resource.type == .topic, !TopicName.isInternal(resource.name),
-                isSynced(image.configuration(of: resource))
+                mayBeSynced(image.configuration(of: resource))
             else { return nil }
             return image.topic(named: resource.name)
         }
-        guard let cause = synced.first else { return Decision([]) }
-        let needsTwo = synced.contains { image.configuredMinimumInSync(of: $0.id) > 1 }
+        let asking = synced.first {
+            image.configuration(of: ConfigResource(.topic, $0.name))[Self.syncSetting] != nil
+        }
+        let needingTwo = synced.first { image.configuredMinimumInSync(of: $0.id) > 1 }
+        guard let cause = asking ?? needingTwo else { return Decision([]) }
         var (lines, records): ([String], [MetadataRecord]) = ([], [])
         for topic in internalTopics {
             let resource = ConfigResource(.topic, topic.name)
             let own = image.configuration(of: resource)
             var changes: [(name: String, value: String)] = []
-            if !isSynced(own) {
-                if own[Self.syncSetting] != nil { continue }
+            if own[Self.syncSetting] != nil {
+                if !mayBeSynced(own) { continue }
+            } else if asking != nil {
                 changes.append((Self.syncSetting, "true"))
             }
-            if needsTwo, own[MetadataImage.minimumSetting] == nil,
+            if needingTwo != nil, own[MetadataImage.minimumSetting] == nil,
                 image.configuredMinimumInSync(of: topic.id) < 2,
                 topic.partitions.allSatisfy({ $0.originalReplicaCount > 2 })
             {

@@ -79,7 +79,7 @@ package final class ArchiveSeed: NodesSeed {
             "remote.storage.url=file:///bucket", "remote.storage.interval.ms=\(pick(200, 1000))",
             "remote.storage.delete.delay.ms=\(delay)", "log.retention.check.interval.ms=1000",
             "broker.session.timeout.ms=\(session)", "broker.heartbeat.interval.ms=\(session / 4)",
-            "replica.lag.time.max.ms=\(pick(1000, 3000))", "log.acknowledge.after.flush=\(flushes)",
+            "replica.lag.time.max.ms=\(pick(1000, 3000))", NodeSettings.syncing(flushes),
             "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1",
             "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000",
         ]

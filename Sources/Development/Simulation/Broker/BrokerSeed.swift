@@ -54,7 +54,7 @@ package final class BrokerSeed: TroubledSeed {
         let keepsCommits = random.chance(2)
         checkInterval = [1000, 5000, 60_000][random.below(3)]
         settings.overrides = [
-            "log.acknowledge.after.flush=\(keepsCommits)",
+            NodeSettings.syncing(keepsCommits),
             "log.retention.check.interval.ms=\(checkInterval)",
             SimulatedDisk.writeBehindSetting(for: seed),
         ]

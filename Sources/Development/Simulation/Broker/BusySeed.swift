@@ -31,7 +31,7 @@ package final class BusySeed {
         "log.cleaner.threads=2", "log.cleaner.io.max.bytes.per.second=2000",
         "log.cleaner.dedupe.buffer.size=2097152", "log.cleaner.backoff.ms=1000",
         "offsets.topic.num.partitions=1", "offsets.retention.minutes=1",
-        "offsets.retention.check.interval.ms=5000",
+        "offsets.retention.check.interval.ms=5000", NodeSettings.syncing(false),
     ]
 
     /// - Parameter trace: gets a line for each thing that happens, with its time.

@@ -77,7 +77,7 @@ package final class ClientSeed: NodesSeed {
                 "group.consumer.min.session.timeout.ms=6000",
                 "group.consumer.session.timeout.ms=6000",
                 "group.consumer.min.heartbeat.interval.ms=500",
-                "group.consumer.heartbeat.interval.ms=500",
+                "group.consumer.heartbeat.interval.ms=500", NodeSettings.syncing(seed % 2 == 1),
             ] + logins, sabotage: sabotage, trace: trace)
         partitions = 1 + random.below(4)
         ledger = ClientLedger(partitions: partitions, judge: scene.judge)

@@ -80,20 +80,24 @@ package final class ClusterSeed: NodesSeed {
                 "broker.session.timeout.ms=\(session)",
                 "broker.heartbeat.interval.ms=\(session / 4)",
             ]
+        let sceneSeed = random.next()
+        let partitions = (isBalanced ? 2 : 1) + random.below(4)
+        // Half of the seeds have the default. In the others the brokers opt out, and the topic may opt in.
+        let hasDefault = seed % 2 == 0 && sabotage == .none
+        let isFlushed = random.chance(3) || self.incident == .lastingBlackout || hasDefault
         scene = try ClusterScene(
-            of: Self.replicationFactor + (isBalanced ? 1 : 0), seed: random.next(),
+            of: Self.replicationFactor + (isBalanced ? 1 : 0), seed: sceneSeed,
             streaming: StreamingMix(seed: seed),
             overrides: [
                 "replica.lag.time.max.ms=\(lag)", SimulatedDisk.writeBehindSetting(for: seed),
                 "offsets.topic.num.partitions=\(Self.offsetsPartitions)",
                 "default.replication.factor=\(Self.replicationFactor)", "min.insync.replicas=2",
+                NodeSettings.syncing(hasDefault),
             ] + liveness + retention + (isInterleaved ? SideLoad.settings : [])
                 + (isBalanced ? Self.balanceSettings : []), sabotage: sabotage,
             isInterleaved: isInterleaved, trace: trace)
         let topic = ReplicatedTopic(
-            "topic", partitions: (isBalanced ? 2 : 1) + random.below(4),
-            isFlushed: random.chance(3) || self.incident == .lastingBlackout,
-            judge: scene.judge)
+            "topic", partitions: partitions, isFlushed: isFlushed, judge: scene.judge)
         var producers: [ClusterProducer] = []
         var consumers: [ClusterConsumer] = []
         for partition in topic.histories.indices {

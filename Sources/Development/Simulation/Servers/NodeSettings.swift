@@ -6,6 +6,9 @@ internal import ApusSettings
 struct NodeSettings {
     static let controllerOnly = "process.roles=controller"
 
+    /// Whether topics without a setting of their own acknowledge only what is on disk.
+    static func syncing(_ isSynced: Bool) -> String { "log.acknowledge.after.flush=\(isSynced)" }
+
     /// The rack of a node in a cluster where each has its own.
     static func rack(of id: Int) -> String { "rack-\(id)" }
 

@@ -7,7 +7,7 @@ struct ShareRules: Sendable {
     static let stateTopic = "__share_group_state"
     static let deadLetterTopic = "dlq.topic"
 
-    /// The topics have `acknowledge.after.flush`, and the brokers do not.
+    /// The topics have `acknowledge.after.flush`, whatever the brokers have.
     let isSynced: Bool
     let partitions: Int
     /// In milliseconds.

@@ -47,7 +47,9 @@ package final class ShareSeed: NodesSeed {
         let hasRounds = seed % 2 == 0 && sabotage == .none
         let scene = try ClusterScene(
             of: isAlone ? 1 : 3, seed: random.next(),
-            overrides: Self.settings(&random) + (hasRounds ? JobRounds.settings : []),
+            overrides: Self.settings(&random) + [
+                NodeSettings.syncing(seed % 8 < 2 && sabotage == .none)
+            ] + (hasRounds ? JobRounds.settings : []),
             sabotage: sabotage, isInterleaved: isInterleaved, trace: trace)
         let rules = ShareRules(&random, isSynced: seed % 4 < 2, sabotage: sabotage)
         scene.trace?(.info, "\(rules)")

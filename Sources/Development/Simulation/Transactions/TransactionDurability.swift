@@ -1,15 +1,16 @@
 /// What a run of `TransactionSeed` does to keep its records.
 enum TransactionDurability {
-    /// The topic has `acknowledge.after.flush`, and the brokers do not. A power cut excuses nothing.
-    case synced
-    /// The default settings.
+    /// The topic has `acknowledge.after.flush`, and so have the brokers unless they opt out. A power cut excuses nothing.
+    case synced(byDefault: Bool)
+    /// The brokers opt out, as they do in the next case.
     case unsynced
     /// The topic has two replicas, of which one is enough and any may lead. So may the coordinators' topics.
     case unclean(withCoordinators: Bool)
 
     init(seed: UInt64, isAlone: Bool) {
         self =
-            if seed % 2 == 1 { .synced } else if seed % 4 == 0 || isAlone { .unsynced } else {
+            if seed % 2 == 1 { .synced(byDefault: seed % 4 == 3) } else if seed % 4 == 0 || isAlone
+            { .unsynced } else {
                 .unclean(withCoordinators: seed % 8 == 6)
             }
     }
@@ -27,8 +28,11 @@ enum TransactionDurability {
     }
 
     var brokerSettings: [String] {
-        guard case .unclean(withCoordinators: true) = self else { return [] }
+        if case .synced(byDefault: true) = self { return [] }
+        let optOut = NodeSettings.syncing(false)
+        guard case .unclean(withCoordinators: true) = self else { return [optOut] }
         return [
+            optOut,
             "unclean.leader.election.enable=true", "min.insync.replicas=1",
             "offsets.topic.replication.factor=2", "transaction.state.log.replication.factor=2",
             "transaction.state.log.min.isr=1",

@@ -20,6 +20,9 @@ final class BrokerFixture {
     private let files: any FileSystem
     private let background: (any BackgroundWork)?
 
+    /// The fixtures' nodes have this setting, unless a test of durability overrides it.
+    static let unsynced = "log.acknowledge.after.flush=false"
+
     /// - Parameters:
     ///   - files: what the broker takes for the machine's files.
     ///   - background: what it takes for the machine's background threads; nil for those.
@@ -49,7 +52,8 @@ final class BrokerFixture {
         wrap: (any Network) -> any Network = { $0 }
     ) throws -> Broker {
         let arguments =
-            ["listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=\(directory)/data"] + overrides
+            ["listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=\(directory)/data", unsynced]
+            + overrides
         let command = DaemonCommandLine(.brokerd, files: PosixFileSystem(), hostName: "localhost")
         let parsed = command.parse(arguments.flatMap { ["--override", $0] })
         guard case .run(let configuration, _) = parsed else {

@@ -112,7 +112,7 @@ final class ClusterFixture {
                 "controller.quorum.\(controllers)",
                 "offsets.topic.num.partitions=4", "group.initial.rebalance.delay.ms=0",
                 // Setting it keeps leaders in place when a busy machine stalls a node.
-                "broker.session.timeout.ms=9000",
+                "broker.session.timeout.ms=9000", BrokerFixture.unsynced,
             ] + settings + ownSettings[number, default: []]
         return all.flatMap { setting in
             let parts = setting.split(separator: "#", omittingEmptySubsequences: false)

@@ -21,7 +21,7 @@ final class LonePartition {
         let topic = try #require(image.topic(named: "t"))
         let id = TopicPartition(topic: "t", partition: PartitionIndex(0))
         self.image = image
-        settings = try BrokerConfiguration()
+        settings = try BrokerConfiguration(["log.acknowledge.after.flush": "false"])
         directory = try LogDirectory.open(
             "/tmp/apus-partition-\(UUID128.random(PosixRandom()))",
             world: World(

@@ -41,7 +41,8 @@ final class NodeParts {
     ) throws {
         world = World(
             clock: clock, random: PosixRandom(), files: files, background: background, log: log)
-        let arguments = (["log.dirs=\(directory)/first,\(directory)/second"] + settings)
+        let arguments =
+            (["log.dirs=\(directory)/first,\(directory)/second", BrokerFixture.unsynced] + settings)
             .flatMap { ["--override", $0] }
         let isController = settings.contains("process.roles=controller")
         let command = DaemonCommandLine(

@@ -172,6 +172,7 @@ struct TopicConfigurationTests {
     @Test("without any setting they are Kafka's defaults")
     func kafkasDefaults() throws {
         let topic = try BrokerConfiguration().topicDefaults
+        #expect(topic.acknowledgesAfterFlush)
         #expect(topic.segmentBytes == 1 << 30)
         #expect(topic.segmentMilliseconds == 604_800_000)
         #expect(topic.segmentJitterMilliseconds == 0)

@@ -28,6 +28,7 @@ final class ClusterField {
             overrides: [
                 "replica.lag.time.max.ms=1000", "broker.session.timeout.ms=1000",
                 "broker.heartbeat.interval.ms=200", "offsets.topic.num.partitions=1",
+                NodeSettings.syncing(false),
             ] + overrides, sabotage: sabotage)
         scene.fabric.weather = .calm
         random = SeededRandom(seed: seed)

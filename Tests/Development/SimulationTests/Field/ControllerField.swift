@@ -9,7 +9,10 @@ final class ControllerField {
     let scene: ClusterScene
     private let callers: [Caller]
 
-    static let settings = ["broker.heartbeat.interval.ms=3000", "broker.session.timeout.ms=9000"]
+    static let settings = [
+        "broker.heartbeat.interval.ms=3000", "broker.session.timeout.ms=9000",
+        NodeSettings.syncing(false),
+    ]
 
     convenience init(seed: UInt64 = 1) throws {
         try self.init(in: ClusterScene(of: 3, seed: seed, overrides: Self.settings))

@@ -15,7 +15,9 @@ final class DiskField {
     var topics: [String] { ids.map { "led-by-\($0)" } }
 
     init(of count: Int = 3, overrides: [String] = [], seed: UInt64 = 1) throws {
-        scene = try ClusterScene(of: count, seed: seed, overrides: overrides, sabotage: .none)
+        scene = try ClusterScene(
+            of: count, seed: seed, overrides: [NodeSettings.syncing(false)] + overrides,
+            sabotage: .none)
         scene.fabric.weather = .calm
         ids = Array(1...Int32(count))
         callers = scene.nodes.map { [scene] in Caller(scene, to: $0) }
