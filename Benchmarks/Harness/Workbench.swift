@@ -26,10 +26,11 @@ struct Workbench: Sendable {
     /// The hidden command that makes this executable a broker.
     static let brokerCommand = "brokerd"
 
-    /// The command line of a broker with these settings.
+    /// The command line of a broker with these settings. Like Kafka and the bare loops, it does not wait for the disk,
+    /// unless the settings say so.
     func broker(_ settings: [String]) -> [String] {
         (brokerPath.map { [$0] } ?? [Self.executable, Self.brokerCommand])
-            + settings.flatMap { ["--override", $0] }
+            + (["log.acknowledge.after.flush=false"] + settings).flatMap { ["--override", $0] }
     }
 
     /// The path of a program beside this one.

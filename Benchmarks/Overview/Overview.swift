@@ -43,6 +43,7 @@ struct Overview {
 
             Higher is better. A limit is a bare loop that does the least work for the same result.
             "GB/CPU s" counts the processor time of all nodes, and not that of the client.
+            The nodes do not wait for the disk: they have log.acknowledge.after.flush=false.
             Measured in \(Int(monotonicSeconds() - start)) s on \(Results.machine()).
             The files were in \(bench.directory). If that is not on a disk, add `overview --directory PATH`.
             """
