@@ -219,7 +219,7 @@ struct EmbeddedCatalogTests {
         let orders = values(topics.first)
         #expect(orders["retention.ms"] == "-1" && orders["retention.bytes"] == "-1")
         #expect(orders["cleanup.policy"] == "delete" && orders["compression.type"] == "producer")
-        #expect(orders["acknowledge.after.flush"] == "false")
+        #expect(orders["acknowledge.after.flush"] == nil)
         let prices = values(topics.last)
         #expect(prices["cleanup.policy"] == "compact" && prices["retention.ms"] == "90000")
         #expect(prices["compression.type"] == "zstd" && prices["compression.zstd.level"] == "7")

@@ -14,7 +14,7 @@ package struct StoredTopic: Sendable {
     /// The partitions are numbered from 0. A partition whose directory is missing is lost.
     package let partitionCount: Int
     /// All that the topic's settings say, as Kafka's topic settings and in Kafka's units. A store
-    /// keeps records for ever where a broker's defaults do not, so nothing is left to defaults.
+    /// keeps records for ever where a broker's defaults do not, so only syncs are left to defaults.
     package let settings: [(name: String, value: String)]
     private let cluster: String?
 
@@ -71,11 +71,10 @@ extension TopicSettings {
     /// The smallest `segment.bytes` that Kafka takes.
     private static let smallestKafkaSegment = 1 << 20
 
-    /// The settings by Kafka's names. Appends that are on disk when they return become produce
-    /// requests that are answered then, which is a setting of `brokerd` alone.
+    /// The settings by Kafka's names. A synced topic stays synced in any cluster. Any other gets the broker's default,
+    /// because a store's own default is not a decision to opt out.
     fileprivate var kafkaSettings: [(name: String, value: String)] {
         var settings: [(name: String, value: String)] = [
-            ("acknowledge.after.flush", String(durability == .synced)),
             ("cleanup.policy", cleanup.rawValue),
             ("compression.type", compression == .none ? "producer" : compression.rawValue),
             ("max.message.bytes", String(maximumBatchBytes)),
@@ -85,6 +84,7 @@ extension TopicSettings {
             ("segment.bytes", String(max(segmentBytes, Self.smallestKafkaSegment))),
             ("segment.ms", String(segmentAge.milliseconds)),
         ]
+        if durability == .synced { settings.append(("acknowledge.after.flush", "true")) }
         if let compressionLevel, codec.levels != nil {
             settings.append(("compression.\(compression.rawValue).level", String(compressionLevel)))
         }
