@@ -52,7 +52,7 @@ def call(address: str, method: str, path: str, body: Any = None) -> tuple[int, A
         text = None if body is None else json.dumps(body)
         connection.request(method, path, text, {"Content-Type": JSON} if text else {})
         response = connection.getresponse()
-        return response.status, json.loads(response.read())
+        return response.status, json.loads(response.read() or "null")
     except (OSError, http.client.HTTPException) as error:
         return 0, str(error)
     finally:

@@ -22,15 +22,25 @@ from pathlib import Path
 from typing import Any
 
 import gateway
+import stored_connectors
 import wire
 from broker import Broker
 from clients import confluent
-from confluent_kafka import Consumer, KafkaError, ShareConsumer, TopicPartition
+from confluent_kafka import (
+    Consumer,
+    KafkaError,
+    Producer,
+    ShareConsumer,
+    TopicPartition,
+)
 from confluent_kafka.admin import AdminClient
 from definitions import API, errors
 from harness import require
 
 Json = dict[str, Any]
+
+# The offsets that a gap skips.
+GAP = 100_000_000
 
 # Resource types and the sources of explicitly set values, as in DescribeConfigs.
 TOPIC, BROKER, GROUP = 2, 4, 32
@@ -52,7 +62,17 @@ def same(what: str, expected: object, found: object) -> None:
     assert found == expected, f"{what}: {found}, expected {expected}"
 
 
-def read(address: str, partitions: list[tuple[str, int]], isolation: str) -> dict[Any, list[Any]]:
+def partition_of(name: str) -> tuple[str, int]:
+    topic, index = name.rsplit(":", 1)
+    return topic, int(index)
+
+
+def read(
+    address: str,
+    partitions: list[tuple[str, int]],
+    isolation: str,
+    starts: dict[tuple[str, int], int] | None = None,
+) -> dict[Any, list[Any]]:
     """The records of each partition, in the form of the JSON file."""
     consumer = Consumer(
         {
@@ -60,13 +80,14 @@ def read(address: str, partitions: list[tuple[str, int]], isolation: str) -> dic
             "group.id": "unused",
             "enable.auto.commit": False,
             "enable.partition.eof": True,
+            "auto.offset.reset": "error",
             "check.crcs": True,
             "isolation.level": isolation,
             "fetch.wait.max.ms": 10,
         }
     )
     earliest = -2
-    consumer.assign([TopicPartition(topic, index, earliest) for topic, index in partitions])
+    consumer.assign([TopicPartition(*one, (starts or {}).get(one, earliest)) for one in partitions])
     records: dict[Any, list[Any]] = {partition: [] for partition in partitions}
     unfinished = set(partitions)
     while unfinished:
@@ -82,6 +103,12 @@ def read(address: str, partitions: list[tuple[str, int]], isolation: str) -> dic
         records[partition].append([message.offset(), message.timestamp()[1], key, value, headers])
     consumer.close()
     return records
+
+
+def values(address: str, topic: str) -> list[str]:
+    """The committed values of a topic with one partition."""
+    records = read(address, [(topic, 0)], "read_committed")[topic, 0]
+    return [bytes.fromhex(record[3]).decode() for record in records]
 
 
 def settings(address: str, kind: int, name: str) -> Json:
@@ -284,8 +311,7 @@ def check_deliveries(address: str, group: str, expected: list[list[int]]) -> Non
 def check_shares(address: str, description: Json) -> None:
     state = description["state"]
     for name, records in state["records"].items():
-        topic, index = name.rsplit(":", 1)
-        partition = (topic, int(index))
+        partition = partition_of(name)
         same(name, records, read(address, [partition], "read_uncommitted")[partition])
     for name, group in state["groups"].items():
         require(f"settings of {name}", group["settings"], partial(settings, address, GROUP, name))
@@ -305,18 +331,53 @@ def check_node(nodes: list[Broker], addresses: list[str], description: Json) -> 
 
 
 def check_records(address: str, description: Json) -> None:
-    expected = {
-        (name.rsplit(":", 1)[0], int(name.rsplit(":", 1)[1])): records
-        for name, records in description["records"].items()
-    }
+    expected = {partition_of(name): records for name, records in description["records"].items()}
     require("records", expected, lambda: read(address, list(expected), "read_committed"))
 
 
-def billing_offsets(address: str) -> Json:
+def group_offsets(address: str, group: str) -> Json:
     # Only its coordinator lists a group.
     brokers = [f"{one['host']}:{one['port']}" for one in metadata(address)["brokers"]]
-    offsets = groups(brokers).get("billing", {}).get("offsets", {})
+    offsets = groups(brokers).get(group, {}).get("offsets", {})
     return {partition: offset for partition, (offset, _) in offsets.items()}
+
+
+def billing_offsets(address: str) -> Json:
+    return group_offsets(address, "billing")
+
+
+def check_gaps(address: str, description: Json) -> None:
+    """Each group reads all records from its offset on, wherever that lies beside a gap."""
+    check_records(address, description)
+    for group, offsets in description["groups"].items():
+        require(f"offsets of {group}", offsets, partial(group_offsets, address, group))
+        starts = {partition_of(name): offset for name, offset in offsets.items()}
+        later = {
+            partition_of(name): [one for one in description["records"][name] if one[0] >= offset]
+            for name, offset in offsets.items()
+        }
+        same(f"records for {group}", later, read(address, list(starts), "read_committed", starts))
+    consumer = Consumer({"bootstrap.servers": address, "group.id": "unused"})
+    for name, (timestamp, offset) in description["times"].items():
+        [found] = consumer.offsets_for_times([TopicPartition(*partition_of(name), timestamp)], 30)
+        same(f"the offset of {name} at {timestamp}", offset, found.offset)
+    consumer.close()
+
+
+def check_no_new_gap(address: str, ends: Json) -> None:
+    """A gap is written together with the next record, so each partition gets one."""
+    producer = Producer({"bootstrap.servers": address, **confluent.QUIET})
+    reports = []
+    for topic in metadata(address)["topics"]:
+        for index in range(0 if topic["isInternal"] else len(topic["partitions"])):
+            producer.produce(
+                topic["name"], b"", b"new", index, on_delivery=lambda *report: reports.append(report)
+            )
+    assert producer.flush(60) == 0, "a partition takes no record"
+    for error, message in reports:
+        name = f"{message.topic()}:{message.partition()}"
+        assert error is None, f"{name}: {error}"
+        assert 0 <= message.offset() - ends.get(name, 0) < GAP, f"{name} is at {message.offset()}"
 
 
 def check_orders(address: str, description: Json) -> None:
@@ -410,6 +471,9 @@ def check(brokerd: str, apus: str, path: Path, scratch: Path, variant: str | Non
     if description.get("kind") == "store":
         check_queries(apus, ["--store", "store"], description)
         return
+    if description.get("kind") == "connect_store":
+        stored_connectors.check_store(apus, description)
+        return
     if variant:
         shutil.rmtree({"without-state": "state", "restored": "node"}[variant])
     nodes = []
@@ -447,8 +511,14 @@ def check(brokerd: str, apus: str, path: Path, scratch: Path, variant: str | Non
                 check_queries(apus, ["-b", addresses[0]], description)
             case "schemas":
                 check_schemas(nodes[0], description, scratch)
+            case "gap":
+                check_gaps(addresses[0], description)
+            case "connect":
+                read_values = partial(values, addresses[0])
+                stored_connectors.check_node(nodes[0], apus, description, read_values)
             case _:
                 check_node(nodes, addresses, description)
+        check_no_new_gap(addresses[0], description.get("ends", {}))
     finally:
         for node in nodes:
             node.__exit__()

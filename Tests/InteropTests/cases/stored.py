@@ -1,8 +1,9 @@
-"""Brokers and `apus sql` open what earlier releases stored in `Tests/Fixtures`.
+"""Brokers, `apus sql` and connectors open what earlier releases stored in `Tests/Fixtures`.
 
 The Swift tests open the other stores.
 """
 
+import shutil
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -24,6 +25,8 @@ SAMPLES = [
     "stored-f39e622f/f39e622f-zookeeper-clean",
     "stored-69a4fccd/69a4fccd-cluster-kill",
     "stored-69a4fccd/69a4fccd-tiered-clean",
+    "stored-cc20e7f9/cc20e7f9-gap-cluster-kill",
+    "stored-cc20e7f9/cc20e7f9-gap-node-clean",
 ]
 # A word after the name is the last argument of `stored.py`.
 SQL_SAMPLES = [
@@ -33,6 +36,14 @@ SQL_SAMPLES = [
     "stored-69a4fccd/69a4fccd-sql-kill without-state",
     "stored-69a4fccd/69a4fccd-sql-kill",
     "stored-69a4fccd/69a4fccd-store-clean",
+    "stored-cc20e7f9/cc20e7f9-sql-clean restored",
+    "stored-cc20e7f9/cc20e7f9-sql-clean without-state",
+    "stored-cc20e7f9/cc20e7f9-sql-clean",
+    "stored-cc20e7f9/cc20e7f9-store-kill",
+]
+CONNECTOR_SAMPLES = [
+    "stored-cc20e7f9/cc20e7f9-connect-kill",
+    "stored-cc20e7f9/cc20e7f9-connect-store-clean",
 ]
 
 
@@ -59,6 +70,13 @@ def stored_data_opens(context: Context) -> None:
     check_samples(context, SAMPLES, at_once=5)
 
 
-@case("stored: persistent queries of earlier releases go on", seconds=300, own_process=True)
+@case("stored: persistent queries of earlier releases go on", seconds=450, own_process=True)
 def stored_queries_go_on(context: Context) -> None:
     check_samples(context, SQL_SAMPLES, at_once=3)
+
+
+@case("stored connectors of earlier releases go on", seconds=300, own_process=True)
+def stored_connectors_go_on(context: Context) -> None:
+    if not shutil.which("minio"):
+        raise Skip("minio is not on PATH; scripts/interop installs it with micromamba")
+    check_samples(context, CONNECTOR_SAMPLES, at_once=2)
