@@ -22,7 +22,7 @@ def enter():
         _ip("link", "set", "bridge", "up")
         return
     if os.geteuid() != 0:
-        sys.exit("only root can make machines with a network of their own; leave out --machines")
+        sys.exit("only root can make the networks and disks that this needs")
     os.makedirs("/run/netns", exist_ok=True)
     os.environ[_INSIDE] = "yes"
     os.execvp("unshare", ["unshare", "--net", "--mount", sys.executable, *sys.argv])

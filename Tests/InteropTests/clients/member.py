@@ -111,7 +111,7 @@ def kafka_python(progress, address, group, topic, strategy):
     from kafka import ConsumerRebalanceListener, KafkaConsumer
     from kafka.coordinator.assignors.range import RangePartitionAssignor
     from kafka.coordinator.assignors.roundrobin import RoundRobinPartitionAssignor
-    from kafka.errors import KafkaError
+    from kafka.errors import KafkaConnectionError, KafkaError
 
     assignors = {"range": RangePartitionAssignor, "roundrobin": RoundRobinPartitionAssignor}
     client = KafkaConsumer(**python_settings(assignors, address, group, strategy))
@@ -134,8 +134,13 @@ def kafka_python(progress, address, group, topic, strategy):
 
     client.subscribe([topic], listener=Listener())
     while progress.goes_on:
-        # kafka-python 3.0.12 forgets its part if this ends while it joins, which takes it 0.2 s.
-        batches = client.poll(500, max_records=50)
+        try:
+            # kafka-python 3.0.12 forgets its part if this ends while it joins, which takes it 0.2 s.
+            batches = client.poll(500, max_records=50)
+        except KafkaConnectionError as error:
+            # It raises this while no broker is up.
+            progress.failed(error)
+            continue
         progress.processed([message.value for part in batches.values() for message in part])
         commit()
     client.close()

@@ -1,0 +1,24 @@
+"""Faust counts a topic's records in a table, and prints each value with the count so far.
+
+    faust_counter.py ADDRESS GROUP TOPIC
+"""
+
+import sys
+from collections.abc import AsyncIterable
+
+import faust
+
+address, group, topic = sys.argv[1:]
+brokers = [f"kafka://{broker}" for broker in address.split(",")]
+app = faust.App(group, broker=brokers, topic_partitions=1, web_enabled=False)
+counts = app.Table("counts", default=int)
+
+
+@app.agent(app.topic(topic, value_serializer="raw"))
+async def count(values: AsyncIterable[bytes]) -> None:
+    async for value in values:
+        counts["all"] += 1
+        print(value.decode(), counts["all"], flush=True)
+
+
+faust.Worker(app, loglevel="info", logfile=sys.stderr, quiet=True, redirect_stdouts=False).execute_from_commandline()
