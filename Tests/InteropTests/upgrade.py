@@ -3,6 +3,7 @@
 
 Three nodes, the gateway and two instances of the example Revenue are replaced one at a time, and then
 the feature levels are raised. One node is killed, so that the new release replays an old journal.
+All nodes lose power while one is still old, and again when all are new. One node also goes back.
 Every load must advance after every step. At the end each acknowledged record must be at its offset.
 """
 
@@ -10,6 +11,7 @@ import argparse
 import json
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -19,9 +21,12 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass
-from itertools import count
+from itertools import count, pairwise
 from pathlib import Path
 
+import disks
+import machines
+from broker import Broker
 from buckets import BucketServer
 from clients.admin import confluent_admin, settle
 from clients.confluent import consumer, listed_ends, producer, read_to_end
@@ -60,6 +65,9 @@ TOPICS = {
 #: A group of each protocol, with its name, reads the topic "plain".
 GROUPS = ("classic", "consumer")
 AVRO = SerializationContext("avro", MessageField.VALUE)
+NOTES = "data/apus-epoch-notes"
+#: Records that are further apart have a gap between them, and not just markers or aborted records.
+FAR = 1_000_000
 #: A load yields after each step whether it has advanced.
 Load = Iterator[bool]
 
@@ -274,7 +282,9 @@ class Upgrade:
                 "apus"
             )
         self.cluster = Cluster(str(self.old / "brokerd"), directory, SETTINGS | bucket)
-        stack.callback(self.cluster.kill)
+        for node in self.cluster.nodes:
+            disks.insert_disk(node)
+            stack.callback(disks.remove_disk, node)
         self.address = self.cluster.start().bootstrap
         self.wait_healthy(self.old)
         self.admin = confluent_admin(self.address)
@@ -347,8 +357,9 @@ class Upgrade:
         (node.kill if kill else node.stop)()
         self.loads.require_progress()
         node.brokerd = str(self.new / "brokerd")
+        earlier = len(node.log_text())
         node.start()
-        replay = re.search(r"replayed into [1-9]\d* segments", node.log_text())
+        replay = re.search(r"replayed into [1-9]\d* segments", node.log_text()[earlier:])
         assert bool(replay) == kill, f"only a killed node has a journal to replay{node.tail()}"
         how = f"SIGKILL, journal {replay[0]}" if replay else "SIGTERM"
         self.end_phase(f"{node.name} replaced ({how})")
@@ -356,17 +367,57 @@ class Upgrade:
         self.apus(self.new, "partition elect --execute")
         self.loads.require_progress()
 
+    def noting(self) -> list[Node]:
+        return [node for node in self.cluster.nodes if (node.directory / NOTES).exists()]
+
+    def cut_power(self) -> None:
+        """The old release promises nothing for most topics, so what its nodes have written is synced first."""
+        old = [node for node in self.cluster.nodes if Path(node.brokerd).parent == self.old]
+        for node in old:
+            node.process.send_signal(signal.SIGSTOP)
+            self.call("sync", "--file-system", node.directory / "data")
+        disks.cut_power(self.cluster.nodes)
+        Cluster.all_at_once(self.cluster.nodes, Broker.start)
+        self.end_phase(f"power cut with {len(old)} old nodes")
+
+    def gaps(self) -> set[tuple[str, int, int]]:
+        return {
+            (topic, index, after.offset)
+            for (topic, index), rows in self.loads.sent.copy().items()
+            for before, after in pairwise(rows)
+            if after.offset - before.offset > FAR
+        }
+
+    def go_back(self, node: Node) -> None:
+        node.stop()
+        (node.directory / NOTES).unlink()
+        node.brokerd = str(self.old / "brokerd")
+        node.start()
+        self.apus(self.new, "cluster --wait-healthy")
+        self.apus(self.new, "partition elect --execute")
+        self.end_phase(f"{node.name} has gone back")
+
+    def replace_nodes(self) -> None:
+        waiting = list(self.cluster.nodes)
+        while waiting:
+            if len(waiting) == 1:
+                self.cut_power()
+            assert not self.noting(), "a node notes epochs beside one of the old release"
+            active = json.loads(self.apus(self.old, "quorum status --json"))["leader"]
+            waiting.sort(key=lambda node: node.overrides["node.id"] == active)
+            self.replace_node(waiting[0], kill=len(waiting) == 2)
+            del waiting[0]
+        require("nodes that note epochs", Cluster.SIZE, lambda: len(self.noting()), PATIENCE)
+        self.go_back(self.cluster.nodes[0])
+        self.replace_node(self.cluster.nodes[0], kill=False)
+        require("nodes that note epochs", Cluster.SIZE, lambda: len(self.noting()), PATIENCE)
+
     def run(self) -> None:
         self.end_phase(self.call(self.old / "brokerd", "--version"))
         self.require_housekeeping()
         with closing(consumer(self.address, group_id="idle")) as client:
             client.commit(offsets=partitions("plain", 3), asynchronous=False)
-        waiting = list(self.cluster.nodes)
-        while waiting:
-            active = json.loads(self.apus(self.old, "quorum status --json"))["leader"]
-            waiting.sort(key=lambda node: node.overrides["node.id"] == active)
-            self.replace_node(waiting[0], kill=len(waiting) == 2)
-            del waiting[0]
+        self.replace_nodes()
         self.gateway.stop()
         self.gateway.brokerd = str(self.new / "gatewayd")
         self.gateway.start()
@@ -376,6 +427,9 @@ class Upgrade:
             job.wait(PATIENCE)
             self.jobs[name] = self.start_job(self.new, name)
             self.end_phase(f"the job's {name} instance replaced")
+        gaps = self.gaps()
+        self.cut_power()
+        assert self.gaps() == gaps, f"the power cut has left gaps before {self.gaps() - gaps}"
         self.apus(self.new, "feature list")
         for level in ("4.2", "4.4"):
             self.apus(self.new, f"feature upgrade metadata.version={level} --dry-run")
@@ -396,7 +450,8 @@ class Upgrade:
         loads.stop(set(loads.threads) - set(GROUPS))
         self.require_offsets("idle", [3] * PARTITIONS)
         for group in GROUPS:
-            self.require_offsets(group, [loads.steps["plain"]] * PARTITIONS)
+            ends = [loads.sent["plain", index][-1].offset + 1 for index in range(PARTITIONS)]
+            self.require_offsets(group, ends)
         loads.stop(set(GROUPS))
         for topic in (*TOPICS, "prices", "orders"):
             found = read(self.address, topic)
@@ -437,6 +492,7 @@ def main() -> int:
         "--plant-loss", action="store_true", help="delete a record before the audit"
     )
     options = parser.parse_args()
+    machines.enter()
     directory = Path(tempfile.mkdtemp(prefix="apus-upgrade-"))
     print(f"data and logs, which are kept after a failure: {directory}", flush=True)
     with ExitStack() as stack:
