@@ -46,8 +46,9 @@ def programs(environment: Path, scratch: Path) -> dict[str, Program]:
     path = ":".join(map(str, [scratch, *needed]))
     subprocess.run(["javac", "-cp", path, "-d", scratch, HERE / "others/Member.java"], check=True)
 
-    def member(interpreter: str | Path, client: str) -> Program:
-        return lambda address, group: [interpreter, HERE / "clients/member.py", client, address, group, TOPIC, "range"]
+    def member(interpreter: str | Path, client: str, *more: str) -> Program:
+        command = [interpreter, HERE / "clients/member.py", client]
+        return lambda address, group: [*command, address, group, TOPIC, "range", *more]
 
     def script(name: str) -> Program:
         return lambda address, group: [python, HERE / "others" / name, address, group, TOPIC]
@@ -56,7 +57,8 @@ def programs(environment: Path, scratch: Path) -> dict[str, Program]:
         "java": lambda address, group: ["java", "-XX:TieredStopAtLevel=1", "-cp", path, "Member", address, group, TOPIC],
         "confluent-kafka": member(sys.executable, "confluent-kafka"),
         "kafka-python-2": member(python, "kafka-python"),
-        "kafka-python-3": member(sys.executable, "kafka-python"),
+        # It stalls if a poll ends while it joins, and joining is slow while all these programs start.
+        "kafka-python-3": member(sys.executable, "kafka-python", "10000"),
         "aiokafka": member(sys.executable, "aiokafka"),
         "faust": script("faust_counter.py"),
         "quix": script("quix_counter.py"),

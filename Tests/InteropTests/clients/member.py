@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """One member of a consumer group, as a process of its own, so that it can be killed.
 
-    member.py CLIENT ADDRESS GROUP TOPIC STRATEGY
+    member.py CLIENT ADDRESS GROUP TOPIC STRATEGY [POLL_MS, for kafka-python]
 
 Says `ready` whenever it is told its part, and the value of each record, a line each, when it has
 processed it. It commits after each handful and, what could not be committed then, before it gives
@@ -107,7 +107,7 @@ def python_settings(assignors, address, group, strategy):
     }
 
 
-def kafka_python(progress, address, group, topic, strategy):
+def kafka_python(progress, address, group, topic, strategy, poll_ms="500"):
     from kafka import ConsumerRebalanceListener, KafkaConsumer
     from kafka.coordinator.assignors.range import RangePartitionAssignor
     from kafka.coordinator.assignors.roundrobin import RoundRobinPartitionAssignor
@@ -136,7 +136,7 @@ def kafka_python(progress, address, group, topic, strategy):
     while progress.goes_on:
         try:
             # kafka-python 3.0.12 forgets its part if this ends while it joins, which takes it 0.2 s.
-            batches = client.poll(500, max_records=50)
+            batches = client.poll(int(poll_ms), max_records=50)
         except KafkaConnectionError as error:
             # It raises this while no broker is up.
             progress.failed(error)
