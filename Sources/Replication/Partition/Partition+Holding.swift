@@ -11,7 +11,8 @@ package struct HeldWrite: Sendable {
     let terms: AppendTerms
 
     package init(_ batches: Bytes, acks: Int16, now: Timestamp, on terms: AppendTerms) {
-        self.batches = batches
+        // A short slice would keep the whole buffer that it was read into, and its connection counts only the slice.
+        self.batches = batches.count < 32 << 10 ? Bytes(batches.array) : batches
         self.acks = acks
         self.now = now
         self.terms = terms

@@ -74,7 +74,7 @@ struct ConnectionTests {
         let received = Tally()
         let owed = Mutex<[(any Connection, ReplySlot)]>([])
         let fixture = try Fixture(
-            { $0.outstandingReplies = 4 },
+            { $0.unsizedReplies = 4 },
             onFrame: { _, connection in
                 let slot = connection.reserveReply()
                 owed.withLock { $0.append((connection, slot)) }

@@ -182,7 +182,7 @@ struct StateTests {
                 done.insert(number)
                 let inTurn = (0..<20).prefix { done.contains($0) }.count
                 #expect(output.count == inTurn)
-                #expect(queue.heldBytes == done.count - inTurn)
+                #expect(queue.heldBytes == (done.count - inTurn) * (1 + ReplyQueue.placeBytes))
                 #expect(queue.outstanding == 20 - inTurn)
             }
         }
@@ -204,6 +204,23 @@ struct StateTests {
         #expect(queue.unansweredBytes == 500)
         queue.complete(slot, with: [Payload](), into: &output)
         #expect(queue.unansweredBytes == 0 && queue.endings.isEmpty)
+    }
+
+    @Test("empty requests and empty replies are bounded too", arguments: [false, true])
+    func fixedCost(areAnswered: Bool) {
+        var (queue, output, limits) = (ReplyQueue(), WriteQueue(), ConnectionOptions())
+        limits.unsentBytes = 1000 * ReplyQueue.placeBytes
+        limits.unansweredBytes = limits.unsentBytes
+        let first = queue.reserve()
+        for _ in 0..<1000 {
+            #expect(!queue.hasReached(limits, with: output))
+            let slot = queue.reserve()
+            queue.setEnding(of: slot, .shortReply(keeping: 0)) {}
+            if areAnswered { queue.complete(slot, with: [Payload](), into: &output) }
+        }
+        #expect(queue.hasReached(limits, with: output))
+        queue.complete(first, with: [Payload](), into: &output)
+        #expect(queue.isRelieved(of: limits, with: output) == areAnswered)
     }
 
     @Test("a key of an emptied slot finds nothing, also when the slot is used again")

@@ -94,7 +94,9 @@ final class ParkedProduce: Sendable {
         for (number, wait) in waits.enumerated() { begin(wait, number) }
         if call.connection.isClosed { return answer() }
         let bytes = call.requestBytes + AbandonedRequests.overhead * waits.count
-        call.connection.whenEnding(call.slot, .keeping(bytes: bytes)) { [self] in answerIfClosed() }
+        call.connection.whenEnding(call.slot, .shortReply(keeping: bytes)) { [self] in
+            answerIfClosed()
+        }
     }
 
     private func begin(_ wait: Wait, _ number: Int) {

@@ -278,6 +278,8 @@ extension SimulatedConnection {
         // The end came while the request was in the background.
         if case .longPoll = wait, !isOpen { home.execute(body) }
         replies.setEnding(of: slot, wait, body)
+        // Not at once: the caller may be the handler, in the middle of a frame.
+        if case .shortReply = wait, isHeldBack { home.execute { self.readOnIfRelieved() } }
     }
 
     package func send(_ payloads: [Payload]) {

@@ -35,6 +35,7 @@ extension SocketConnection {
         if case .longPoll = wait, !isOpen { home.execute(body) }
         replies.setEnding(of: slot, wait, body)
         noteMemory()
+        if case .shortReply = wait { readOnIfRelieved() }
     }
 
     func send(_ payloads: [Payload]) {

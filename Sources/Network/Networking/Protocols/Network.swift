@@ -55,6 +55,8 @@ package enum ReplyWait: Sendable {
     case longPoll
     /// With so many bytes of memory, if that is more than its frame.
     case keeping(bytes: Int)
+    /// As `keeping`, and those bytes cover its reply too. So it leaves `ConnectionOptions.unsizedReplies`.
+    case shortReply(keeping: Int)
 }
 
 /// A stream of length-delimited frames to and from one peer; or of bytes as they come, where the

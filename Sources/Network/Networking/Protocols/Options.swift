@@ -19,8 +19,9 @@ package struct ConnectionOptions: Sendable {
     /// The connection ends if the peer's machine acknowledges nothing for so long, as when a firewall has forgotten it;
     /// 0 leaves that to the system, which takes minutes. A peer that is busy, or does not read, still acknowledges.
     package var unacknowledgedSeconds = 0
-    /// Reading stops while so many replies are owed. Kafka carries out one request of a connection at a time.
-    package var outstandingReplies = 128
+    /// Reading stops while so many replies of unknown length are being made, because each may take much memory.
+    /// Requests that wait with `ReplyWait.shortReply` do not count, so only `unansweredBytes` bounds them.
+    package var unsizedReplies = 128
     /// Reading stops while so many requests wait for something to happen, as long polls do: each of them costs
     /// whoever makes it happen a look.
     package var waitingReplies = 4

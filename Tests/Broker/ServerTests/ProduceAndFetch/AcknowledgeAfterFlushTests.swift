@@ -63,6 +63,20 @@ struct AcknowledgeAfterFlushTests {
         #expect(disk.syncs.load(ordering: .relaxed) == before + 1)
     }
 
+    @Test("a thousand small requests of one connection share a sync")
+    func deepPipeline() throws {
+        let disk = HeldDisk(holding: "slow-0")
+        let fixture = try BrokerFixture(files: FaultyFileSystem(disk))
+        let (writer, other) = (try fixture.connect(), try fixture.connect())
+        try other.createTopic("slow", settings: Self.mode)
+        _ = try stall(disk, writer)
+        defer { disk.release() }
+        for _ in 0..<1000 { try writer.send(produceRequest("slow", batch(["more"])), version: 9) }
+        let replica = ListOffsetsRequest.debuggingReplicaID
+        try eventually { try other.offset("slow", at: -1, asReplica: replica) == 1001 }
+        #expect(!writer.hasAnswer)
+    }
+
     @Test("a failed sync is answered with an error, and so is everything after it")
     func failedSync() throws {
         let disk = HeldDisk(holding: "slow-0")
