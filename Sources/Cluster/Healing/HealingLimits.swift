@@ -14,8 +14,10 @@ package enum HealingLimits {
     static let (slowPoints, suspectPoints, mostPoints) = (4, 36, 48)
     /// A mean wait mostly depends on so many seconds.
     static let meanSeconds = 16.0
-    /// With such a mean wait, the broker's own waits can explain a late Fetch.
+    /// With such a mean wait, the broker's own waits can explain a late Fetch. A sync that takes so long is slow.
     static let noticeableMilliseconds: Int64 = 100
+    /// The health check names a disk at the first number of `SyncPace`'s points. It never has more than the second.
+    static let slowSyncPoints = (10, 12)
     /// A longer pause of the process counts as one of so many seconds.
     static let longestPause: Int64 = 60
     /// After so many surveys without a quorum, the broker takes its work back. An election takes fewer.

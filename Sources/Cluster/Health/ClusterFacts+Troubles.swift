@@ -117,6 +117,11 @@ extension BrokerTrouble {
                 .warning, "slow",
                 "syncs of \(place) have lately taken about \(number) ms, but no topic there waits for them; check its disk"
             )
+        case .slowSyncs:
+            finding(
+                .warning, "slow",
+                "syncs of \(place) have lately taken about \(number) ms, and writes to synced topics wait for them; check its disk and its load"
+            )
         case .selfFenced:
             finding(
                 .problem, "turns writers away",

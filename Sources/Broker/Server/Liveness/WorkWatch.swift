@@ -10,8 +10,8 @@ internal import ApusReplication
 internal import ApusRequests
 internal import ApusWireProtocol
 
-/// Reports to the `HealingMachine` on the broker's own work, and carries out its `Fitness`. It does nothing in a cluster of
-/// one broker.
+/// Reports to the `HealingMachine` on the broker's own work, and carries out its `Fitness`. In a cluster of one broker, it
+/// only tells the health check of slow disks.
 ///
 /// Inputs: failed writes, and each second a probe of every log directory and of the threads (`ThreadProbes`), and a `LinkEcho`
 /// when the machine asks for one. Effects:
@@ -24,6 +24,7 @@ final class WorkWatch: Sendable {
     private final class State {
         /// Each has one element for each log directory.
         var probes: [ProbeWait]
+        var paces: [SyncPace]
         var lacksDescriptors: [Bool]
         let survey: PeerSurvey
         let threads: ThreadProbes
@@ -37,6 +38,7 @@ final class WorkWatch: Sendable {
 
         init(directoryCount: Int, _ survey: PeerSurvey, _ threads: ThreadProbes, _ echo: LinkEcho) {
             probes = Array(repeating: ProbeWait(), count: directoryCount)
+            paces = Array(repeating: SyncPace(), count: directoryCount)
             lacksDescriptors = Array(repeating: false, count: directoryCount)
             self.survey = survey
             self.threads = threads
@@ -117,14 +119,15 @@ final class WorkWatch: Sendable {
     private func tick(due: MonotonicTime) {
         let next = scope.loop.now.adding(milliseconds: HealingLimits.tickMilliseconds)
         scope.schedule(at: next) { [self] in tick(due: next) }
-        guard isActive else { return }
-        state.stalledTicks = member.quorum.isWaitingForRoom ? state.stalledTicks + 1 : 0
-        state.threads.tick()
-        state.echo.wait.tick()
         for (index, directory) in storage.directories.enumerated() {
             if directory.isOffline { state.probes[index] = ProbeWait() }
             state.probes[index].tick()
+            state.paces[index].note(state.probes[index])
         }
+        guard isActive else { return probeBusyDisks() }
+        state.stalledTicks = member.quorum.isWaitingForRoom ? state.stalledTicks + 1 : 0
+        state.threads.tick()
+        state.echo.wait.tick()
         var waits = WorkWaits()
         waits.disks = state.probes
         waits.loop = state.threads.slowestLoop
@@ -148,6 +151,16 @@ final class WorkWatch: Sendable {
             survey(atTicks: fitness.longestTicks, wantsEchoes: fitness.link.wantsEchoes)
         }
         reconcile()
+    }
+
+    /// A lone broker lets an idle disk rest. It begins to probe when a tick finds a sync in progress.
+    private func probeBusyDisks() {
+        for index in online where !state.probes[index].isRunning {
+            if state.paces[index].isSuspect || storage.directories[index].oldestSync != nil {
+                probe(index, checksRoom: false)
+            }
+        }
+        view.liveness.report(online.compactMap(slowSyncs))
     }
 
     private var directoryFacts: [DirectoryFacts] {
@@ -218,7 +231,7 @@ final class WorkWatch: Sendable {
         state.withdrawal.isStopping = state.isStopping && isActive
         withdrawals.value.reconcile(state.withdrawal)
         observeStanding()
-        view.liveness.report(isActive ? troubles(fitness) : [])
+        view.liveness.report(isActive ? troubles(fitness) : online.compactMap(slowSyncs))
         let offlineCount = isActive ? storage.offlineCount : state.offlineCount
         if fitness.wantsFence != heartbeats.wantsFence || offlineCount != state.offlineCount {
             heartbeats.wantsFence = fitness.wantsFence
@@ -245,6 +258,8 @@ final class WorkWatch: Sendable {
                 let kind: BrokerTrouble.Kind =
                     withdrawals.value.hasSyncedReplica(in: index) ? .slow : .slowWithoutHarm
                 found.append(BrokerTrouble(kind, path, mean))
+            } else if let trouble = slowSyncs(index) {
+                found.append(trouble)
             }
         }
         let parts = [
@@ -254,6 +269,12 @@ final class WorkWatch: Sendable {
         for case (let name, let wait?) in parts { found.append(BrokerTrouble(.slow, name, wait)) }
         let lacksDescriptors = online.contains { state.lacksDescriptors[$0] }
         return found + (lacksDescriptors ? [BrokerTrouble(.outOfDescriptors, "")] : [])
+    }
+
+    private func slowSyncs(_ index: Int) -> BrokerTrouble? {
+        state.paces[index].slowMean.map {
+            BrokerTrouble(.slowSyncs, storage.directories[index].path, $0)
+        }
     }
 
     private func logChanges(_ fitness: Fitness) {

@@ -225,6 +225,8 @@ package struct BrokerTrouble: Sendable, Equatable {
         case stalled
         // The name says what is slow beside the other brokers, and the number its mean wait in milliseconds.
         case slow, slowWithoutHarm
+        /// The name is a log directory that is slow by any measure, and the number the mean milliseconds of its syncs.
+        case slowSyncs
         /// The number is a broker that it cannot reach.
         case unreachableBroker
         /// The name is why the bucket fails, and the number the seconds that records have waited for it.

@@ -105,6 +105,18 @@ struct SlowNodeTests {
         }
     }
 
+    @Test("disks that are slow alike are all named, until they are quick again")
+    func namedAlike() throws {
+        let field = try Field(isSynced: true)
+        for broker in field.cluster.brokers { broker.slowDisk(syncMilliseconds: 200) }
+        try field.scene.pass(milliseconds: 14_000)
+        let named = try field.cluster.findings().filter { $0.label == "slow" }
+        #expect(named.map(\.severity) == [.warning, .warning, .warning] && field.isInSync)
+        for broker in field.cluster.brokers { broker.repair() }
+        try field.scene.pass(milliseconds: 14_000)
+        #expect(try field.blame() == [])
+    }
+
     @Test("beside a stopped node, one with a stalled loop still votes, and so hands over")
     func neededVoter() throws {
         let cluster = try WatchedCluster()
