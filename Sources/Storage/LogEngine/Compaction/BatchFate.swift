@@ -20,6 +20,7 @@ enum BatchFate: Equatable {
 /// - A tombstone stays until its batch's delete horizon. A batch without a horizon gets one,
 ///   `deleteRetention` after `now`.
 /// - A record without a key is removed.
+/// - A gap stays (`OffsetGap`), so that lags and counts can still leave it out.
 /// - The records of aborted transactions are removed.
 /// - A marker stays while its transaction has data in the log. Then it gets a horizon like a tombstone.
 /// - A marker whose batch must stay is not emptied, because kafka-python and aiokafka cannot read past
@@ -51,6 +52,7 @@ struct CleaningRules {
     mutating func fate(
         ofData batch: RecordBatch, isAborted: Bool, mustStay: Bool
     ) throws(BatchError) -> BatchFate {
+        if OffsetGap.isGap(batch.header) { return .keep }
         if isAborted { return nothingLeft(of: batch, mustStay) }
         var records = try batch.records(decompressionLimit: decompressionLimit)
         var kept: [Record] = []

@@ -9,6 +9,10 @@ extension LogContents {
     ) throws(LogError) -> Int {
         var deletable = try countDeletable(
             now: now, byAge: byAge, highWatermark: highWatermark, configuration)
+        if let start = try startOfKeptGaps(inSegments: deletable) {
+            try advanceStart(to: start)
+            return segmentIndex(for: start) ?? 0
+        }
         if deletable == segments.count, try !rollForDeletion(now: now.stamp, configuration) {
             deletable -= 1
         }
@@ -21,6 +25,14 @@ extension LogContents {
         // An interrupted eviction may have left segments below the start. The archive still has theirs.
         if start > startOffset { try advanceStart(to: start) }
         return deletable
+    }
+
+    /// Where the log has to start if these segments, which retention would delete, end with a gap
+    /// (`OffsetGap`). A group may wait before it, and would be reset although it has missed no record.
+    /// So a gap goes only together with the record after it.
+    mutating func startOfKeptGaps(inSegments count: Int) throws(LogError) -> Offset? {
+        guard count > 0, end(ofSegment: count - 1) > startOffset else { return nil }
+        return try startOfGaps(endingSegments: count).map { max($0, startOffset) }
     }
 
     /// Rolls the active segment so that all older ones can be deleted. Returns false if the disk has no

@@ -1,4 +1,5 @@
 package import ApusPrimitives
+package import ApusRecordFormat
 
 /// A log's offsets, sizes and producers.
 extension Log {
@@ -29,6 +30,13 @@ extension Log {
     package var sizeInBytes: Int {
         get throws(LogError) {
             try withContents { (contents, _) throws(LogError) in contents.sizeInBytes }
+        }
+    }
+
+    /// The empty batches with which leaders have skipped offsets. It reads a few headers for each.
+    package var offsetGaps: OffsetGaps {
+        get throws(LogError) {
+            try withContents { (contents, _) throws(LogError) in try contents.offsetGaps() }
         }
     }
 

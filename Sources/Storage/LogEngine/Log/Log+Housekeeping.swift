@@ -38,7 +38,9 @@ extension Log {
                     now: now, byAge: byAge,
                     highWatermark: contents.highWatermark ?? contents.endOffset, configuration)
                 if deletable == 0 { return nil }
-                let start = contents.end(ofSegment: deletable - 1)
+                let start =
+                    try contents.startOfKeptGaps(inSegments: deletable)
+                    ?? contents.end(ofSegment: deletable - 1)
                 return start > contents.startOffset ? start : nil
             }
         }
