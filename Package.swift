@@ -207,7 +207,7 @@ let sources: [Target] = [
         "Clients/Administration",
         [
             "Balancing", "Client", "Health", "JSONText", "Metadata", "Networking", "Primitives",
-            "Security", "Settings", "WireProtocol",
+            "RecordFormat", "Security", "Settings", "WireProtocol",
         ]),
     module(
         "Clients/ClusterBackup",

@@ -12,10 +12,13 @@ package struct ClusterHealth {
     package let isChecked: Bool
     private let directories: [LogDirectoryUse]
     private let findings: [Finding]
+    private var stranded: [StrandedGroup] = []
 
     /// A sentence each, with the next step.
     package var problems: [String] { findings.filter { $0.severity == .problem }.map(\.sentence) }
-    package var warnings: [String] { findings.filter { $0.severity == .warning }.map(\.sentence) }
+    package var warnings: [String] {
+        findings.filter { $0.severity == .warning }.map(\.sentence) + stranded.map(\.sentence)
+    }
 
     package init(_ session: any AdminSession) async throws {
         metadata = try await session.cluster.describe(topics: nil, by: session.deadline)
@@ -44,6 +47,7 @@ package struct ClusterHealth {
         if facts.unreachable.isEmpty, facts.hasController {
             facts.unloaded = try await session.admin.unloadedCoordinators(in: metadata)
             facts.groupTroubles = await session.admin.groupTroubles()
+            if facts.unloaded.isEmpty { stranded = await session.strandedGroups(in: metadata) }
         }
         facts.fencedBrokers = brokers.filter(\.isFenced).map(\.id)
         for topic in metadata.topics {

@@ -1,5 +1,6 @@
 internal import ApusLogEngine
 internal import ApusPrimitives
+internal import ApusRecordFormat
 
 /// A named reader's progress: in each partition, the offset of the record that it wants next. It is
 /// kept on disk, and survives crashes of the process and the machine.
@@ -49,7 +50,8 @@ public struct Cursor: Sendable {
     public func lag(in partition: LogPartition) throws -> Int64 {
         let start = try partition.startOffset
         let position = max(try self.position(of: partition) ?? start, start)
-        let lag = try partition.endOffset - position
+        let lag = try partition.offsetGaps.count(
+            from: Offset(position), to: Offset(try partition.endOffset))
         // The end of a transaction takes an offset, too, and is no record.
         guard lag > 0, try partition.core.hasRecords(from: position) else { return 0 }
         return lag

@@ -1,3 +1,6 @@
+internal import ApusLogEngine
+package import ApusRecordFormat
+
 /// One partition of a topic: records in the order in which they were appended. A handle: cheap to
 /// copy, usable from any thread or task.
 ///
@@ -18,6 +21,11 @@ public struct LogPartition: Sendable {
     /// The offset that the next record gets.
     public var endOffset: Int64 {
         get throws { try core.endOffset }
+    }
+
+    /// A store writes no gaps, but a broker that had its directory may have.
+    package var offsetGaps: OffsetGaps {
+        get throws { try core.calling { () throws(LogError) in try core.log.offsetGaps } }
     }
 
     // MARK: Appending

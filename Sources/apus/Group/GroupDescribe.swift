@@ -78,6 +78,7 @@ struct GroupDescribe: ClusterCommand {
         let stable = session.offsets(
             try await session.admin.offsets(of: ends.keys.sorted(), at: .latestStable).ofExisting,
             &code)
+        let gaps = try await session.admin.gaps(below: ends)
         let hasShareGroup = found.contains { $0.group.kind == .share }
         let troubles = hasShareGroup ? await session.admin.groupTroubles() : []
         for (number, (group, committed)) in found.enumerated() {
@@ -85,7 +86,7 @@ struct GroupDescribe: ClusterCommand {
                 group.kind == .share && $0.group.exact == group.id.exact
             }
             let progress = GroupProgress(
-                group, committed: committed, starts: starts, ends: ends, gone: gone)
+                group, committed: committed, starts: starts, ends: ends, gaps: gaps, gone: gone)
             if session.usesJSON {
                 writeJSON(progress, stable, trouble, session.output)
             } else {

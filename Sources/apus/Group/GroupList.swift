@@ -65,12 +65,15 @@ struct GroupList: ClusterCommand {
         let names = Set(topics.map(\.name))
         let starts = try await session.knownOffsets(of: topics, at: .earliest)
         let ends = try await session.knownOffsets(of: topics, at: .latest)
+        let gaps = try await session.admin.gaps(below: ends)
         var rows: [Row] = []
         for group in groups {
             let description = try? described[group.id]?.get()
             let members = description?.members.count
-            let lags = await session.lags(of: group.id, description, starts: starts, ends: ends)
-                .filter { names.contains($0.key) }
+            let lags = await session.lags(
+                of: group.id, description, starts: starts, ends: ends, gaps: gaps
+            )
+            .filter { names.contains($0.key) }
             rows.append(
                 Row(
                     group: group, members: members.map { Int64($0) },

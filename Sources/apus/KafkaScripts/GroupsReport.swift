@@ -105,7 +105,9 @@ struct GroupsReport {
             of: withoutOffline(GroupProgress.partitions(group, committed)), at: .latest)
         let ends = session.offsets(answers.ofExisting, &code)
         // Without starts, a partition that has no committed offset shows no lag, as in Kafka.
-        let progress = GroupProgress(group, committed: committed, starts: [:], ends: ends, gone: [])
+        let progress = GroupProgress(
+            group, committed: committed, starts: [:], ends: ends,
+            gaps: try await session.admin.gaps(below: ends), gone: [])
         var columns: [Column<GroupProgress.Entry>] = [
             ("TOPIC", { $0.partition.topic }), ("PARTITION", { "\($0.partition.partition)" }),
             ("CURRENT-OFFSET", { $0.committed.text }), ("LOG-END-OFFSET", { $0.end.text }),

@@ -38,7 +38,7 @@ struct MigrateCheck: ClusterCommand {
         let files = try paths.map { try NodeFile($0, session.shell) }
         var findings = files.flatMap(\.findings)
         let survey: MigrationSurvey
-        do { survey = try await MigrationSurvey(session, readsACLs: goesBack) } catch {
+        do { survey = try await MigrationSurvey(session, goesBack: goesBack) } catch {
             write(findings, session)
             throw error
         }

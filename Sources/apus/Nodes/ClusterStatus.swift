@@ -14,7 +14,8 @@ struct ClusterStatus: ClusterCommand {
         responds, every log directory works, all replicas are whole and in sync, and no
         share group is stalled. Otherwise the exit code is 1. A disk that is over 90%
         full is a warning, and so is a certificate near its end, an archive that is
-        behind, or an unfinished apus restore. Only what this user may see is checked.
+        behind, a group beyond its partition's end, or an unfinished apus restore. Only
+        what this user may see is checked.
 
           --wait-healthy          waits until it is healthy, up to --timeout
           --watch                 refreshes every two seconds

@@ -153,10 +153,9 @@ struct CopyCommand: ClusterCommand {
         let starts = try await RecordPlace.query(.earliest).offsets(
             of: existing.partitionIDs, admin)
         let ends = try await RecordPlace.query(.latest).offsets(of: existing.partitionIDs, admin)
+        let gaps = appends ? [:] : try await admin.gaps(below: ends)
         for (id, end) in ends where !appends {
-            let gaps = OffsetGaps(
-                partition: id, offsets: (starts[id] ?? .zero, end), cluster: admin.cluster)
-            if await gaps.hasRecords() {
+            if gaps[id, default: .none].count(from: starts[id] ?? .zero, to: end) > 0 {
                 throw ClientError.invalid(
                     "topic \"\(target)\" already has records; add --append to copy after them")
             }

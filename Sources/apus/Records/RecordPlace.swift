@@ -1,6 +1,7 @@
 internal import ApusArguments
 internal import ApusClient
 internal import ApusPrimitives
+internal import ApusRecordFormat
 
 /// A place in each partition, as a command line names it.
 enum RecordPlace: Equatable {
@@ -47,10 +48,11 @@ enum RecordPlace: Equatable {
         case .query(let query): return try await ask(query)
         case .last(let count):
             var places = try await ask(.earliest)
-            for (id, end) in try await ask(.latest) {
-                let gaps = OffsetGaps(
-                    partition: id, offsets: (places[id] ?? end, end), cluster: admin.cluster)
-                places[id] = await gaps.offset(beforeEnd: count)
+            let ends = try await ask(.latest)
+            let gaps = try await admin.gaps(below: ends)
+            for (id, end) in ends {
+                let first = gaps[id, default: .none].offset(count, before: end)
+                places[id] = max(first, places[id] ?? end)
             }
             return places
         case .ago(let span):

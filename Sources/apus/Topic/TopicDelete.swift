@@ -77,8 +77,9 @@ struct TopicDelete: ClusterCommand {
     {
         let starts = try await session.knownOffsets(of: [topic], at: .earliest)
         let ends = try await session.knownOffsets(of: [topic], at: .latest)
+        let gaps = try await session.admin.gaps(below: ends)
         let count = topic.partitionIDs.total {
-            Offset.count(from: starts[$0] ?? nil, to: ends[$0] ?? nil)
+            Offset.count(from: starts[$0] ?? nil, to: ends[$0] ?? nil, without: gaps[$0])
         }
         return "topic \"\(topic.name)\" with \(count?.counted("record") ?? "its records")"
     }
@@ -138,6 +139,7 @@ struct TopicDeleteRecords: ClusterCommand {
                 "partition \(short) ends at \(ends[short].text); --before latest deletes all records"
             )
         }
+        let gaps = try await session.admin.gaps(below: ends)
         var code = ExitCode.success
         if executes {
             new = session.offsets(try await session.admin.deleteRecords(before: new), &code)
@@ -147,7 +149,9 @@ struct TopicDeleteRecords: ClusterCommand {
             .init("PARTITION", "partition") { .number(Int64($0.partition.rawValue)) },
             .init("START", "start") { .number(starts[$0]?.rawValue) },
             .init("NEW START", "newStart") { .number(new[$0]?.rawValue) },
-            .init("RECORDS", "records") { .count(Offset.count(from: starts[$0], to: new[$0])) },
+            .init("RECORDS", "records") {
+                .count(Offset.count(from: starts[$0], to: new[$0], without: gaps[$0]))
+            },
             .init("DELETED", "deleted") { .flag(executes && new[$0] != nil) },
         ])
         listing.write(partitions, session)

@@ -1,6 +1,8 @@
+internal import ApusAdministration
 internal import ApusArguments
 internal import ApusClient
 internal import ApusPrimitives
+internal import ApusRecordFormat
 
 /// `apus topic describe`.
 struct TopicDescribe: ClusterCommand {
@@ -28,18 +30,17 @@ struct TopicDescribe: ClusterCommand {
         let eligible: [PartitionIndex: [BrokerID]]
         let starts: [TopicPartition: Offset]
         let ends: [TopicPartition: Offset]
+        let gaps: [TopicPartition: OffsetGaps]
 
         func partition(_ index: PartitionIndex) -> TopicPartition {
             TopicPartition(topic: topic.name, partition: index)
         }
 
-        /// Offsets between start and end: records, but for those that compaction took away and
+        /// Offsets between start and end, without gaps: records, but for those that compaction took away and
         /// transactions' markers.
         func count(_ index: PartitionIndex) -> Int64? {
-            guard let start = starts[partition(index)], let end = ends[partition(index)] else {
-                return nil
-            }
-            return end.distance(from: start)
+            let id = partition(index)
+            return Offset.count(from: starts[id], to: ends[id], without: gaps[id])
         }
 
         /// What is wrong with a partition, the worst first; nil where nothing is.
@@ -77,6 +78,9 @@ struct TopicDescribe: ClusterCommand {
         }
         var starts = try await session.admin.offsets(of: led, at: .earliest)
         let ends = try await session.admin.offsets(of: led, at: .latest)
+            // Whoever leads a partition gives both or neither: one complaint is enough.
+            .compactMapValues { try? $0.get() ?? nil }
+        let gaps = try await session.admin.gaps(below: ends)
         // Not asked for: the answer would be awaited for all the time there is.
         for partition in leaderless {
             starts[partition] = .failure(.invalid("partition \(partition) has no leader"))
@@ -96,8 +100,7 @@ struct TopicDescribe: ClusterCommand {
                 settings: session.value(of: settings[name], &code) ?? [],
                 eligible: eligible,
                 starts: session.offsets(starts, of: name, &code),
-                // Whoever leads a partition gives both or neither: one complaint is enough.
-                ends: ends.compactMapValues { try? $0.get() ?? nil })
+                ends: ends, gaps: gaps)
             if session.usesJSON {
                 writeJSON(described, session.output)
             } else {

@@ -78,6 +78,7 @@ struct TopicList: ClusterCommand {
         let starts = try await session.knownOffsets(of: topics, at: .earliest)
         let recent = try await session.knownOffsets(of: topics, at: .time(minuteAgo))
         let ends = try await session.knownOffsets(of: topics, at: .latest)
+        let gaps = try await session.admin.gaps(below: ends)
         var sizes: [TopicPartition: Int64] = [:]
         var withArchives = sizes
         for directory in try await session.admin.logDirectories().elements {
@@ -89,7 +90,7 @@ struct TopicList: ClusterCommand {
         let described = try await session.admin.describe(groups: groups)
         for group in groups {
             let lags = await session.lags(
-                of: group, try? described[group]?.get(), starts: starts, ends: ends)
+                of: group, try? described[group]?.get(), starts: starts, ends: ends, gaps: gaps)
             worstLags.merge(lags.compactMapValues { $0 }, uniquingKeysWith: max)
         }
         return topics.map { topic in
@@ -98,7 +99,7 @@ struct TopicList: ClusterCommand {
                     guard let place = places[partition], let end = ends[partition] else {
                         return nil
                     }
-                    return Offset.count(from: place ?? end, to: end)
+                    return Offset.count(from: place ?? end, to: end, without: gaps[partition])
                 }
             }
             return Row(

@@ -103,6 +103,14 @@ internal import Testing
         }
     }
 
+    @Test("gaps are named with their topics, and synced topics get one note")
+    mutating func gapsAndSyncs() {
+        survey.topicsWithGaps = ["__transaction_state", "orders"]
+        #expect(lines.count == 1 && lines[0].hasPrefix("note: topic orders: a gap skips"))
+        survey.topics = [.init(name: "a", isSynced: true), .init(name: "b", isSynced: true)]
+        #expect(lines.count { $0.contains("Kafka does not sync") } == 1)
+    }
+
     @Test("a tiered topic is named")
     mutating func tieredTopic() {
         let tiered = Given(name: "remote.storage.enable", value: "true")

@@ -67,6 +67,17 @@ import Testing
         #expect(share.fetch() == ["4-4×5"])
     }
 
+    @Test("the lag leaves out skipped offsets, whether or not the leader has passed them")
+    func lagWithoutGaps() {
+        let gaps = [Offset(5)..<Offset(100_000_005)]
+        for (start, finished, lag) in [(2, 1, 7), (2, 100_000_001, 7), (100_000_006, 1, 3)] {
+            let state = SharePartitionState(
+                stateEpoch: 0, leaderEpoch: .zero, startOffset: Offset(Int64(start)),
+                deliveryCompleteCount: Int32(finished))
+            #expect(state.lag(behind: Offset(100_000_010), skipping: gaps) == Int64(lag))
+        }
+    }
+
     @Test("the leader archives markers, aborted batches and gaps, so that lag returns to 0")
     func archivesWhatHasNoRecords() {
         let share = Fixture([])

@@ -21,6 +21,17 @@ const sum = values =>
   values.includes(undefined) ? undefined : values.reduce((a, b) => a + b, 0n);
 /** @param {bigint} from @param {bigint} to */
 const distance = (from, to) => (from >= 0 && to >= 0 ? larger(to - from, 0n) : undefined);
+/**
+ * The offsets from `from` to the partition's end, without those that it skips.
+ * @param {Partition} p
+ * @param {bigint} from
+ */
+function messagesFrom(p, from) {
+  const offsets = distance(from, p.end);
+  if (!offsets) return offsets;
+  const gaps = p.gaps ?? [];
+  return offsets - sum(gaps.map(([start, end]) => distance(larger(start, from), smaller(end, p.end))));
+}
 
 /** @param {{ name: string, partitions: Decoded[] }[]} topics */
 const flatten = topics =>
@@ -109,12 +120,16 @@ async function addOffsets(partitions, field, time) {
     partitions.filter(p => p.leader >= 0),
     p => p.leader,
   );
+  const gaps = field === 'end';
   const { found } = await gather(byLeader.keys(), async leader => {
     const topics = nest(byLeader.get(leader), p => ({ index: p.index, epoch: -1, time }));
-    return flatten((await kafka('ListOffsets', { topics }, leader)).topics);
+    return flatten((await kafka('ListOffsets', { topics, gaps }, leader)).topics);
   });
-  const offsets = new Map(found.filter(p => !p.error).map(p => [idOf(p), p.offset]));
-  for (const p of partitions) p[field] = offsets.get(idOf(p));
+  const offsets = new Map(found.filter(p => !p.error).map(p => [idOf(p), p]));
+  for (const p of partitions) {
+    p[field] = offsets.get(idOf(p))?.offset;
+    if (gaps) p.gaps = offsets.get(idOf(p))?.gaps;
+  }
 }
 
 /** @param {Topic[]} topics @returns {Promise<Partition[]>} */

@@ -111,7 +111,7 @@ async function loadGroups({ name, topic }) {
     // Without a committed offset, every message waits. A share group's settings decide that.
     for (const p of group.progress) {
       const from = isShare(group) || p.isUnknown ? p.offset : p.offset ?? p.start;
-      p.lag = p.unfinished >= 0 ? p.unfinished : distance(from, p.end);
+      p.lag = p.unfinished >= 0 ? p.unfinished : messagesFrom(p, from);
     }
     const lags = group.progress.filter(p => !deleted.has(p.topic)).map(p => p.lag);
     if (!group.error && group.members && lags.length) group.lag = sum(lags);

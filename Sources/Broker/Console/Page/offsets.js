@@ -72,7 +72,7 @@ function moveOffsets({ name, type, topics, coordinator }) {
           Partition: idOf,
           'Now.number': p => p.offset,
           'Then.number': p => p.target,
-          'Lag then.number': p => count(p.end - p.target),
+          'Lag then.number': p => count(messagesFrom(p, p.target)),
         }),
     );
   }

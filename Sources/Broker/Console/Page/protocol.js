@@ -4,10 +4,12 @@ const utf8 = new TextDecoder();
 
 // A layout is a number's size in bytes, text, blob, [element] or {field: layout}.
 // In a response, {orNull: layout} is a structure that may be null, and a field of the layout
-// `apusNumber` is the 64-bit number in Apus's tagged field, if there is one.
+// `apusNumber` is the 64-bit number in Apus's tagged field, if there is one. With `apusGaps`, a request
+// asks for the offsets that partitions skip, and a response lists them as pairs of start and end.
 // 64-bit numbers are BigInts, so none is rounded. All versions here are flexible (KIP-482).
 const [i8, i16, i32, i64, text, blob] = [1, 2, 4, 8, 'text', 'blob'];
 const [apusNumber, apusTag] = ['apusNumber', 0x4150];
+const [apusGaps, gapsTag] = ['apusGaps', 0x4152];
 /** @param {object} fields */
 const perPartition = fields => [{ name: text, partitions: [{ index: i32, ...fields }] }];
 /** @param {object} fields */
@@ -32,8 +34,9 @@ const apis = {
       error: i16, index: i32, leader: i32, epoch: i32,
       replicas: [i32], isr: [i32], offline: [i32] }], rights: i32 }], rights: i32 }],
   ListOffsets: [6,
-    { replica: i32, isolation: i8, topics: perPartition({ epoch: i32, time: i64 }) },
-    { topics: perPartition({ error: i16, time: i64, offset: i64, epoch: i32 }) }],
+    { replica: i32, isolation: i8, topics: perPartition({ epoch: i32, time: i64 }),
+      gaps: apusGaps },
+    { topics: perPartition({ error: i16, time: i64, offset: i64, epoch: i32, gaps: apusGaps }) }],
   OffsetFetch: [8, { groups: [{ name: text, topics: [{}] }], stable: i8 }, { groups: [{
     name: text, topics: perPartition({ offset: i64, epoch: i32, note: text, error: i16 }),
     error: i16 }] }],
@@ -118,18 +121,27 @@ function encode(layout, value, out) {
     out.push(0);
   } else if (layout === text || Array.isArray(layout)) {
     const items = layout === text ? new TextEncoder().encode(value) : value;
-    let length = items.length + 1;
-    for (; length > 127; length >>= 7) out.push(length & 127 | 128);
-    out.push(length);
+    encodeVarint(items.length + 1, out);
     for (const item of items) {
       if (Array.isArray(layout)) encode(layout[0], item, out);
       else out.push(item);
     }
   } else {
-    for (const [name, part] of Object.entries(layout)) encode(part, value[name], out);
-    out.push(0);
+    let asksForGaps = false;
+    for (const [name, part] of Object.entries(layout)) {
+      if (part === apusGaps) asksForGaps = Boolean(value[name]);
+      else encode(part, value[name], out);
+    }
+    // The number of tagged fields, then the tag and the size of each.
+    for (const number of asksForGaps ? [1, gapsTag, 0] : [0]) encodeVarint(number, out);
   }
   return out;
+}
+
+/** @param {number} number @param {number[]} out */
+function encodeVarint(number, out) {
+  for (; number > 127; number >>= 7) out.push(number & 127 | 128);
+  out.push(number);
 }
 
 /** @param {Layout} whole @param {ArrayBuffer} buffer */
@@ -170,11 +182,14 @@ function decode(whole, buffer) {
     for (const name in /** @type {object} */ (layout)) {
       const part = /** @type {Decoded} */ (layout)[name];
       if (part === apusNumber) taggedName = name;
+      else if (part === apusGaps) fields.gaps = [];
       else fields[name] = read(part);
     }
     for (let tagged = varint(); tagged > 0; tagged--) {
       const [tag, start] = [varint(), take(varint())];
       if (taggedName && tag === apusTag) fields[taggedName] = view.getBigInt64(start);
+      for (let at = start; tag === gapsTag && at + 16 <= position; at += 16)
+        fields.gaps?.push([view.getBigInt64(at), view.getBigInt64(at + 8)]);
     }
     return fields;
   }

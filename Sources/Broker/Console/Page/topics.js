@@ -64,9 +64,9 @@ function topicsView(view) {
     const partitions = await withBounds(topics);
     await addSizes(partitions);
     for (const [name, own] of Map.groupBy(partitions, p => p.topic)) {
-      const messages = sum(own.map(p => distance(p.start, p.end)));
+      const messages = sum(own.map(p => messagesFrom(p, p.start)));
       totals.set(name, { messages, size: sum(own.map(p => p.size)) });
-      written(name).add(sum(own.map(p => p.end)));
+      written(name).add(sum(own.map(p => messagesFrom(p, 0n))));
     }
   }
   const list = listing(
@@ -115,9 +115,9 @@ function partitionsView(view, { topic }) {
     redraw(
       content,
       facts({
-        Messages: count(sum(partitions.map(p => distance(p.start, p.end)))),
+        Messages: count(sum(partitions.map(p => messagesFrom(p, p.start)))),
         Size: size(sum(partitions.map(p => p.size))),
-        Written: rate(written(topic).add(sum(partitions.map(p => p.end)))),
+        Written: rate(written(topic).add(sum(partitions.map(p => messagesFrom(p, 0n))))),
       }),
       table(partitions, {
         Partition: p => [p.index, ' ', trouble([p])],

@@ -20,6 +20,8 @@ interface Partition {
   start?: bigint;
   end?: bigint;
   size?: bigint;
+  /** The start and the end of each range of offsets that the partition skips. */
+  gaps?: [bigint, bigint][];
   /** The first offset at or after a time; negative if there is none. */
   atTime?: bigint;
 }

@@ -1,6 +1,7 @@
 internal import ApusGroupsAndTransactions
 internal import ApusMetadata
 internal import ApusPrimitives
+internal import ApusRecordFormat
 
 /// A share partition in which its group has started.
 private struct ShareProgress: Sendable {
@@ -26,7 +27,9 @@ extension ScrapeSource {
                     group: key.group, partition: partition, start: state.startOffset.rawValue,
                     finished: state.deliveryCompleteCount < 0
                         ? nil : Int64(state.deliveryCompleteCount),
-                    lag: partitions.highWatermark(partition).flatMap { state.lag(behind: $0) }))
+                    lag: partitions.highWatermark(partition).flatMap {
+                        state.lag(behind: $0, skipping: partitions.gaps(of: partition).ranges)
+                    }))
         }
         rows.sort { ($0.group, $0.partition) < ($1.group, $1.partition) }
         func family(

@@ -1,5 +1,6 @@
 internal import ApusGroupsAndTransactions
 internal import ApusPrimitives
+internal import ApusRecordFormat
 
 /// The groups of this broker, and how far each is behind.
 struct GroupSurvey: Sendable {
@@ -7,8 +8,8 @@ struct GroupSurvey: Sendable {
         let group: String
         let partition: TopicPartition
         let committed: Offset
-        /// Records between there and the high watermark, gaps counted; nil where the partition is
-        /// not here or cannot be read.
+        /// Offsets between there and the high watermark, without those of gaps; nil if the partition
+        /// is not here or cannot be read.
         let lag: Int64?
     }
 
@@ -29,8 +30,9 @@ struct GroupSurvey: Sendable {
         for (group, shard) in found {
             for position in overviews[shard].positions(of: group.id) {
                 let mark = partitions.highWatermark(position.partition)
-                // A topic that was deleted and made again may end below what was committed.
-                let lag = mark.map { max($0.rawValue - max(position.committed.rawValue, 0), 0) }
+                let lag = mark.map {
+                    partitions.gaps(of: position.partition).count(from: position.committed, to: $0)
+                }
                 rows.append(
                     Row(
                         group: group.id, partition: position.partition,

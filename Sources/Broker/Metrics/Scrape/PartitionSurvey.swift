@@ -1,6 +1,7 @@
 internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusPrimitives
+internal import ApusRecordFormat
 internal import ApusReplication
 
 /// The status of every partition of this broker, read one after another.
@@ -44,6 +45,8 @@ struct PartitionSurvey: Sendable {
     private(set) var leaderless = 0
     /// High watermarks by topic and partition, of the partitions in `rows`.
     private var marks: [ExactString: [Int32: Offset]] = [:]
+    /// Of the partitions in `rows` that have any.
+    private var gaps: [TopicPartition: OffsetGaps] = [:]
 
     init(_ view: ClusterView, node: BrokerID) {
         for topic in view.image.topicsByName {
@@ -61,6 +64,8 @@ struct PartitionSurvey: Sendable {
     func highWatermark(_ partition: TopicPartition) -> Offset? {
         marks[partition.topic]?[partition.partition.rawValue]
     }
+
+    func gaps(of partition: TopicPartition) -> OffsetGaps { gaps[partition] ?? .none }
 
     private mutating func count(
         _ image: PartitionImage, of topic: String, _ partition: Partition?, _ node: BrokerID
@@ -95,6 +100,9 @@ struct PartitionSurvey: Sendable {
                     highWatermark: status.highWatermark, spareInSync: status.spareInSync,
                     producers: status.producers))
             marks[topic, default: [:]][image.index.rawValue] = status.highWatermark
+            if OffsetGaps.mayExist(below: status.highWatermark) {
+                gaps[partition.id] = partition.offsetGaps
+            }
             return true
         } catch .closed {
             // Deleted meanwhile.

@@ -1,5 +1,6 @@
 internal import ApusNetworking
 internal import ApusPrimitives
+internal import ApusRecordFormat
 internal import ApusReplication
 internal import ApusWireProtocol
 
@@ -18,6 +19,7 @@ internal import ApusWireProtocol
 ///   with the epoch of its last record, which elections compare (`LogEndQuery`). A tagged field says whether a power
 ///   cut can have taken confirmed records from it.
 ///   With its start it names the offsets that it has lost, so that a refill knows where to copy from.
+/// - A tagged field asks for the gaps of the log on the disk (`OffsetGap`), which lags and counts leave out.
 /// - A partition that is named again is passed over; Kafka answers INVALID_REQUEST for it.
 /// - Version 0 (KIP-896 dropped it in Kafka 4, old clients still send it) gives a list of one
 ///   offset.
@@ -34,7 +36,7 @@ struct ListOffsetsHandler: RequestHandler {
         }
         // A replica that nobody has used since the start opens its log first.
         let opensLogs = request.replicaId == ListOffsetsRequest.debuggingReplicaID
-        if !readsBatches, !opensLogs, let found = find(request) {
+        if !readsBatches, !opensLogs, !request.wantsOffsetGaps, let found = find(request) {
             return call.answer(found.response)
         }
         call.connection.loop.enter { [self] in
@@ -88,6 +90,7 @@ struct ListOffsetsHandler: RequestHandler {
                         part.syncedHighWatermark = storage.syncedHighWatermark(of: partition)
                     }
                     if isForAnyReplica, asked.timestamp == -2 { part.gaps = partition.gaps }
+                    if request.wantsOffsetGaps { part.offsetGaps = partition.offsetGaps.ranges }
                 } catch {
                     part.errorCode = error.code.rawValue
                 }

@@ -2,6 +2,7 @@ internal import ApusGroupsAndTransactions
 internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
+internal import ApusRecordFormat
 internal import ApusReplication
 internal import ApusWireProtocol
 
@@ -126,13 +127,14 @@ struct DescribeShareGroupOffsetsHandler: RequestHandler {
 }
 
 extension DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponsePartition {
-    fileprivate mutating func set(_ summary: Result<SharePartitionState, Refusal>, latest: Offset?)
-    {
+    fileprivate mutating func set(
+        _ summary: Result<SharePartitionState, Refusal>, latest: LatestOffsets.End?
+    ) {
         switch summary {
         case .failure(let refusal): (errorCode, errorMessage) = (refusal.forwarded, refusal.message)
         case .success(let state):
             (startOffset, leaderEpoch) = (state.startOffset.rawValue, state.leaderEpoch.rawValue)
-            lag = latest.flatMap { state.lag(behind: $0) } ?? -1
+            lag = latest.flatMap { state.lag(behind: $0.offset, skipping: $0.gaps.ranges) } ?? -1
         }
     }
 }

@@ -1,5 +1,6 @@
 package import ApusClient
 package import ApusPrimitives
+package import ApusRecordFormat
 
 /// How far a group has read, partition by partition.
 package struct GroupProgress {
@@ -31,7 +32,8 @@ package struct GroupProgress {
 
     package init(
         _ group: GroupDescription, committed: [TopicPartition: CommittedOffset],
-        starts: [TopicPartition: Offset], ends: [TopicPartition: Offset], gone: Set<TopicPartition>
+        starts: [TopicPartition: Offset], ends: [TopicPartition: Offset],
+        gaps: [TopicPartition: OffsetGaps], gone: Set<TopicPartition>
     ) {
         self.gone = gone
         self.group = group
@@ -46,8 +48,9 @@ package struct GroupProgress {
                 partition: partition, committed: committed[partition]?.offset,
                 end: ends[partition], members: readers[partition] ?? [],
                 lag: Self.lag(
-                    group.kind, committed[partition], start: starts[partition], end: ends[partition]
-                ))
+                    group.kind, committed[partition], start: starts[partition],
+                    end: ends[partition],
+                    gaps: gaps[partition]))
         }
         idle = group.members.filter { $0.assignment?.isEmpty ?? true }
     }
@@ -55,10 +58,12 @@ package struct GroupProgress {
     /// The records that a group has yet to read in a partition. Without an offset that is all of them
     /// for a consumer group, and not known for a share group, whose settings decide.
     static func lag(
-        _ kind: GroupDescription.Kind?, _ committed: CommittedOffset?, start: Offset?, end: Offset?
+        _ kind: GroupDescription.Kind?, _ committed: CommittedOffset?, start: Offset?, end: Offset?,
+        gaps: OffsetGaps?
     ) -> Int64? {
         committed?.lag
-            ?? Offset.count(from: committed?.offset ?? (kind == .share ? nil : start), to: end)
+            ?? Offset.count(
+                from: committed?.offset ?? (kind == .share ? nil : start), to: end, without: gaps)
     }
 
     package static func partitions(

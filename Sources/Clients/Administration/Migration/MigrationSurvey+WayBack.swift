@@ -1,6 +1,7 @@
 internal import ApusClient
 internal import ApusMetadata
 internal import ApusPrimitives
+internal import ApusRecordFormat
 internal import ApusSettings
 internal import ApusWireProtocol
 
@@ -8,7 +9,7 @@ extension MigrationSurvey {
     /// What stands in the way of Kafka 4.3, or of 4.4 if the cluster's `metadata.version` needs it.
     package var findingsForKafka: [MigrationFinding] {
         levelFindings + aclFindings + lostSettingFindings + fileFindings + internalTopicFindings
-            + restartFindings
+            + syncFindings + gapFindings + restartFindings
     }
 
     private var version: MetadataVersion {
@@ -133,6 +134,28 @@ extension MigrationSurvey {
     }
 
     // MARK: What Apus does without being asked
+
+    private var syncFindings: [MigrationFinding] {
+        guard topics.contains(where: \.isSynced) else { return [] }
+        return [
+            .note(
+                .cluster,
+                "Kafka does not sync records before it acknowledges them, so a power cut of all replicas can lose acknowledged ones",
+                "Keep the replicas on separate power, or set log.flush.interval.messages=1 for Kafka, which is slow."
+            )
+        ]
+    }
+
+    private var gapFindings: [MigrationFinding] {
+        let finding = MigrationFinding.note(
+            .topic,
+            "a gap skips \(OffsetGap.size) offsets, which Kafka's tools count as records and as lag",
+            "Let every group read past the gap first. Kafka's retention may delete it, which resets a group that is before it."
+        )
+        // A coordinator's topic has no readers but the brokers.
+        return MigrationFinding.merged(
+            topicsWithGaps.filter { !InternalTopics.contains($0) }.map { ($0, finding) })
+    }
 
     private var fileFindings: [MigrationFinding] {
         MigrationFinding.merged(

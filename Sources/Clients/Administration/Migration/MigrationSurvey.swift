@@ -1,6 +1,7 @@
 internal import ApusClient
 internal import ApusMetadata
 internal import ApusPrimitives
+internal import ApusRecordFormat
 internal import ApusWireProtocol
 
 /// What a running cluster tells that matters for a migration. The findings follow from it without I/O.
@@ -23,6 +24,7 @@ package struct MigrationSurvey {
         let name: String
         var partitions: [Partition] = []
         var minimumInSync = 1
+        var isSynced = false
         var settings: [Given] = []
     }
 
@@ -47,6 +49,8 @@ package struct MigrationSurvey {
     /// The streams groups in which a member has a `group.instance.id`.
     var staticStreamsGroups: [String] = []
     var acls: [ACL] = []
+    /// The topics in which a leader has skipped offsets (`OffsetGap`).
+    var topicsWithGaps: [String] = []
     /// The names of the subscriptions to client metrics.
     var clientMetrics: [String] = []
     /// Questions that were not answered.
@@ -58,8 +62,8 @@ extension MigrationSurvey {
 
     /// Throws if the cluster cannot be reached at all.
     ///
-    /// - Parameter readsACLs: only `findingsForKafka` needs them.
-    package init(_ session: any AdminSession, readsACLs: Bool) async throws {
+    /// - Parameter goesBack: whether to read ACLs and gaps, which only `findingsForKafka` needs.
+    package init(_ session: any AdminSession, goesBack: Bool) async throws {
         self.init()
         let metadata = try await session.cluster.describe(topics: nil, by: session.deadline)
         features = try await session.admin.features().filter { $0.level > 0 }
@@ -78,7 +82,12 @@ extension MigrationSurvey {
         let visible = metadata.topics.map(\.name)
         hiddenTopics = await ask(session) { try await $0.hiddenTopics(besides: visible) } ?? []
         await addGroups(session)
-        if readsACLs { acls = await ask(session, Self.allACLs) ?? [] }
+        guard goesBack else { return }
+        acls = await ask(session, Self.allACLs) ?? []
+        let gaps = await ask(session) {
+            try await $0.gaps(below: session.knownOffsets(of: metadata.topics, at: .latest))
+        }
+        topicsWithGaps = Set((gaps ?? [:]).filter { $1 != .none }.keys.map(\.topic)).sorted()
     }
 
     /// A cluster without an authorizer has none.
@@ -147,6 +156,9 @@ extension MigrationSurvey {
                 topic.settings = Self.given(settings).filter(\.isDynamic)
                 let minimum = settings.first { $0.name == "min.insync.replicas" }?.value
                 topic.minimumInSync = minimum.flatMap { Int($0) } ?? 1
+                topic.isSynced = !settings.contains {
+                    $0.name == "acknowledge.after.flush" && $0.value?.lowercased() == "false"
+                }
             case .failure(let error)?: failures.append(error.description)
             case nil: break
             }

@@ -1,10 +1,13 @@
 package import ApusPrimitives
+package import ApusRecordFormat
 
 extension Offset {
-    /// How many offsets lie between two; nil if one is not known.
-    package static func count(from start: Offset?, to end: Offset?) -> Int64? {
+    /// How many offsets lie between two, without those of gaps; nil if one is not known.
+    package static func count(from start: Offset?, to end: Offset?, without gaps: OffsetGaps?)
+        -> Int64?
+    {
         guard let start, let end, start >= .zero else { return nil }
-        return max(end, start).distance(from: start)
+        return (gaps ?? .none).count(from: start, to: end)
     }
 }
 

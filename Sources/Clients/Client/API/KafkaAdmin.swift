@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusRecordFormat
 internal import ApusWireProtocol
 
 extension Kafka {
@@ -193,8 +194,12 @@ public struct KafkaAdmin: Sendable {
         var lag = try await reading {
             try await offsets(of: committed.keys.map(\.base), at: .latest)
         }
+        let gaps = try await reading {
+            try await admin.gaps(below: Dictionary(lag.map { ($0.base, Offset($1)) }) { $1 })
+        }
         for (partition, end) in lag {
-            lag[partition] = max(end, 0) - min(max(committed[partition] ?? 0, 0), max(end, 0))
+            lag[partition] = gaps[partition.base, default: .none].count(
+                from: Offset(committed[partition] ?? 0), to: Offset(end))
         }
         return lag.merging(counted) { $1 }
     }

@@ -77,7 +77,7 @@ extension Admin {
             Dictionary(partitions.map { ($0, query) }, uniquingKeysWith: { first, _ in first }))
     }
 
-    private static func request(
+    static func request(
         _ partitions: [TopicPartition], _ queries: [TopicPartition: OffsetQuery], isStable: Bool
     ) -> ListOffsetsRequest {
         var request = ListOffsetsRequest()

@@ -263,8 +263,7 @@ struct RecordCopier {
 
 extension RecordBatchHeader {
     /// Whether compaction can explain that a fetch for `original` returns this batch. It removes
-    /// batches and records and sets delete horizons, but never changes where a batch begins or ends. So a longer
-    /// empty batch is the gap that a leader leaves for lost records.
+    /// batches and records and sets delete horizons, but never changes where a batch begins or ends.
     fileprivate func mayBeCompacted(
         from original: ClusterBackup.BatchIdentity, endingBy end: Offset
     ) -> Bool {

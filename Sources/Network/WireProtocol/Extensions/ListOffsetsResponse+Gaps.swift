@@ -1,31 +1,42 @@
 package import ApusPrimitives
 
-extension ListOffsetsResponse.ListOffsetsPartitionResponse {
-    /// The one after the tag of Apus's other fields, because this message has one of those too.
-    private static var gapsTag: UInt32 { 0x4151 }
+extension ListOffsetsRequest {
+    /// Asks for `offsetGaps` in the response.
+    package var wantsOffsetGaps: Bool {
+        get { unknownTaggedFields[apus: 2] != nil }
+        set { unknownTaggedFields[apus: 2] = newValue ? .empty : nil }
+    }
+}
 
+extension ListOffsetsResponse.ListOffsetsPartitionResponse {
     /// The offsets at which the replica has lost records, ascending. Kafka's brokers name none.
     package var gaps: [Range<Offset>] {
+        get { self[ranges: 1] }
+        set { self[ranges: 1] = newValue }
+    }
+
+    /// The offsets that a leader has skipped with empty batches, ascending. Kafka's brokers name none.
+    package var offsetGaps: [Range<Offset>] {
+        get { self[ranges: 2] }
+        set { self[ranges: 2] = newValue }
+    }
+
+    private subscript(ranges number: UInt32) -> [Range<Offset>] {
         get {
-            guard let field = unknownTaggedFields.first(where: { $0.tag == Self.gapsTag })
-            else { return [] }
-            var reader = ByteReader(field.content)
-            var gaps: [Range<Offset>] = []
+            var reader = ByteReader(unknownTaggedFields[apus: number] ?? .empty)
+            var ranges: [Range<Offset>] = []
             while let start = try? reader.readInt64(), let end = try? reader.readInt64() {
-                if start < end { gaps.append(Offset(start)..<Offset(end)) }
+                if start < end { ranges.append(Offset(start)..<Offset(end)) }
             }
-            return gaps
+            return ranges
         }
         set {
-            unknownTaggedFields.removeAll { $0.tag == Self.gapsTag }
-            if newValue.isEmpty { return }
             var writer = ByteWriter()
-            for gap in newValue {
-                writer.write(gap.lowerBound.rawValue)
-                writer.write(gap.upperBound.rawValue)
+            for range in newValue {
+                writer.write(range.lowerBound.rawValue)
+                writer.write(range.upperBound.rawValue)
             }
-            unknownTaggedFields.append(TaggedField(tag: Self.gapsTag, content: writer.finish()))
-            unknownTaggedFields.sort { $0.tag < $1.tag }
+            unknownTaggedFields[apus: number] = newValue.isEmpty ? nil : writer.finish()
         }
     }
 }

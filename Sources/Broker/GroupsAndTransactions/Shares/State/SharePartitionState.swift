@@ -65,8 +65,19 @@ package struct SharePartitionState: Equatable, Sendable {
     }
 
     /// The unfinished records of a partition with this high watermark; nil if that is not known.
-    package func lag(behind end: Offset) -> Int64? {
+    ///
+    /// - Parameter gaps: the offsets that the log skips, ascending.
+    package func lag(behind end: Offset, skipping gaps: [Range<Offset>] = []) -> Int64? {
         guard startOffset >= .zero, deliveryCompleteCount >= 0 else { return nil }
-        return max(0, max(0, end.distance(from: startOffset)) - Int64(deliveryCompleteCount))
+        guard startOffset < end else { return 0 }
+        var offsets = end.distance(from: startOffset)
+        var finished = Int64(deliveryCompleteCount)
+        for gap in gaps.map({ $0.clamped(to: startOffset..<end) }) {
+            let size = gap.upperBound.distance(from: gap.lowerBound)
+            offsets -= size
+            // A gap that was passed counts as finished. Far fewer records than that are in flight.
+            if finished >= size { finished -= size }
+        }
+        return max(0, offsets - finished)
     }
 }
