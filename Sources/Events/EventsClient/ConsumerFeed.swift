@@ -15,9 +15,14 @@ struct ConsumerFeed: RecordFeed {
         _ body: nonisolated(nonsending) (any RecordFeed) async throws -> Void
     ) async throws {
         let plan = try await ReadPlan(request, backend)
-        let (kafka, topic) = (try backend.session.kafka, KafkaTopic(request.topic))
+        let session = try backend.session
+        let (kafka, topic) = (session.kafka, KafkaTopic(request.topic))
         let failure = Watched<EventLogError?>(nil)
-        var hooks = ConsumerHooks(dataLost: { loss in failure.update { $0 = EventLogError(loss) } })
+        var hooks = ConsumerHooks(dataLost: { loss in
+            if let error = session.failure(after: loss, of: request) {
+                failure.update { $0 = error }
+            }
+        })
         if let start = plan.unstored {
             hooks.assigned = { change in
                 do { try await start.store(in: change) } catch {
@@ -91,6 +96,9 @@ struct ReadPlan {
     init(_ request: ReadRequest, _ backend: KafkaBackend) async throws {
         let session = try backend.session
         settings = session.consumerSettings
+        // A read to the end without a name has no position that is older than the call.
+        if case .named = request.start { settings.passesTruncations = request.passesTruncations }
+        if !request.stop.isAtEnd { settings.passesTruncations = request.passesTruncations }
         var places = try await session.places(of: request.topic)
         var ends: [Place: Int64]?
         switch request.start {

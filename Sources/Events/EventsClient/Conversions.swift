@@ -64,9 +64,9 @@ extension [KafkaPartition: GroupOffset] {
         offsets.reduce(into: [:]) { result, next in
             let partition = KafkaPartition(next.key)
             var position = self[partition] ?? GroupOffset(next.value)
-            if position.offset != next.value {
-                (position.offset, position.leaderEpoch) = (next.value, nil)
-            }
+            // No earlier record has a later epoch, so the epoch still shows a truncation.
+            if position.offset < next.value { position.leaderEpoch = nil }
+            position.offset = next.value
             result[partition] = position
         }
     }

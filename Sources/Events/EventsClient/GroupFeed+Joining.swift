@@ -31,6 +31,7 @@ extension GroupFeed {
         settings.instanceID = instance.map { GroupMember.id(ofInstance: $0, reading: topics) }
         settings.takesWholeBatches = true
         settings.resetsOutOfRange = request.isLease
+        settings.passesTruncations = !request.isLease
         settings.userData = gate?.userData
         // A partition that is resumed waits for the fetch that is under way.
         settings.fetchMaxWait = min(settings.fetchMaxWait, .milliseconds(100))
@@ -43,7 +44,7 @@ extension GroupFeed {
             ) { records in
                 let feed = GroupFeed(
                     records: records, session: session, name: name, instance: instance, gate: gate,
-                    firstOffsets: request.firstOffsets,
+                    stopsAtEnd: request.stopsAtEnd, firstOffsets: request.firstOffsets,
                     state: state)
                 do { try await untranslated { try await body(feed) } } catch {
                     feed.leaveIfRefused()

@@ -6,7 +6,8 @@ internal import LogCore
 /// A `WorkFeed` on a member of a group.
 ///
 /// The member uses the classic protocol with the range assignor. So equal partition numbers of all topics
-/// meet in one member, and they all move at once. Each rebalance and each failed commit ends the assignment.
+/// meet in one member, and they all move at once. Each rebalance, each failed commit and each truncation of a
+/// log ends the assignment.
 /// For a job with state, it delivers nothing of an assignment until its `ShapeGate` allows that.
 struct GroupFeed: WorkFeed {
     struct State: Sendable {
@@ -21,6 +22,12 @@ struct GroupFeed: WorkFeed {
         var nextCheck: MonotonicTime?
         /// Whether all partitions were paused for the gate, and records may have been dropped.
         var isHeldBack = false
+        /// The last assignment whose positions were checked for truncations.
+        var checked: Int?
+        /// Whether the consumer has to go back, because a log was truncated or records were dropped.
+        var mustRewind = false
+        /// The positions of the last commit, if it has failed.
+        var attempted: [KafkaPartition: GroupOffset] = [:]
         var hasCommitted = false
         var paused: Set<Place> = []
         var delivered: [KafkaPartition: GroupOffset] = [:]
@@ -38,6 +45,7 @@ struct GroupFeed: WorkFeed {
     let name: String
     let instance: String?
     let gate: ShapeGate?
+    let stopsAtEnd: Bool
     let firstOffsets: [Place: Int64]
     let state: Watched<State>
 
@@ -68,8 +76,14 @@ struct GroupFeed: WorkFeed {
                 }
             }, revoked: giveUp, lost: giveUp,
             dataLost: { loss in
-                state.update {
-                    if isLease { $0.assignment += 1 } else { $0.failure = EventLogError(loss) }
+                state.update { state in
+                    if isLease {
+                        state.assignment += 1
+                    } else if loss.kind == .truncated {
+                        state.mustRewind = true
+                    } else {
+                        state.failure = EventLogError(loss)
+                    }
                 }
             })
     }
@@ -83,11 +97,14 @@ struct GroupFeed: WorkFeed {
         if let gate, !before.isCleared, try await !pass(gate, before) {
             return Arrival(assignment: before.assignment, positions: nil, records: [])
         }
+        if needsCheck(before), try await !passTruncations(before) {
+            return Arrival(assignment: before.assignment, positions: nil, records: [])
+        }
         if gate == nil, !firstOffsets.isEmpty { skipToFirstOffsets() }
         let (owned, known) = (records.consumer.assignment, records.consumer.positions)
         let isComplete =
             before.isAssigned && owned.count == known.count
-            && state.value.assignment == before.assignment
+            && state.update { $0.assignment == before.assignment && !$0.mustRewind }
         state.update { $0.delivered = known }
         return Arrival(
             assignment: before.assignment,
@@ -108,6 +125,10 @@ struct GroupFeed: WorkFeed {
             try await session.runtime.sleep(milliseconds: 20)
             return nil
         }
+    }
+
+    private func needsCheck(_ state: State) -> Bool {
+        state.isAssigned && (state.mustRewind || stopsAtEnd && state.checked != state.assignment)
     }
 
     private func hasBegun(_ state: State) -> Bool { gate == nil || state.begun == state.assignment }
@@ -196,19 +217,21 @@ struct GroupFeed: WorkFeed {
         async throws -> [Place: Int64]?
     {
         let consumer = records.consumer
+        let moved = state.value.delivered.moved(to: positions)
+        state.update { $0.attempted.merge(moved) { $1 } }
         do {
             let ends = try await session.commit(output, as: state.value.id) { transaction in
                 guard let member = consumer.groupMetadata else {
                     throw KafkaError(.notAssigned, "the member has lost its partitions")
                 }
-                var offsets = state.value.delivered.moved(to: positions)
+                var offsets = moved
                 for (place, stamp) in stamps {
                     offsets[KafkaPartition(place)]?.metadata =
                         gate.map { "\($0.mark) \(stamp)" } ?? stamp
                 }
                 try await transaction.commit(offsets, as: member)
             }
-            state.update { ($0.refusals, $0.hasCommitted) = (0, true) }
+            state.update { ($0.refusals, $0.hasCommitted, $0.attempted) = (0, true, [:]) }
             return ends
         } catch {
             try await recover(from: error)

@@ -12,7 +12,8 @@ extension KafkaBackend {
 
     package func process(_ request: ProcessRequest) async throws {
         let plan = try await ReadPlan(request.reading, self)
-        let kafka = try session.kafka
+        let session = try session
+        let kafka = session.kafka
         // The handlers' own tasks are cancelled a moment later. Until then no record may start or finish.
         let isCancelled = Watched(false)
         try await withTaskCancellationHandler {
@@ -22,7 +23,9 @@ extension KafkaBackend {
                     order: request.concurrency == 1 ? .byPartition : .byKey, until: plan.end,
                     settings: plan.settings,
                     preparing: (request.codecs.key.preparation, request.codecs.value.preparation),
-                    failure: { EventLogError($0) },
+                    failure: { [reading = request.reading] in
+                        session.failure(after: $0, of: reading)
+                    },
                     { place, content, partition, wait in
                         if isCancelled.value { return false }
                         let record = LogRecord(place, in: content, partition: partition)

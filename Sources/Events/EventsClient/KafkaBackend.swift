@@ -2,6 +2,7 @@
 @_exported public import ApusClient
 @_exported public import ApusEvents
 internal import ApusPrimitives
+package import ApusRecordFormat
 internal import ApusWireProtocol
 package import LogCore
 
@@ -231,6 +232,13 @@ package struct KafkaBackend: EventBackend {
             try await session.kafka.ends(of: all, isStable: !includingOpen)
         }
         return all.map { found[$0] ?? 0 }
+    }
+
+    package func gaps(of topic: String, below ends: [Int: Int64]) async throws -> [Int: OffsetGaps]
+    {
+        let all = Dictionary(ends.map { (KafkaPartition(Place(topic, $0)), $1) }) { $1 }
+        let found = try await translating { try await session.kafka.gaps(below: all) }
+        return Dictionary(found.map { (Int($0.partition), $1) }) { $1 }
     }
 
     package func positions(of name: String, in topic: String) async throws -> [Int: Int64] {

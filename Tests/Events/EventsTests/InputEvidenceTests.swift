@@ -45,14 +45,24 @@ import Testing
         check("deleted", committed: nil, log: 50..<100)
     }
 
-    @Test("the log must have the last record, unless compaction or a gap explains its absence")
+    @Test(
+        "the log must have the last record, unless compaction or a truncation explains its absence")
     func log() {
         check("diverged", log: 0..<30)
         check("diverged", last: .contradicted)
         check("diverged", last: .absent)
         check("40", last: .absent) { $0.mayBeCompacted = true }
-        check("40 lostRecords", log: 0..<100_000_030, last: .absent)
-        check("diverged", log: 0..<100_000_030, last: .absent) { $0.isStateRestored = true }
+    }
+
+    @Test("a job goes on where its input was truncated, unless its state was restored")
+    func truncation() {
+        check("30 lostRecords", log: 0..<30) { $0.truncation = 30 }
+        check("30 lostRecords", last: .contradicted) { $0.truncation = 30 }
+        check("30 lostRecords", log: 0..<100_000_030, last: .absent) { $0.truncation = 30 }
+        check("50", committed: (60, .other)) { $0.truncation = 50 }
+        check("deleted", log: 35..<100) { $0.truncation = 30 }
+        check("diverged", last: .contradicted) { ($0.truncation, $0.isStateRestored) = (30, true) }
+        check("lostState") { ($0.truncation, $0.stored, $0.isStateEmpty) = (0, nil, true) }
     }
 
     @Test("a restored topic is told from a new one")

@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusRecordFormat
 import LogCore
 import Synchronization
 
@@ -34,6 +35,10 @@ struct RevokedBackend: EventBackend {
         func pause(only places: Set<Place>) { base.pause(only: places) }
         func release() {}
 
+        func truncations(of handled: [Place: Int64]) async throws -> [Place: Int64] {
+            try await base.truncations(of: handled)
+        }
+
         func ends(of places: [Place], includingOpen: Bool) async throws -> [Place: Int64] {
             try await base.ends(of: places, includingOpen: includingOpen)
         }
@@ -67,6 +72,9 @@ struct RevokedBackend: EventBackend {
     }
     func describe(_ topic: String) async throws -> TopicFacts { try await base.describe(topic) }
     func describe(_ all: [String]) async throws -> [TopicFacts] { try await base.describe(all) }
+    func gaps(of topic: String, below ends: [Int: Int64]) async throws -> [Int: OffsetGaps] {
+        try await base.gaps(of: topic, below: ends)
+    }
     func topicNames() async throws -> [String] { try await base.topicNames() }
     func grow(_ topic: String, to count: Int) async throws { try await base.grow(topic, to: count) }
     func trim(before offsets: [Place: Int64]) async throws { try await base.trim(before: offsets) }

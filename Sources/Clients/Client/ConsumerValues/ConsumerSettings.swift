@@ -96,6 +96,9 @@ public struct ConsumerSettings: Sendable {
     /// `nextBatch` also returns, with no records, when a position has moved past markers or aborted
     /// records, or has been looked up.
     package var reportsProgress = false
+    /// Whether a position is checked even at the end of a read, and one that is committed beyond the
+    /// log's end counts as a truncation. Otherwise only a position's leader epoch shows one.
+    package var passesTruncations = false
 
     /// The user data of a classic member's subscription, except with the sticky assignor.
     package var userData: Bytes?

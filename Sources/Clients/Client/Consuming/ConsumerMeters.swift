@@ -53,12 +53,11 @@ final class ConsumerMeters: Sendable {
     static func gauges(of machine: ConsumerMachine) -> [KafkaMetric] {
         let labels = machine.group.map { ["group": $0.id] } ?? [:]
         let lags = machine.fetcher.readers.compactMap { reader -> KafkaMetric? in
-            guard let end = reader.logEnd, let position = reader.position else { return nil }
+            guard let lag = reader.lag else { return nil }
             var labels = labels
             labels["topic"] = reader.partition.topic
             labels["partition"] = "\(reader.partition.partition)"
-            let lag = max(Double(end.rawValue) - Double(position.offset.rawValue), 0)
-            return KafkaMetric("records-lag", lag, labels: labels)
+            return KafkaMetric("records-lag", Double(lag), labels: labels)
         }
         return lags + [
             KafkaMetric("records-lag-max", lags.map(\.value).max() ?? 0, labels: labels),

@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusRecordFormat
 
 /// What a consumer remembers of its topics, also while it owns none of their partitions.
 struct TopicHistory: Sendable {
@@ -76,6 +77,7 @@ extension Fetcher {
         (reader.topicID, reader.leader, reader.leaderEpoch) = (id, nil, .none)
         (reader.first, reader.done, reader.unmarkedEnd) = (nil, nil, nil)
         (reader.committed, reader.logEnd, reader.signs) = (nil, nil, ReplacementSigns())
+        (reader.gaps, reader.gapsAskedUpTo) = (.none, .zero)
         if reader.heldBy == asks { reader.replacedDuring = asks }
         if isBounded { reader.end = hasPartition ? nil : .zero }
         // If the partition is added later, it begins here.

@@ -9,6 +9,7 @@ extension Fetcher {
     private struct Work {
         var lookups: [Int] = []
         var validations: [Int] = []
+        var gaps: [Int] = []
         var fetches: [Int] = []
     }
 
@@ -34,6 +35,8 @@ extension Fetcher {
                 work[leader, default: Work()].lookups.append(place)
             case .fetching where readers[place].needsValidation:
                 work[leader, default: Work()].validations.append(place)
+            case .fetching where readers[place].needsGaps:
+                work[leader, default: Work()].gaps.append(place)
             case .fetching where hasRoom && wantsRecords(readers[place]):
                 if let until = readers[place].replica?.until, until <= wake.now {
                     readers[place].replica = nil
@@ -49,6 +52,8 @@ extension Fetcher {
                 effects.append(.call(lookUp(work.lookups, at: broker, now: wake.now)))
             } else if !work.validations.isEmpty {
                 effects.append(.call(validate(work.validations, at: broker, now: wake.now)))
+            } else if !work.gaps.isEmpty {
+                effects.append(.call(askForGaps(work.gaps, at: broker, now: wake.now)))
             } else if wake.isDue(links[broker]?.quietUntil) {
                 effects.append(.call(fetch(work.fetches, from: broker, now: wake.now)))
             }

@@ -12,6 +12,8 @@ extension Fetcher {
         switch outcome {
         case .success(let response as FetchResponse):
             return fetched(response, flight, from: broker, now: now, into: &effects)
+        case .success(let response as ListOffsetsResponse) where flight.kind == .gaps:
+            noteGaps(in: response)
         case .success(let response as ListOffsetsResponse):
             lookedUp(response, &flight, now: now, into: &effects)
         case .success(let response as OffsetForLeaderEpochResponse):
@@ -93,6 +95,14 @@ extension Fetcher {
             readers[place].endBeforeLookup = found
             return
         }
+        if let (kind, offset) = readers[place].lost, kind == .truncated {
+            readers[place].lost = nil
+            // The offset is either below the log's start or in range by now. Another fetch tells which.
+            if offset <= found.offset {
+                return readers[place].begin(at: LogPosition(offset: offset))
+            }
+            return truncate(place, from: offset, to: found, into: &effects)
+        }
         readers[place].begin(at: found)
         readers[place].validatedEpoch = readers[place].leaderEpoch
         readers[place].isInRange = true
@@ -122,17 +132,8 @@ extension Fetcher {
                     // A leader that does not know the epoch reports no loss.
                     readers[place].validatedEpoch = readers[place].leaderEpoch
                 } else if let position = readers[place].position, position.offset > end {
-                    restart(place, .fetching)
-                    readers[place].begin(
-                        at: LogPosition(offset: end, epoch: LeaderEpoch(part.leaderEpoch)))
-                    readers[place].validatedEpoch = readers[place].leaderEpoch
-                    if readers[place].done?.offset ?? .none > end {
-                        readers[place].done = readers[place].position
-                    }
-                    let loss = DataLoss(
-                        kind: .truncated, partition: partition, offset: position.offset,
-                        resumeOffset: end)
-                    effects.append(.dataLost(loss))
+                    let resumed = LogPosition(offset: end, epoch: LeaderEpoch(part.leaderEpoch))
+                    truncate(place, from: position.offset, to: resumed, into: &effects)
                 } else {
                     // The program has not seen the records that are gone.
                     let serial = nextSerial()
@@ -140,6 +141,22 @@ extension Fetcher {
                 }
             }
         }
+    }
+
+    /// Goes back to where the log was truncated, and reports the loss.
+    private mutating func truncate(
+        _ place: Int, from offset: Offset, to end: LogPosition, into effects: inout [ConsumerEffect]
+    ) {
+        restart(place, .fetching)
+        readers[place].begin(at: end)
+        readers[place].validatedEpoch = readers[place].leaderEpoch
+        if readers[place].done?.offset ?? .none > end.offset { readers[place].done = end }
+        // The same offset has to be committed again, because it has another leader epoch by then.
+        if readers[place].committed ?? .zero > end.offset { readers[place].committed = Offset.none }
+        let loss = DataLoss(
+            kind: .truncated, partition: readers[place].partition, offset: offset,
+            resumeOffset: end.offset)
+        effects.append(.dataLost(loss))
     }
 
     // MARK: Fetch
@@ -209,6 +226,14 @@ extension Fetcher {
         readers[place].signs.isUnknownToLeader = false
         if readers[place].isInRange { return }
         readers[place].isInRange = true
+        readers[place].doubted = nil
+        if settings.passesTruncations, readers[place].fetchPosition.epoch < .zero,
+            !readers[place].hasBuffer
+        {
+            // No record before the position has a later epoch, so this one shows a later truncation.
+            readers[place].fetchPosition.epoch = readers[place].leaderEpoch
+            readers[place].position = readers[place].fetchPosition
+        }
         if readers[place].isFinished { finishes += 1 }
     }
 
@@ -286,6 +311,12 @@ extension Fetcher {
             restart(place, .lookingUp(start))
             readers[place].lost = (.outOfRange, offset)
             readers[place].backoff.failed(at: now, settings.retryDelays)
+        } else if settings.passesTruncations, readers[place].doubted != offset,
+            readers[place].isInRange || readers[place].committed == offset
+        {
+            restart(place, .lookingUp(.latest))
+            readers[place].lost = (.truncated, offset)
+            readers[place].doubted = offset
         } else {
             readers[place].state = .failed(.outOfRange(partition, offset))
         }

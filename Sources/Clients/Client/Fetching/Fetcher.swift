@@ -18,7 +18,7 @@ struct Fetcher: Sendable {
     }
 
     struct Flight: Sendable {
-        enum Kind { case lookup, validation, fetch }
+        enum Kind { case lookup, validation, gaps, fetch }
 
         let kind: Kind
         let sentAt: MonotonicTime
@@ -82,6 +82,7 @@ struct Fetcher: Sendable {
         for (partition, state) in starts where places[partition] == nil {
             var reader = PartitionReader(partition, serial: nextSerial())
             if isBounded { reader.end = ends[partition] }
+            reader.confirmsEnd = settings.passesTruncations
             reader.restart(state, serial: reader.lease)
             readers.append(reader)
         }

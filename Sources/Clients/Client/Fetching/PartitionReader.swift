@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusRecordFormat
 
 /// What shows that a topic without an id has been deleted (`Fetcher+TopicsWithoutIDs.swift`).
 struct ReplacementSigns: Sendable {
@@ -62,8 +63,15 @@ struct PartitionReader: Sendable {
     var first: LogPosition?
     /// Whether a broker has accepted the position.
     var isInRange = false
+    /// Whether a position at `end` is finished only once a broker has accepted it.
+    var confirmsEnd = false
+    /// The offset that was out of range, and for which the log's end has been looked up.
+    var doubted: Offset?
     /// The high watermark, or the last stable offset for `read_committed`.
     var logEnd: Offset?
+    var gaps = OffsetGaps.none
+    /// What `logEnd` was when the leader was last asked for `gaps`.
+    var gapsAskedUpTo = Offset.zero
     /// The end of the log just before a time was looked up.
     var endBeforeLookup: LogPosition?
     /// Where reading stops; nil until it has been looked up.
@@ -97,7 +105,7 @@ struct PartitionReader: Sendable {
     var isFinished: Bool {
         guard let position, let end else { return false }
         // An offset beyond the end may not exist. A fetch finds out.
-        return position.offset == end || position.offset > end && isInRange
+        return position.offset >= end && (isInRange || position.offset == end && !confirmsEnd)
     }
 
     /// Whether the leader has changed since the records before `fetchPosition` were read.

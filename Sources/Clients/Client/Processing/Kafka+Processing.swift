@@ -92,13 +92,13 @@ extension Kafka {
     ///
     /// - Parameters:
     ///   - steps: those of the handler's codecs.
-    ///   - failure: gives the error with which a loss ends the call.
+    ///   - failure: gives the error with which a loss ends the call, or nil to go on.
     ///   - handler: returns false if the record is not finished.
     package func schedule(
         _ topic: String, group: String, concurrency: Int, order: ProcessingOrder,
         until end: ReadEnd, settings: ConsumerSettings,
         preparing steps: (key: CodecPreparation?, value: CodecPreparation?),
-        failure: @escaping @Sendable (DataLoss) -> any Error,
+        failure: @escaping @Sendable (DataLoss) -> (any Error)?,
         _ handler:
             @escaping @Sendable (RecordPlace, _ content: Bytes, _ partition: Int, RetryWait)
             async throws -> Bool
@@ -111,6 +111,7 @@ extension Kafka {
             })
         try await processor.run(
             [topic], group: group, until: end, settings, preparing: steps,
-            hooks: ConsumerHooks(dataLost: { processor.fail(failure($0)) }))
+            hooks: ConsumerHooks(dataLost: { if let error = failure($0) { processor.fail(error) } })
+        )
     }
 }

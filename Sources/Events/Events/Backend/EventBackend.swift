@@ -1,4 +1,5 @@
 package import ApusPrimitives
+package import ApusRecordFormat
 package import LogCore
 
 /// What an `EventLog` needs from a store or a cluster. It moves bytes; types, tables, retries and
@@ -40,6 +41,8 @@ package protocol EventBackend: Sendable {
     func offsets(of topic: String, at position: ReadPosition) async throws -> [Int64]
     /// Like `WorkFeed.ends`, for the first partitions of a topic, whoever has written to it.
     func ends(of topic: String, partitions: Int, includingOpen: Bool) async throws -> [Int64]
+    /// The gaps of a topic whose partitions have these ends, by partition.
+    func gaps(of topic: String, below ends: [Int: Int64]) async throws -> [Int: OffsetGaps]
     /// The name's stored position in each partition that has one.
     func positions(of name: String, in topic: String) async throws -> [Int: Int64]
     /// Likewise, with who has committed each.
@@ -202,6 +205,9 @@ package struct WorkRequest: Sendable {
     /// Whether only the ownership of the partitions matters. If records are lost, the assignment then ends, and the feed
     /// goes on.
     package var isLease = false
+    /// Whether the work ends at the logs' ends. Positions are then checked before they are delivered,
+    /// because one that is past a truncation may look finished.
+    package var stopsAtEnd = false
 }
 
 /// What `EventBackend.process` reads, and what it does with each record.
@@ -220,7 +226,9 @@ package struct ProcessRequest: Sendable {
     package let handler: @Sendable (LogRecord, Pause) async throws -> Bool
 
     package var reading: ReadRequest {
-        ReadRequest(topic: topic, start: .named(name, otherwise: .earliest), stop: stop)
+        ReadRequest(
+            topic: topic, start: .named(name, otherwise: .earliest), stop: stop,
+            passesTruncations: true)
     }
 }
 
@@ -240,9 +248,13 @@ package struct ReadRequest: Sendable {
     package let topic: String
     package let start: Start
     package let stop: StopPoint
+    /// Whether the feed warns and goes on if a partition loses records that it has delivered. Otherwise
+    /// it throws `offsetOutOfRange`, which a reader needs that keeps a copy of the topic.
+    package let passesTruncations: Bool
 
-    package init(topic: String, start: Start, stop: StopPoint) {
+    package init(topic: String, start: Start, stop: StopPoint, passesTruncations: Bool = false) {
         (self.topic, self.start, self.stop) = (topic, start, stop)
+        self.passesTruncations = passesTruncations
     }
 }
 
@@ -264,7 +276,7 @@ package protocol RecordFeed: Sendable {
 /// The committed records of a job's inputs, and the transactions that move its positions.
 ///
 /// An *assignment* is a time in which the feed has the same partitions and delivers each record once. A
-/// new assignment begins at the committed positions.
+/// new assignment begins at the committed positions, or where a log was truncated below its position.
 package protocol WorkFeed: Sendable {
     /// Delivers what has arrived.
     ///
@@ -285,6 +297,11 @@ package protocol WorkFeed: Sendable {
     /// - Parameter includingOpen: whether to go past open transactions. A commit returns before its
     ///   markers are written, so only such an end is after all that has been committed.
     func ends(of places: [Place], includingOpen: Bool) async throws -> [Place: Int64]
+
+    /// Where the logs were truncated, in the partitions that have lost records which this name has read.
+    ///
+    /// - Parameter handled: for each partition in question, how far a state or a target has come.
+    func truncations(of handled: [Place: Int64]) async throws -> [Place: Int64]
 
     /// Keeps the partitions from moving to another instance until `release`.
     ///

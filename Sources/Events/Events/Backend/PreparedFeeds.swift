@@ -125,6 +125,10 @@ private struct PreparedWorkFeed: WorkFeed {
         try await feed.ends(of: places, includingOpen: includingOpen)
     }
 
+    func truncations(of handled: [Place: Int64]) async throws -> [Place: Int64] {
+        try await feed.truncations(of: handled)
+    }
+
     func commit(_ output: EventOutput, positions: [Place: Int64], stamps: [Place: String])
         async throws -> [Place: Int64]?
     {

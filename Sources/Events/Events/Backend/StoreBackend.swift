@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusRecordFormat
 internal import LogCore
 
 /// An `EventLog` on a store: a name is a cursor, and every write is synced.
@@ -120,6 +121,16 @@ struct StoreBackend: EventBackend {
 
     func ends(of topic: String, partitions: Int, includingOpen: Bool) async throws -> [Int64] {
         Array(try await offsets(of: topic, at: .latest).prefix(partitions))
+    }
+
+    func gaps(of topic: String, below ends: [Int: Int64]) async throws -> [Int: OffsetGaps] {
+        guard ends.values.contains(where: { OffsetGaps.mayExist(below: Offset($0)) }) else {
+            return [:]
+        }
+        return try await base.perform {
+            let gaps = try base.programTopic(topic).partitions.map { try $0.offsetGaps }
+            return Dictionary(zip(0..., gaps)) { $1 }
+        }
     }
 
     func positions(of name: String, in topic: String) async throws -> [Int: Int64] {

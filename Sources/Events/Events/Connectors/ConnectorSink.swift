@@ -36,8 +36,8 @@ public struct EventPartition: Sendable, Hashable, CustomStringConvertible {
     /// It changes when the topic is created again or restored from a backup, and its offsets mean other records. A
     /// target that keeps offsets stores it beside them.
     public let topicID: String
-    /// Where an operator has moved the sink since its last run on a cluster. Reading goes on there, and `open` replaces
-    /// the offset that its target keeps.
+    /// Where an operator has moved the sink since its last run on a cluster, or where the log has lost records
+    /// that the target has taken. Reading goes on there, and `open` replaces the offset that its target keeps.
     public let movedTo: Int64?
 
     /// Creates one, for tests of a sink.

@@ -61,9 +61,10 @@ extension EventLog {
         let preparations = topics.compactMap { topic in
             topic.codecs.preparation.map { (topic: topic.name, step: $0) }
         }
-        let request = connectorRequest(reading: names, as: try Self.checked(name))
+        var request = connectorRequest(reading: names, as: try Self.checked(name))
+        request.stopsAtEnd = stop.isAtEnd
         let round = SinkRound()
-        try await round.shield(backend.runtime) {
+        try await round.shield(backend.runtime) { [request] in
             try await backend.work(request, preparing: preparations) { feed in
                 let rounds = SinkRounds(sink, topics, name: name, letters, backend, hooks, round)
                 var loop = WorkLoop(feed, rounds, until: stop, backend.runtime)

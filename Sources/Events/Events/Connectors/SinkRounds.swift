@@ -128,10 +128,10 @@ final class SinkRounds<Sink: ConnectorSink>: Worker {
         hasBacklog = hasRecords(in: inbox)
         // A store adds a partition without a new assignment.
         if progress?.count == inbox.queues.count { return true }
-        let starts = try await SinkStart.of(
+        var starts = try await SinkStart.of(
             inbox.queues.map { ($0.place, progress?[$0.place]?.position ?? $0.position) }, as: name,
             backend)
-        let kept = try await sink.open(starts.map(\.partition))
+        let kept = try await open(&starts, feed)
         var opened: [Place: Progress] = [:]
         for start in starts {
             let own = start.partition.movedTo ?? kept[start.partition]
@@ -147,6 +147,31 @@ final class SinkRounds<Sink: ConnectorSink>: Worker {
         progress = opened
         hooks.didAssign(!opened.isEmpty)
         return true
+    }
+
+    /// Opens the sink, and returns its target's offsets. Where one is past a truncation, it moves the
+    /// start back and opens the sink again.
+    private nonisolated(nonsending) func open(_ starts: inout [SinkStart], _ feed: any WorkFeed)
+        async throws -> [EventPartition: Int64]
+    {
+        let kept = try await sink.open(starts.map(\.partition))
+        // A truncation below the position ends the assignment, and the next position is below it.
+        let ahead = starts.filter { kept[$0.partition] ?? 0 > $0.position }
+        let truncations = try await feed.truncations(
+            of: Dictionary(ahead.map { ($0.partition.place, kept[$0.partition] ?? 0) }) { $1 })
+        var hasMoved = false
+        for (index, start) in starts.enumerated() where start.partition.movedTo == nil {
+            guard let offset = truncations[start.partition.place],
+                let taken = kept[start.partition], taken > offset
+            else { continue }
+            hooks.warn(
+                "the target has taken \(start.partition) up to offset \(taken), and the log has lost the records "
+                    + "from offset \(offset) on; the sink goes on with the new ones"
+            )
+            starts[index] = start.moved(to: offset)
+            hasMoved = true
+        }
+        return hasMoved ? try await sink.open(starts.map(\.partition)) : kept
     }
 
     // MARK: Rounds

@@ -13,7 +13,7 @@ package enum SinkStamp {
 /// Decides where a sink goes on in one partition: at its name's position, or at the offset that its target keeps.
 struct SinkStart {
     let partition: EventPartition
-    private let position: Int64
+    let position: Int64
     /// nil on a store, and without a committed position.
     private let stamp: String?
     /// Whether the name has no committed position.
@@ -41,6 +41,14 @@ struct SinkStart {
             }
         }
         return starts
+    }
+
+    /// The start of a partition that was truncated at `offset`, below what the target has taken.
+    func moved(to offset: Int64) -> SinkStart {
+        let moved = EventPartition(
+            topic: partition.topic, partition: partition.partition, topicID: partition.topicID,
+            movedTo: offset)
+        return SinkStart(partition: moved, position: offset, stamp: stamp, isNew: isNew)
     }
 
     /// - Parameter kept: the next offset according to the target.

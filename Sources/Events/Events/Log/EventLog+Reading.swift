@@ -37,7 +37,8 @@ extension EventLog {
         _ body: nonisolated(nonsending) (EventReader<Key, Value>) async throws -> Success
     ) async throws -> Success {
         var result: Success?
-        let request = ReadRequest(topic: topic.name, start: start, stop: stop)
+        let request = ReadRequest(
+            topic: topic.name, start: start, stop: stop, passesTruncations: true)
         try await backend.read(request, for: topic.codecs) { feed in
             let progress = ReadProgress(feed, backend.runtime)
             defer { progress.end() }

@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+internal import ApusRecordFormat
 public import LogCore
 
 /// Typed topics, readers, transactions, tables and stream jobs, with the same rules on a store, a node
@@ -97,9 +99,11 @@ public struct EventLog: Sendable {
         { own, _ in own }
         let starts = try await backend.offsets(of: topic, at: .earliest)
         let ends = try await backend.offsets(of: topic, at: .latest)
+        let gaps = try await backend.gaps(of: topic, below: Dictionary(zip(0..., ends)) { $1 })
         return zip(starts, ends).enumerated().reduce(0) { lag, next in
             let (start, end) = next.element
-            return lag + max(end - max(positions[next.offset] ?? start, start), 0)
+            let position = Offset(max(positions[next.offset] ?? start, start))
+            return lag + gaps[next.offset, default: .none].count(from: position, to: Offset(end))
         }
     }
 

@@ -19,7 +19,7 @@ struct InputEvidence {
         case mayBeCopy
         /// The topic is new, and its first records were deleted before the job came to it.
         case missesDeleted
-        /// The log has lost records that the state has, as by a power cut, and has skipped their offsets.
+        /// The log has lost records that the state has, as by a power cut.
         case lostRecords
     }
 
@@ -43,9 +43,6 @@ struct InputEvidence {
         case contradicted
     }
 
-    /// After a power cut a leader skips more offsets than this, so it uses none of them twice.
-    static let leastGap: Int64 = 50_000_000
-
     var stored: InputProgress?
     var reset: InputReset?
     var isStateEmpty = false
@@ -61,12 +58,15 @@ struct InputEvidence {
     var isOfStep = false
     var mayBeCompacted = false
     var lastRecord = LastRecord.unknown
+    /// Where the log has lost records that the job has read, if it is known to.
+    var truncation: Int64?
     /// The log's first record. It is needed only if the topic has another id.
     var firstRecord: RecordFingerprint?
     /// Whether a record is known to lie between the state's position and the committed one.
     var hasRecordsBetween = false
 
     var verdict: Verdict {
+        if let truncation, !isOfStep, !isStateRestored { return verdict(truncatedAt: truncation) }
         if isStateEmpty, !isStateRestored { return verdictWithoutState }
         guard let located else {
             if let offset = resetOffset { return resume(fresh, at: offset) }
@@ -78,7 +78,7 @@ struct InputEvidence {
             if located.next == 0, committed == nil {
                 return resume(located, at: start, mayBeCopy ? .mayBeCopy : nil)
             }
-            return resume(located, at: next, hasLostLastRecord ? .lostRecords : nil)
+            return resume(located, at: next)
         }
         guard isCommittedByJob else {
             return resume(
@@ -88,6 +88,23 @@ struct InputEvidence {
         // number of its next parcel shows whether it is.
         if isOfStep, next < start { return resume(located, at: end, .repeats) }
         return resume(located, at: next, isCommittedWithState ? nil : .repeats)
+    }
+
+    /// Neither the state nor the position may be past a truncation. A restored state is not moved
+    /// back, because its input is rather from another backup.
+    private func verdict(truncatedAt offset: Int64) -> Verdict {
+        var moved = self
+        moved.truncation = nil
+        if let committed, committed.offset > offset, resetOffset == nil, !isStateEmpty || !isMarked
+        {
+            moved.committed = CommittedPosition(offset, by: committed.author)
+        }
+        guard isSameTopic, let stored, stored.next > offset, resetOffset == nil else {
+            return moved.verdict
+        }
+        var progress = stored
+        progress.last = nil
+        return resume(progress, at: offset, .lostRecords)
     }
 
     /// Without topic ids, a position that the job has committed shows that the topic was not deleted.
@@ -170,9 +187,7 @@ struct InputEvidence {
     }
 
     private func isInLog(_ progress: InputProgress) -> Bool {
-        guard progress.next <= end, lastRecord != .contradicted else { return false }
-        // A power cut must not stop a job. With a restored state, the input is rather from another backup.
-        return !hasLostLastRecord || (end - progress.next > Self.leastGap && !isStateRestored)
+        progress.next <= end && lastRecord != .contradicted && !hasLostLastRecord
     }
 
     private func resume(_ progress: InputProgress, at offset: Int64, _ warning: Warning? = nil)

@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusRecordFormat
 internal import LogCore
 
 /// Keeps track of how much a stage's outputs have, so that a later load notices if they are from
@@ -29,7 +30,9 @@ struct OutputWatch {
         let size = ends.reduce(0, &+)
         var isOlder = id == stored.topicID && size < stored.size
         // After a loss a leader skips offsets, so the size no longer says what the topic has.
-        let isReplaced = id != stored.topicID || size &- stored.size > InputEvidence.leastGap
+        let gaps = try? await backend.gaps(of: topic, below: Dictionary(zip(0..., ends)) { $1 })
+        let hasGaps = gaps?.values.contains { $0 != .none } == true
+        let isReplaced = id != stored.topicID || hasGaps && size &- stored.size > OffsetGap.size / 2
         if isReplaced, let last = stored.last {
             let mayBeGone = stored.endsWithTombstone ? try? await backend.isCompacted(topic) : false
             if mayBeGone == false {

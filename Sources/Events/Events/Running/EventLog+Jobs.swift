@@ -168,6 +168,7 @@ final class JobRun: Sendable {
             topics: stage.inputs.map(\.topic), name: stage.name, instance: log.instance)
         request.job = (job.name, runner.stage.ordinaryInputs)
         request.stateDirectory = log.stateDirectory
+        request.stopsAtEnd = stop.isAtEnd
         for (topic, start) in stage.starts {
             for place in start.offsets.indices.map({ Place(topic, $0) }) {
                 request.firstOffsets[place] = runner.stage.firstOffset(in: place)

@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusRecordFormat
 internal import LogCore
 
 /// Keeps the `StageProgress` of the partitions of one assignment. It checks them at the load, and adds
@@ -71,11 +72,29 @@ final class ProgressLedger {
             try await one.readLog(at: place, backend)
             evidence[place] = one
         }
+        try await findTruncations(feed)
         let warnings = try stage.job.inputs.flatMap { try judge($0.topic, isOfStep: $0.isOfStep) }
         for message in warnings + (await checkOutputs(isStateRestored: isRestored)) {
             run.warnings.warn(.progress(message), run.log.rewording(message))
         }
         return resumed.mapValues(\.next)
+    }
+
+    /// It comes after the logs were read, so that it explains whatever they lacked.
+    private nonisolated(nonsending) func findTruncations(_ feed: any WorkFeed) async throws {
+        let truncations = try await feed.truncations(
+            of: evidence.mapValues { $0.isSameTopic ? $0.stored?.next ?? 0 : 0 })
+        for (place, one) in evidence.sorted(by: { $0.key < $1.key }) {
+            evidence[place]?.truncation = truncations[place]
+            // A position without a leader epoch does not show it, but a gap in the last record's place does.
+            guard truncations[place] == nil, one.isSameTopic, one.lastRecord == .absent,
+                let last = one.stored?.last
+            else { continue }
+            let gaps = try await backend.gaps(of: place.topic, below: [place.partition: one.end])
+            evidence[place]?.truncation =
+                gaps[place.partition]?.ranges.first { $0.contains(Offset(last.offset)) }?
+                .lowerBound.rawValue
+        }
     }
 
     /// Returns the warnings.

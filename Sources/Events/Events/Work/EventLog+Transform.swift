@@ -25,9 +25,10 @@ extension EventLog {
         try topic.codecs.requireReadable()
         _ = try await backend.describe(topic.name)
         let preparations = topic.codecs.preparation.map { [(topic: topic.name, step: $0)] } ?? []
-        let request = WorkRequest(
+        var request = WorkRequest(
             topics: [topic.name], name: try Self.checked(name), instance: instance,
             stateDirectory: stateDirectory)
+        request.stopsAtEnd = stop.isAtEnd
         let runtime = backend.runtime
         var budget = OutputBudget(bytes: runtime.limits.roundBytes)
         while true {

@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusRecordFormat
 import ApusWireProtocol
 import Testing
 
@@ -21,6 +22,24 @@ struct FetcherTests {
         #expect(try rig.pending(FetchRequest.self, at: 2).listed == ["1@2"])
         #expect(rig.calls.count == 2)
         #expect(try rig.poll() == ["1@0", "1@1"])
+    }
+
+    @Test("the lag leaves out a gap, for which the leader is asked once", arguments: [true, false])
+    func lagWithGap(isAnswered: Bool) throws {
+        let rig = ConsumerRig(reading: [1])
+        var records = try FetchResponse.PartitionData.records(0..<2)
+        records.highWatermark = OffsetGap.size + 9
+        try rig.fetched(records)
+        let failure: ClientError? = isAnswered ? nil : .omitted("everything")
+        let request = try rig.respond(to: ListOffsetsRequest.self, failure: failure) {
+            var topic = ListOffsetsResponse.ListOffsetsTopicResponse()
+            (topic.name, topic.partitions) = ("t", [.init()])
+            topic.partitions[0].offsetGaps = [Offset(5)..<Offset(5 + OffsetGap.size)]
+            $1.topics = [topic]
+        }
+        #expect(request.wantsOffsetGaps && !rig.has(ListOffsetsRequest.self))
+        #expect(rig.machine.fetcher.readers[0].lag == (isAnswered ? 9 : OffsetGap.size + 9))
+        #expect(try rig.pending(FetchRequest.self).listed == ["0@2"])
     }
 
     @Test("reading ahead stops at its budget, and goes on when the loop has made room")
