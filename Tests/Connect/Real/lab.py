@@ -3,6 +3,7 @@
 APUS_BIN names the folder of the programs, and APUS_POSTGRES_BIN that of another PostgreSQL than Debian's.
 """
 
+import fcntl
 import glob
 import http.client
 import json
@@ -10,10 +11,12 @@ import os
 import shutil
 import signal
 import socket
+import struct
 import subprocess
 import tempfile
 import time
 import unittest
+import uuid
 from pathlib import Path
 
 import confluent_kafka
@@ -109,12 +112,52 @@ class Process:
         return self.wait()
 
 
+class Disk:
+    """An ext4 in a file, which can lose what was not synced. The test is skipped if it may not mount one."""
+
+    SHUTDOWN, WITHOUT_FLUSH = 0x8004587D, 2
+
+    def __init__(self, lab):
+        self.image, self.path = lab.folder() / "image", lab.folder()
+        with self.image.open("wb") as file:
+            file.truncate(2 << 30)
+        try:
+            subprocess.run(["mkfs.ext4", "-q", "-m0", self.image], check=True, capture_output=True)
+            self.mount()
+        except (OSError, subprocess.CalledProcessError) as error:
+            lab.skipTest(f"it needs root, mkfs.ext4 and a loop device: {error}")
+        lab.addCleanup(self.unmount)
+
+    def mount(self):
+        subprocess.run(["mount", "-o", "loop", self.image, self.path], check=True, capture_output=True)
+
+    def unmount(self):
+        subprocess.run(["umount", self.path], check=True)
+
+    def lose_power(self):
+        assert self.path.is_mount()
+        descriptor = os.open(self.path, os.O_RDONLY)
+        fcntl.ioctl(descriptor, self.SHUTDOWN, struct.pack("I", self.WITHOUT_FLUSH))
+        os.close(descriptor)
+        self.unmount()
+        self.mount()
+
+
 class Broker(Process):
-    def __init__(self, lab, *settings, protocol="PLAINTEXT"):
-        self.lab, self.address, self.data = lab, f"127.0.0.1:{free_port()}", lab.folder()
+    def __init__(self, lab, *settings, protocol="PLAINTEXT", disk=None):
+        self.lab, self.address, self.disk = lab, f"127.0.0.1:{free_port()}", disk
+        self.data = disk.path / "data" if disk else lab.folder()
         lines = [f"listeners={protocol}://{self.address}", f"log.dirs={self.data}", "console.listener=",
                  "group.initial.rebalance.delay.ms=0", *settings]
         super().__init__(lab, [BIN / "brokerd", lab.file("\n".join(lines))], ready="ready ")
+
+    def cut_power(self):
+        """It needs a disk. The broker's next start takes the machine for rebooted."""
+        self.stop()
+        self.disk.lose_power()
+        boot, lives = Path("/proc/sys/kernel/random/boot_id").read_text().strip(), self.data / "apus-lives"
+        if lives.exists():
+            lives.write_text(lives.read_text().replace(boot, str(uuid.uuid4())))
 
     def apus(self, *words, **options):
         command = [BIN / "apus", *map(str, words), "-b", self.address]

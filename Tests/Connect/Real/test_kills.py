@@ -1,5 +1,7 @@
 """pgbench runs through the source and the sink while gateway, broker and database are killed in turn.
 
+A second run cuts the broker's power instead.
+
 APUS_KILL_ROUNDS sets how often each is killed, and APUS_KILL_SEED the moments.
 """
 
@@ -8,7 +10,7 @@ import os
 import random
 import subprocess
 
-from lab import PASSWORD, Broker, Gateway, Lab, Postgres, payload, until
+from lab import PASSWORD, Broker, Disk, Gateway, Lab, Postgres, payload, until
 
 TABLES = {"pgbench_accounts": "aid", "pgbench_tellers": "tid", "pgbench_branches": "bid", "pgbench_history": "id"}
 ACCOUNTS = 2000
@@ -45,11 +47,17 @@ END;
 
 class Kills(Lab):
     def test_the_tables_end_equal_and_each_change_is_in_its_topic_once(self):
+        self.run_rounds(None)
+
+    def test_a_power_cut_of_the_broker_loses_and_repeats_no_change(self):
+        self.run_rounds(Disk(self))
+
+    def run_rounds(self, disk):
         chance = random.Random(int(os.environ.get("APUS_KILL_SEED", "1")))
         self.database = database = Postgres(self)
         database.tool("pgbench", "-iq", "-I", "dtGp", database.login())
         database.sql(SETUP + "CREATE DATABASE copy;")
-        broker = Broker(self, "num.partitions=3")
+        broker = Broker(self, "num.partitions=3", disk=disk)
         self.gateway = gateway = Gateway(self, broker)
         source = database.capture() | {"table.include.list": "public.pgbench_.*"}
         sink = {"connector.class": "io.debezium.connector.jdbc.JdbcSinkConnector", "topics.regex": r"shop\.public\..*",
@@ -65,12 +73,14 @@ class Kills(Lab):
         self.addCleanup(self.stop_pgbench)
 
         for _ in range(int(os.environ.get("APUS_KILL_ROUNDS", "1"))):
-            for victim in (gateway, broker, database):
+            for victim in (broker,) if disk else (gateway, broker, database):
                 self.advance(chance.randrange(20, 200))
                 if victim is not database:
                     # One transaction that spans several commits of the source.
                     database.sql("UPDATE pgbench_accounts SET abalance = abalance + 1")
                     self.advance(chance.randrange(0, 2))
+                if disk:
+                    broker.cut_power()
                 victim.stop()
                 victim.start()
         self.advance(20)

@@ -16,11 +16,13 @@ enum JobFault: PlannedFault {
     case separate
     case killNode
     case pauseNode
+    /// One node or all of them lose their power. Their topics are synced, so that excuses nothing.
+    case cutPower
 
     var usualWeight: Int {
         switch self {
         case .kill: 6
-        case .cancel, .pause, .disconnect: 2
+        case .cancel, .pause, .disconnect, .cutPower: 2
         case .stopAll, .failHandler, .separate, .killNode, .pauseNode: 1
         }
     }

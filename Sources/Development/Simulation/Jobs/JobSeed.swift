@@ -210,7 +210,7 @@ package final class JobSeed {
             }
         case .failHandler:
             ledger.failsOnce = !script.plan.skipsFailedRecords && !script.plan.hasLoop
-        case .disconnect, .separate, .killNode, .pauseNode:
+        case .disconnect, .separate, .killNode, .pauseNode, .cutPower:
             if script.nodes > 0 { disturbCluster(with: fault, instances[index], for: time) }
         }
     }
@@ -236,6 +236,7 @@ package final class JobSeed {
         case .killNode:
             node.kill()
             scene.agenda.after(milliseconds: time) { node.start() }
+        case .cutPower: cutPower(of: random.chance(3) ? [node] : scene.nodes, for: time)
         case .pauseNode: node.pause(milliseconds: time)
         case .separate:
             let host = instance.name
@@ -248,5 +249,12 @@ package final class JobSeed {
             for _ in 0..<3 { fabric.cutOne(notices: [.both, .client, .server][random.below(3)]) }
         }
         milestones[.outages, default: 0] += 1
+    }
+
+    private func cutPower(of nodes: [SimulatedNode], for time: Int64) {
+        for node in nodes {
+            node.losePower(random.chance(2) ? .nothing : .random(seed: random.next()))
+            scene.agenda.after(milliseconds: time + Int64(random.below(300))) { node.start() }
+        }
     }
 }

@@ -183,7 +183,7 @@ final class ClusterSite: JobSite, @unchecked Sendable {
         [
             "broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=500",
             "replica.lag.time.max.ms=3000", "default.replication.factor=\(nodes)",
-            "min.insync.replicas=\(min(nodes, 2))",
+            "min.insync.replicas=\(min(nodes, 2))", "log.acknowledge.after.flush=true",
             "offsets.topic.num.partitions=\(nodes)", "offsets.topic.replication.factor=\(nodes)",
             "transaction.state.log.num.partitions=\(nodes)",
             "transaction.state.log.replication.factor=\(nodes)",
