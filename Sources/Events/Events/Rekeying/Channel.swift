@@ -43,6 +43,7 @@ final class Channel {
 
     private var next: Int64 { stored + Int64(unsaved.count) }
     var isEmpty: Bool { first >= next }
+    var finishedCount: Int64 { first }
 
     private var key: Bytes { StateKey.job(.channel, Int64(upstream), Bytes(step)) }
 

@@ -102,8 +102,9 @@ final class InputMerge {
         /// The head of a channel.
         @safe @exclusivity(unchecked) fileprivate var entry: Parcel.Entry?
         fileprivate var isInHeap = false
-        /// Whether a channel was at the targets when it had finished the parcel at this offset.
-        @safe @exclusivity(unchecked) fileprivate var target: (isReached: Bool, offset: Int64) = (
+        /// Whether a channel was at the targets when it had finished so many parcels. Their offsets would
+        /// not do: after a restore, a new parcel can have the offset of one that the state has kept.
+        @safe @exclusivity(unchecked) fileprivate var target: (isReached: Bool, parcels: Int64) = (
             false, .min
         )
 
@@ -433,7 +434,7 @@ final class InputMerge {
 
     @inline(__always) private func isAtTarget(_ source: Source) -> Bool {
         guard let channel = source.channel else { return source.input.queue.isAtTarget }
-        if source.target.offset != channel.finishedOffset { compareWithTargets(source, channel) }
+        if source.target.parcels != channel.finishedCount { compareWithTargets(source, channel) }
         return source.target.isReached
     }
 
@@ -448,10 +449,10 @@ final class InputMerge {
                 }
             let isOpen = (isClosing && source.hasOpenWindows) || source.dueTime <= targetTime
             source.target = (
-                !isStale && !isOpen && source.hasPassed(targets), channel.finishedOffset
+                !isStale && !isOpen && source.hasPassed(targets), channel.finishedCount
             )
         } else {
-            source.target = (false, channel.finishedOffset)
+            source.target = (false, channel.finishedCount)
         }
     }
 
