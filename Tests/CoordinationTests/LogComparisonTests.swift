@@ -26,12 +26,12 @@ import Testing
         return cluster
     }
 
-    /// - Parameter ends: last epoch and end offset, from broker 0 on.
+    /// - Parameter ends: rank and end offset, from broker 0 on.
     private func compared(_ cluster: Scenario, _ ends: [(Int32, Int64)]) throws -> [LogComparison] {
         var comparison = try #require(cluster.machine.pendingElections.ready.first)
         for (id, end) in zip(Int32(0)..., ends) {
             comparison.ends[BrokerID(id)] = ReplicaLogEnd(
-                lastEpoch: LeaderEpoch(end.0), offset: Offset(end.1))
+                rank: LeaderEpoch(end.0), offset: Offset(end.1))
         }
         return [comparison]
     }
@@ -43,7 +43,7 @@ import Testing
     }
 
     @Test(
-        "the last epoch counts first, then the end offset, then the assignment order",
+        "the rank counts first, then the end offset, then the assignment order",
         arguments: [
             ([(0, 900), (1, 10), (0, 5)], 1), ([(1, 5), (1, 4), (1, 6)], 2),
             ([(-1, 0), (0, 3), (0, 3)], 1),
@@ -88,7 +88,7 @@ import Testing
         for place in comparisons.indices {
             for (id, report) in zip(Int32(0)..., reports) {
                 comparisons[place].ends[BrokerID(id)] = ReplicaLogEnd(
-                    lastEpoch: LeaderEpoch(report.epoch), offset: Offset(report.end))
+                    rank: LeaderEpoch(report.epoch), offset: Offset(report.end))
                 comparisons[place].syncedHighWatermarks[BrokerID(id)] = report.synced.map {
                     Offset($0)
                 }
@@ -182,7 +182,7 @@ import Testing
             query.receive(response)
         }
         #expect(query.nextRequest == nil)
-        let end = ReplicaLogEnd(lastEpoch: LeaderEpoch(5), offset: Offset(445))
+        let end = ReplicaLogEnd(rank: LeaderEpoch(5), offset: Offset(445))
         #expect(query.ends == [Self.partition: end])
     }
 }

@@ -20,45 +20,87 @@ import Testing
                 internalTopics: [offsets], initialFeatures: hasEligibleLeaders ? [feature] : []))
     }
 
-    @Test("a sole replica recovers only if its broker names it", arguments: [true, false])
-    func soleReplica(hasEligibleLeaders: Bool) throws {
-        var cluster = try cluster(hasEligibleLeaders: hasEligibleLeaders)
-        cluster.create(Scenario.topic("t", assignments: [(0, [0]), (1, [0])]))
-        let topic = try #require(cluster.image.topic(named: "t")).id
-        var request = Scenario.registration(broker: 0, incarnation: 2)
-        request.replicasWithLoss = [TopicIDPartition(topic, PartitionIndex(1))]
+    /// Registers the broker's next incarnation, which names partition 0 of the topic in one of its two lists.
+    private func restart(
+        _ broker: Int32, isLossKnown: Bool, of name: String, _ cluster: inout Scenario
+    ) throws {
+        let replica = TopicIDPartition(
+            try #require(cluster.image.topic(named: name)).id, PartitionIndex(0))
+        var request = Scenario.registration(broker: broker, incarnation: 2)
+        if isLossKnown {
+            request.replicasWithKnownLoss = [replica]
+        } else {
+            request.replicasWithPossibleLoss = [replica]
+        }
         let epoch = cluster.commit(cluster.machine.registerBroker(request, cluster.context))
             .brokerEpoch
-        cluster.commit(try cluster.machine.unfenceBroker(BrokerID(0), epoch: BrokerEpoch(epoch)))
-        #expect(try cluster.partition("t", 0).leaderRecoveryState == .recovered)
-        let lossy = try cluster.partition("t", 1)
-        #expect(lossy.leader == BrokerID(0) && lossy.leaderRecoveryState == .recovering)
-        #expect(lossy.recoveryDetails.hasFlushedRecords)
-        #expect(try cluster.imageOfReader() == cluster.image)
+        cluster.commit(
+            try cluster.machine.unfenceBroker(BrokerID(broker), epoch: BrokerEpoch(epoch)))
     }
 
-    @Test("only the best of all logs has every flushed record", arguments: [true, false])
-    func comparison(areAllBack: Bool) throws {
+    private func electBest(_ cluster: inout Scenario) throws {
+        var comparison = try #require(cluster.machine.pendingElections.ready.first)
+        for broker in comparison.brokers {
+            comparison.ends[broker.id] = ReplicaLogEnd(rank: .zero, offset: .zero)
+        }
+        cluster.commit(cluster.machine.electBest(after: [comparison]))
+    }
+
+    @Test(
+        "a sole replica recovers after a known loss, and that of the transactions after any",
+        arguments: [true, false], ["t", CoordinatorTopic.transactions])
+    func soleReplica(isLossKnown: Bool, name: String) throws {
+        for hasEligibleLeaders in [true, false] {
+            var cluster = try cluster(hasEligibleLeaders: hasEligibleLeaders)
+            cluster.create(Scenario.topic(name, assignments: [(0, [0]), (1, [0])]))
+            try restart(0, isLossKnown: isLossKnown, of: name, &cluster)
+            #expect(try cluster.partition(name, 1).leaderRecoveryState == .recovered)
+            let named = try cluster.partition(name, 0)
+            #expect(named.leader == BrokerID(0))
+            #expect((named.leaderRecoveryState == .recovering) == (isLossKnown || name != "t"))
+            #expect(named.recoveryDetails.hasFlushedRecords == (!isLossKnown && name != "t"))
+            #expect(try cluster.imageOfReader() == cluster.image)
+        }
+    }
+
+    @Test(
+        "wiped disks are a loss only if no other replica had all records",
+        arguments: 0...3 as ClosedRange<Int32>)
+    func wipedDisks(count: Int32) throws {
+        var cluster = try cluster()
+        cluster.create(Scenario.topic("t", assignments: [(0, [0, 1, 2])]))
+        for id: Int32 in [0, 1, 2] { try restart(id, isLossKnown: id < count, of: "t", &cluster) }
+        try electBest(&cluster)
+        #expect(
+            try cluster.partition("t").leaderRecoveryState
+                == (count == 3 ? .recovering : .recovered))
+        #expect(try !cluster.partition("t").recoveryDetails.hasFlushedRecords)
+    }
+
+    @Test("the loss of the last in-sync disk outlasts a comparison of all logs")
+    func lastInSyncDisk() throws {
+        var cluster = try cluster()
+        cluster.create(Scenario.topic("t", assignments: [(0, [0, 1])]))
+        for id: Int32 in [0, 1] { try cluster.fence(broker: id) }
+        try restart(1, isLossKnown: true, of: "t", &cluster)
+        try cluster.start(broker: 0, incarnation: 2)
+        try electBest(&cluster)
+        #expect(try cluster.partition("t").leaderRecoveryState == .recovering)
+    }
+
+    @Test("an election without a replica's log is a known loss")
+    func uncleanElection() throws {
         var cluster = try cluster()
         cluster.create(Scenario.topic("t", assignments: [(0, [0, 1])]))
         for id: Int32 in [0, 1] { try cluster.fence(broker: id) }
         try cluster.start(broker: 0, incarnation: 2)
-        if areAllBack {
-            try cluster.start(broker: 1, incarnation: 2)
-            var comparison = try #require(cluster.machine.pendingElections.ready.first)
-            for broker in comparison.brokers {
-                comparison.ends[broker.id] = ReplicaLogEnd(lastEpoch: .zero, offset: .zero)
-            }
-            cluster.commit(cluster.machine.electBest(after: [comparison]))
-        } else {
-            var request = ElectLeadersRequest()
-            (request.electionType, request.topicPartitions) = (1, nil)
-            cluster.commit(cluster.machine.electLeaders(request))
-        }
+        var request = ElectLeadersRequest()
+        (request.electionType, request.topicPartitions) = (1, nil)
+        cluster.commit(cluster.machine.electLeaders(request))
         #expect(try cluster.partition("t").leaderRecoveryState == .recovering)
-        #expect(try cluster.partition("t").recoveryDetails.hasFlushedRecords == areAllBack)
-        #expect(cluster.join(0, "t") == 0)
         #expect(try !cluster.partition("t").recoveryDetails.hasFlushedRecords)
+        #expect(cluster.join(0, "t") == 0)
+        #expect(try cluster.partition("t").leaderRecoveryState == .recovered)
     }
 
     /// The two settings of `__consumer_offsets` after the upkeep.

@@ -13,7 +13,11 @@ import ApusPrimitives
 /// | `in-sync 1,2` | the metadata has another in-sync set |
 /// | `minimum N` | `min.insync.replicas`, 2 at first |
 /// | `synced yes`, `synced no` | `acknowledge.after.flush`, yes at first |
-/// | `start` | the leader starts its epoch |
+/// | `note missing`, `note taken` | the leader's own note; none is needed at first |
+/// | `gap-end N` | the next `elect` names a gap that ends at N |
+/// | `start [committed\|unflushed]` | the leader starts its epoch, and may have lost such records |
+/// | `recovered`, `recovery-failed` | it has written what its recovery asks for, or could not |
+/// | `sync`, `sync-ended E` | it starts a sync for readers if one is due; the sync of epoch E ends |
 /// | `append N`, `flush N` | the leader's log, or its part on disk, ends at N |
 /// | `fetch F N` | follower F says that its log ends at N |
 /// | `hold for F [epoch E]` | the controller asks for a hold of 2 s, with F as the successor |
@@ -35,6 +39,8 @@ struct ReplicaScenario {
     private var flushedEnd = Offset.zero
     private var committed = Offset.zero
     private var isSynced = true
+    private var note = EpochNote.unneeded
+    private var gapEnd = Offset.zero
     private var deadlines: [MonotonicTime] = []
     private var effects: ReplicaMachine.Effects = []
     private var output = ""
@@ -56,6 +62,13 @@ struct ReplicaScenario {
         if let role = machine.role {
             facts.append("high watermark \(role.highWatermark)")
             if let proposal = role.openProposal { facts.append("proposes \(proposal.inSync)") }
+            if role.sync == .running { facts.append("syncs") }
+            if let loss = role.recovery.openLoss {
+                let hasFailed = role.recovery.phase == .failed(loss)
+                facts.append(
+                    "\(hasFailed ? "cannot" : "must") recover from a loss of \(loss) records")
+            }
+            if role.dueGaps > 0 { facts.append("the next record gets \(role.recovery.gapEnd)") }
         }
         switch machine.intake {
         case .open: facts.append("holds nothing")
@@ -86,7 +99,15 @@ struct ReplicaScenario {
         case "synced":
             isSynced = command.words[1] == "yes"
             step(.limitChanged(limit))
-        case "start": step(.epochStarted(logEnd: logEnd, highWatermark: committed, limit: limit))
+        case "note":
+            note = command.words[1] == "taken" ? .taken : .missing
+            step(.limitChanged(limit))
+        case "gap-end": gapEnd = Offset(command[1])
+        case "start": start(command)
+        case "recovered": step(.recovered)
+        case "recovery-failed": step(.recoveryFailed)
+        case "sync": if !machine.startSyncIfDue() { output += "  starts none\n" }
+        case "sync-ended": step(.syncEnded(LeaderEpoch(Int32(command[1]))))
         case "append":
             logEnd = Offset(command[1])
             let now = now
@@ -108,7 +129,19 @@ struct ReplicaScenario {
         }
     }
 
-    private var limit: ReadLimit { ReadLimit(flushedEnd: flushedEnd, isSynced: isSynced) }
+    private var limit: ReadLimit {
+        ReadLimit(flushedEnd: flushedEnd, isSynced: isSynced, note: note)
+    }
+
+    private mutating func start(_ command: Command) {
+        let loss = command.words.dropFirst().first.map {
+            $0 == "committed" ? LeaderRecovery.Loss.committed : .unflushed
+        }
+        let recovery = LeaderRecovery(logEnd: logEnd, loss: loss, lastGapEnd: gapEnd)
+        step(
+            .epochStarted(
+                logEnd: logEnd, highWatermark: committed, limit: limit, recovery: recovery))
+    }
 
     private mutating func step(_ event: ReplicaMachine.Event) {
         machine.step(event, at: now, mayJoin: { _, _ in true }, into: &effects)

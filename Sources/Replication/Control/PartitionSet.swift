@@ -69,7 +69,7 @@ package final class PartitionSet: Sendable {
                 cluster.send(request) { result in
                     network.loops[0].execute { done(try? result.get()) }
                 }
-            }, warn: { world.log(.warn, $0) }, bucket: archives?.bucket)
+            }, warn: { world.log(.warn, $0) }, bucket: archives?.bucket, notes: storage.epochNotes)
     }
 
     /// Publishes a view of `image`. When it returns, requests see it, and every partition has its new role. Logs
@@ -103,6 +103,7 @@ package final class PartitionSet: Sendable {
             let isSynced = configurations(of: topic, image, settings).topic.acknowledgesAfterFlush
             context.syncsTransactions.store(isSynced, ordering: .relaxed)
         }
+        context.takesNotes.store(EpochNotes.areTaken(in: image), ordering: .relaxed)
         let moved = topics.flatMap { giveUp($0, after: before.image, from: &replicas) }
         let missing = topics.flatMap { update($0, image, settings, &replicas) }
         backlog.withLock { for name in missing { $0.open(name) } }

@@ -400,6 +400,7 @@ final class ReplicaFetcher {
             one.leaderHighWatermark = Offset(data.highWatermark)
             guard case .bytes(let records)? = data.records ?? .bytes(.empty) else { return }
             append(records, from: data, to: one, at: position)
+        case Partition.noteRefusal.code where position.lacksNote: noteEpoch(one)
         case .offsetOutOfRange: findRange(one, position)
         case .offsetMovedToTieredStorage: install(one, isNeeded: true)
         // A newer epoch comes with the metadata.
@@ -537,6 +538,13 @@ final class ReplicaFetcher {
                 guard followed[one.id] === one else { return fetchSoon() }
                 resume(one, after: error, delayUntil: end)
             })
+    }
+
+    /// The leader has found that the log matches its own up to the start of its epoch.
+    private func noteEpoch(_ one: Followed) {
+        one.phase = .busy
+        one.partition.noteEpoch(
+            of: one.generation, one.scope.callback { [self] error in resume(one, after: error) })
     }
 
     func resume(

@@ -12,10 +12,12 @@ package import ApusPrimitives
 /// Invariants:
 /// - The high watermark never goes back, and never passes the log end of a replica in sync.
 /// - It does not pass the `ReadLimit`, unless it began above it.
+/// - Where notes are needed, it moves only once this leader and all that it waits for have noted the epoch. A follower
+///   has done so if its progress reaches the epoch's start (`Partition+Notes.swift`).
 /// - It stands still while fewer replicas are in sync than acks=all asks for.
 /// - The leader is always in its own in-sync set.
 /// - A replica joins only if it has all that this leader's predecessors committed: its log reaches the
-///   high watermark *and* the start of this leader epoch. If the leader has had to recover, it has the gap too.
+///   high watermark *and* the start of this leader epoch. Nobody joins before the leader has recovered.
 package struct LeaderRole: Sendable {
     /// What the cluster's metadata says of the partition.
     package struct Assignment: Sendable, Equatable {
@@ -72,9 +74,12 @@ package struct LeaderRole: Sendable {
         /// one that has not said.
         package let brokerEpochs: [BrokerEpoch]
         package let partitionEpoch: PartitionEpoch
-        /// Where the gap ends that this leader has left.
+        /// Where the gap ends that this leader has reserved.
         package var gapEnd: Offset?
     }
+
+    /// The sync that the leader starts for its readers, if no producer waits for one.
+    package enum Sync: Sendable { case idle, running }
 
     private static let never = MonotonicTime(nanoseconds: .min)
     /// After a handover, the replicas that are welcome have so long to join first.
@@ -100,9 +105,8 @@ package struct LeaderRole: Sendable {
     /// The log's end when the in-sync set became too small for acks=all.
     private var endAtMinimum: Offset
     private var limit: ReadLimit
-    /// It may lack committed records, and has not left a gap yet. Nobody joins meanwhile.
-    package private(set) var mustRecover: Bool
-    private var gapEnd: Offset?
+    package private(set) var sync = Sync.idle
+    package private(set) var recovery: LeaderRecovery
 
     /// - Parameters:
     ///   - logEnd: the leader's log end at the start of its leader epoch.
@@ -113,11 +117,11 @@ package struct LeaderRole: Sendable {
     package init(
         leader: BrokerID, epoch: LeaderEpoch, assignment: Assignment, logEnd: Offset,
         highWatermark: Offset, minimum: Int, maxLag: Int64 = 30_000, hasTakenOver: Bool = false,
-        limit: ReadLimit = .unlimited, mustRecover: Bool = false, at now: MonotonicTime
+        limit: ReadLimit = .unlimited, recovery: LeaderRecovery = .unneeded, at now: MonotonicTime
     ) {
         self.limit = limit
         self.limit.advance(logEnd: logEnd)
-        self.mustRecover = mustRecover
+        self.recovery = recovery
         self.maxLag = maxLag
         self.leader = leader
         self.epoch = epoch
@@ -152,8 +156,13 @@ package struct LeaderRole: Sendable {
     /// Whether records wait for a follower, or for the disk.
     package var hasUncommitted: Bool { highWatermark < logEnd }
 
-    /// Whether the log is too far ahead of the disk.
+    /// Whether readers wait for this leader's disk.
     package var needsSync: Bool { limit.needsSync(logEnd: logEnd) }
+
+    package var lacksNote: Bool { limit.note == .missing }
+
+    /// How many gaps have to precede the next record.
+    @inline(__always) package var dueGaps: Int { recovery.dueGaps(logEnd: logEnd) }
 
     /// The followers that are not known to have everything below `end`, of those that are in sync, are proposed
     /// to be, or are to succeed this leader.
@@ -286,15 +295,26 @@ package struct LeaderRole: Sendable {
     /// More of the log is on disk, or the topic's settings have changed. `timePassed` moves the high watermark.
     package mutating func use(_ later: ReadLimit) { limit.use(later, logEnd: logEnd) }
 
-    /// The log ends with the gap now. Returns the proposal that tells the controller.
+    /// Returns whether the caller has to start a sync, and to call `syncEnded` afterwards.
+    @inline(__always) package mutating func startSyncIfDue() -> Bool {
+        guard sync == .idle, needsSync else { return false }
+        sync = .running
+        return true
+    }
+
+    package mutating func syncEnded() { sync = .idle }
+
+    package mutating func recoveryFailed() { recovery.fail() }
+
+    /// Returns the proposal that tells the controller.
     package mutating func recovered() -> Proposal {
-        (mustRecover, gapEnd) = (false, logEnd)
+        recovery.finish()
         return propose(assignment.inSync)
     }
 
-    /// Another change of the partition has come first, and the controller still takes this leader for recovering.
+    /// Another change of the partition has come first, and the controller does not know of the recovery.
     package mutating func proposeRecoveredAgain() -> Proposal? {
-        gapEnd == nil || pending != nil ? nil : propose(assignment.inSync)
+        recovery.phase == .done && pending == nil ? propose(assignment.inSync) : nil
     }
 
     /// The high watermark stops waiting for those of these followers that were only about to join.
@@ -331,8 +351,8 @@ package struct LeaderRole: Sendable {
             return nil
         }
         let progress = follower.progress
-        guard pending == nil, !mustRecover, progress.logEnd >= highWatermark,
-            progress.logEnd >= gapEnd ?? epochStart,
+        guard pending == nil, recovery.openLoss == nil, !lacksNote,
+            progress.logEnd >= max(highWatermark, epochStart),
             mayJoin(replica, progress.brokerEpoch)
         else { return nil }
         return propose(assignment.inSync + [replica])
@@ -373,7 +393,8 @@ package struct LeaderRole: Sendable {
             leaderEpoch: epoch,
             inSync: inSync,
             brokerEpochs: inSync.map { followers[$0]?.progress.brokerEpoch ?? .none },
-            partitionEpoch: assignment.partitionEpoch, gapEnd: gapEnd)
+            partitionEpoch: assignment.partitionEpoch,
+            gapEnd: recovery.phase == .done ? recovery.gapEnd : nil)
         pending = proposal
         return proposal
     }
@@ -400,13 +421,15 @@ package struct LeaderRole: Sendable {
     }
 
     private mutating func advance(at now: MonotonicTime, _ mayJoin: MayJoin) -> Bool {
-        guard hasMinimum else { return false }
+        guard hasMinimum, !lacksNote else { return false }
         var least = limit.end
         for replica in assignment.replicas
         where replica != leader && awaits(replica, at: now, mayJoin: mayJoin) {
             least = min(least, followers[replica]?.progress.logEnd ?? .none)
         }
-        guard least > highWatermark else { return false }
+        guard least > highWatermark, limit.note == .unneeded || least >= epochStart else {
+            return false
+        }
         highWatermark = least
         return true
     }

@@ -18,6 +18,7 @@ struct LeaderSession {
         let end: Offset
         let start: Offset
         let lastEpoch: LeaderEpoch
+        var lacksNote = false
     }
 
     /// What an answer says to a follower.
@@ -200,6 +201,7 @@ extension FetchRequest {
         partition.fetchOffset = position.end.rawValue
         partition.lastFetchedEpoch = position.lastEpoch.rawValue
         partition.logStartOffset = position.start.rawValue
+        partition.lacksNote = position.lacksNote
         partition.partitionMaxBytes = Self.partitionBytes
         if topics.last?.topicId != position.topicID {
             var topic = FetchTopic()

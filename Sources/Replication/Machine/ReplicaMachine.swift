@@ -1,4 +1,5 @@
 package import ApusPrimitives
+internal import ApusWireProtocol
 
 /// Decides what one replica may do, and when its waiters are woken. Performs no I/O: `Partition` steps
 /// it under its lock and carries out the effects.
@@ -28,11 +29,15 @@ package struct ReplicaMachine: Sendable {
         /// `min.insync.replicas`
         case minimumChanged(Int)
         /// The leader epoch has been started in the log. Only while `mustStartEpoch`.
-        case epochStarted(logEnd: Offset, highWatermark: Offset, limit: ReadLimit = .unlimited)
+        case epochStarted(
+            logEnd: Offset, highWatermark: Offset, limit: ReadLimit = .unlimited,
+            recovery: LeaderRecovery = .unneeded)
         /// More of the leader's log is on disk, or `acknowledge.after.flush` has changed.
         case limitChanged(ReadLimit)
-        /// The leader has left its gap. Only while its role `mustRecover`.
-        case recovered
+        /// The sync that `startSyncIfDue` asked for in this epoch has ended, well or not.
+        case syncEnded(LeaderEpoch)
+        /// The leader has written what its `LeaderRecovery` asks for, or the disk has not taken it.
+        case recovered, recoveryFailed
         case lagCheckDue
         /// These brokers have sent no Fetch for some seconds.
         case followersSilent(Set<BrokerID>)
@@ -137,6 +142,11 @@ package struct ReplicaMachine: Sendable {
         return role?.appended(upTo: end, at: now(), mayJoin: mayJoin) == true
     }
 
+    /// Returns whether the caller has to start a sync for the leader's readers.
+    @inline(__always) package mutating func startSyncIfDue() -> Bool {
+        isLeading && role?.startSyncIfDue() == true
+    }
+
     /// A follower has fetched, and its log matches the leader's up to its end.
     ///
     /// - Parameter isWelcome: as `HealingVerdict.welcomes`.
@@ -169,16 +179,20 @@ package struct ReplicaMachine: Sendable {
         case .minimumChanged(let minimum):
             minInSyncReplicas = minimum
             advanceHighWatermark(at: now, mayJoin)
-        case .epochStarted(let logEnd, let highWatermark, let limit):
+        case .epochStarted(let logEnd, let highWatermark, let limit, let recovery):
             precondition(mustStartEpoch, "a leader epoch starts once, on its leader")
             role = LeaderRole(
                 leader: node, epoch: leadership.epoch, assignment: leadership.assignment,
                 logEnd: logEnd, highWatermark: highWatermark, minimum: requiredInSync,
                 maxLag: maxLag, hasTakenOver: hasFollowed, limit: limit,
-                mustRecover: leadership.isUnclean, at: now)
+                recovery: recovery, at: now)
         case .limitChanged(let limit):
+            // A follower that had to wait for the leader's note joins with its next fetch.
+            if role?.lacksNote == true { effects.insert(.wakeFollowers) }
             role?.use(limit)
             advanceHighWatermark(at: now, mayJoin)
+        case .syncEnded(let epoch): if epoch == leadership.epoch { role?.syncEnded() }
+        case .recoveryFailed: role?.recoveryFailed()
         case .recovered: if role?.recovered() != nil { effects.insert(.propose) }
         case .lagCheckDue:
             guard isLeading else { break }
@@ -294,7 +308,8 @@ package struct ReplicaMachine: Sendable {
         (leadership.inSyncLimit, leadership.adding) = (new.inSyncLimit, new.adding)
         if new.assignment.partitionEpoch > old.assignment.partitionEpoch {
             apply(new.assignment, at: now, mayJoin, &effects)
-            if new.isUnclean, role?.proposeRecoveredAgain() != nil { effects.insert(.propose) }
+            let isUntold = new.isUnclean || new.recovery.gapEnd < role?.recovery.gapEnd ?? .zero
+            if isUntold, role?.proposeRecoveredAgain() != nil { effects.insert(.propose) }
         } else if new.inSyncLimit != old.inSyncLimit {
             // The AlterPartition response came first, and it does not say that a reassignment has ended.
             advanceHighWatermark(at: now, mayJoin)

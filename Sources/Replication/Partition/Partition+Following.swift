@@ -46,7 +46,8 @@ extension Partition {
             if !log.gaps.isEmpty, isDispensable(&state) { return .incomplete }
             let position = LeaderSession.Position(
                 topicID: topicID, epoch: generation.leaderEpoch, end: end,
-                start: try log.earliestOffset, lastEpoch: try log.latestEpoch ?? .none)
+                start: try log.earliestOffset, lastEpoch: try log.latestEpoch ?? .none,
+                lacksNote: epochNote(&state) == .missing)
             if let head = state.tier?.head, try log.logStartOffset == end,
                 try log.standing(toward: head) == .differs
             {

@@ -21,10 +21,12 @@ extension Partition {
         // No fetch needs waking: the election woke every waiter, and a waiter's read starts the epoch.
         var wakeups = Wakeups()
         let limit = try readLimit(&state)
-        step(.epochStarted(logEnd: end, highWatermark: committed, limit: limit), &state, &wakeups)
+        step(
+            .epochStarted(
+                logEnd: end, highWatermark: committed, limit: limit,
+                recovery: recovery(logEnd: end, &state)), &state, &wakeups)
         // A hold may be drained now.
         for (wait, refusal) in wakeups.commits { context.soon { wait.complete(refusal) } }
-        state.hasFailedRecovery = false
         try? recoverIfDue(&state)
         if state.machine.role?.needsSync == true { context.soon { [self] in noteFlush() } }
         if log.producerSummary?.silentSince != nil { context.checkTransactions(in: id) }
@@ -42,6 +44,10 @@ extension Partition {
         guard isLeading else { return }
         // A sync or a recovery may have failed for want of room.
         let needsSync = withState { state in
+            // The controller must learn of the loss before the checkpoints forget it.
+            if state.machine.mustStartEpoch, hasLostEndAlone(&state) {
+                try? startEpochIfDue(&state)
+            }
             try? recoverIfDue(&state)
             return state.machine.role?.needsSync == true
         }
@@ -67,8 +73,7 @@ extension Partition {
             // The caller's read reports a log that cannot be opened.
             try? startEpochIfDue(&state)
             try? recoverIfDue(&state)
-            return state.machine.role?.mustRecover == true && mustReplayRecovery(&state)
-                ? nil : state.log
+            return mustReplayRecovery(&state) ? nil : state.log
         }
     }
 
@@ -135,7 +140,7 @@ extension Partition {
     ) throws(Refusal) -> AppendResult {
         do throws(LogError) {
             try startEpochIfDue(&state)
-            if state.machine.leadership.isUnclean { try recoverIfDue(&state) }
+            try recoverIfDue(&state)
         } catch {
             throw Refusal(error)
         }
@@ -146,9 +151,15 @@ extension Partition {
                 "\(inSync) replicas in sync, min.insync.replicas asks for \(required)")
         }
         let epoch = state.machine.leadership.epoch
+        let isAfterGap = state.machine.role?.dueGaps ?? 0 > 0
         var result: AppendResult
         do throws(LogError) {
-            result = try state.log.append(batches, leaderEpoch: epoch, now: now, flushDuty: .caller)
+            result =
+                try isAfterGap
+                ? appendAfterDueGaps(batches, now: now, &state)
+                : state.log.append(
+                    batches, leaderEpoch: epoch, now: now, gapEnd: gapEnd(&state),
+                    flushDuty: .caller)
         } catch {
             throw Refusal(error)
         }
@@ -164,7 +175,7 @@ extension Partition {
             wakeups.add(state.followers)
             // Otherwise the caller starts the sync.
             if !result.isFlushDue { startSyncIfDue(&state, &wakeups) }
-            if state.machine.role?.hasUncommitted == true,
+            if state.machine.role?.hasUncommitted == true, !isAfterGap,
                 state.machine.leadership.assignment.replicas.count > 1
             {
                 state.uncommitted = UncommittedBatches(
@@ -314,6 +325,7 @@ extension Partition {
     func checkLag() -> Bool {
         perform { state, wakeups in
             try? recoverIfDue(&state)
+            if state.machine.role?.lacksNote == true { updateReadLimit(&state, &wakeups) }
             step(.lagCheckDue, &state, &wakeups)
             return wakeups.hasProposal
         }

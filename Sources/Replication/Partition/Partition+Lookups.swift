@@ -27,6 +27,12 @@ extension Partition {
             let bound = try listBound(at: time, isolation, in: epoch, for: requester, &state)
             return (state.log, state.machine.generation, bound)
         }
+        if requester == nil, time == -1, let end = bound?.offset, mustFlushCopies,
+            followedLeader == nil, !isLeading
+        {
+            // A replica that wins an election with these records must keep them through the next power cut.
+            do throws(LogError) { try log.commit(upTo: end) } catch { throw Refusal(error) }
+        }
         guard time >= 0 || time == -3 else { return bound }
         let record: TimestampedOffset?
         do throws(LogError) {
@@ -94,7 +100,7 @@ extension Partition {
                     offset: isReplica
                         ? try state.log.logEndOffset : try readableEnd(isolation, &state),
                     leaderEpoch: phase == .leading
-                        ? leadership.epoch : try state.log.lastRecordEpoch)
+                        ? leadership.epoch : try rank(&state))
             case -2, -4:
                 let start = time == -2 ? try state.log.earliestOffset : try state.log.logStartOffset
                 return ListedOffset(

@@ -112,7 +112,6 @@ extension Partition {
                         slice: read.slice, highWatermark: committed, aborted: read.aborted)
                 }
             } catch {
-                try requireRecovered(toRead: offset, &state)
                 throw Refusal(error)
             }
         }
@@ -140,16 +139,19 @@ extension Partition {
     ///
     /// - Parameters:
     ///   - lastEpoch: of the follower's last record; `.none` for an empty log.
+    ///   - lacksNote: the follower has not noted this leader epoch, and needs to.
     ///   - isNews: false if the same fetch is read again.
     ///   - sent: for a stream, where its records go on.
     package func read(
         by follower: FetchingFollower, in epoch: LeaderEpoch, from offset: Offset,
-        lastEpoch: LeaderEpoch, logStart: Offset, maxBytes: Int, minOneBatch: Bool, isNews: Bool,
+        lastEpoch: LeaderEpoch, logStart: Offset, lacksNote: Bool = false, maxBytes: Int,
+        minOneBatch: Bool, isNews: Bool,
         sent: Offset? = nil
     ) throws(Refusal) -> PartitionSlice {
         try perform { (state, wakeups) throws(Refusal) in
             try admit(epoch, &state)
             try admit(follower, &state)
+            if lacksNote { try requireNoNoteIsDue(at: offset, lastEpoch, &state) }
             let log = state.log
             do throws(LogError) {
                 try startEpochIfDue(&state)
@@ -201,6 +203,23 @@ extension Partition {
                 throw Refusal(error)
             }
         }
+    }
+
+    /// Refuses a follower whose log matches this one up to the epoch's start. The read reports any other trouble.
+    @inline(never) private func requireNoNoteIsDue(
+        at offset: Offset, _ lastEpoch: LeaderEpoch, _ state: inout State
+    ) throws(Refusal) {
+        do throws(LogError) {
+            try startEpochIfDue(&state)
+            guard let start = state.machine.role?.epochStart, offset >= start,
+                try divergence(from: offset, lastEpoch, &state) == nil
+            else { return }
+        } catch .offsetOutOfRange {
+            return
+        } catch {
+            throw Refusal(error)
+        }
+        throw Self.noteRefusal
     }
 
     private func awaits(_ follower: BrokerID, _ state: inout State) -> Bool {

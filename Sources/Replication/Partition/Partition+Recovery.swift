@@ -4,64 +4,94 @@ internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
 
-/// What a leader that may lack committed records does when its epoch starts, before it takes a record or a follower joins.
+/// Carries out a `LeaderRecovery` when the epoch starts, before the leader takes a record or a follower joins.
 ///
-/// 1. If it may even lack records that were on a disk, it aborts the open transactions. Their markers may be among those
-///    records, and the producers' next commits would adopt them.
-/// 2. It leaves a gap (`OffsetGap`).
+/// 1. If committed records may be missing, it aborts the open transactions. Their markers may be among those records, and
+///    the producers' next commits would adopt them.
+/// 2. `__transaction_state` gets its gap at once, because that fences the producers. Any other gets it with its next record.
 /// 3. It tells the controller, which until then asks the same of every later leader.
 ///
 /// If the disk is full, readers are served, and each append and housekeeping tries again.
 extension Partition {
-    /// In one recovery, whatever the metadata says.
-    private static let mostGaps = 10_000
+    /// So many gaps leave room for records within the 2^31 offsets of a segment.
+    private static let mostJoinedGaps = 16
 
-    func recoverIfDue(_ state: inout State) throws(LogError) {
-        guard state.machine.isLeading, state.machine.role?.mustRecover == true else { return }
-        let (recovery, end) = (state.machine.leadership.recovery, try state.log.logEndOffset)
+    private var fencesProducers: Bool { id.topic == CoordinatorTopic.transactions }
+
+    /// Zero unless the partition has ever lost committed records.
+    @inline(__always) func gapEnd(_ state: inout State) -> Offset {
+        state.machine.role?.recovery.gapEnd ?? .zero
+    }
+
+    func recovery(logEnd: Offset, _ state: inout State) -> LeaderRecovery {
+        let leadership = state.machine.leadership
+        var loss: LeaderRecovery.Loss?
+        if leadership.isUnclean {
+            loss = leadership.recovery.hasFlushedRecords ? .unflushed : .committed
+        }
+        if hasLostEndAlone(&state) { loss = .committed }
+        #if APUS_SABOTAGE
+        if isSabotaged("offsetsUsedAgain") {
+            return LeaderRecovery(
+                logEnd: logEnd, loss: loss.map { _ in .unflushed }, lastGapEnd: .zero)
+        }
+        #endif
+        return LeaderRecovery(
+            logEnd: logEnd, loss: loss, lastGapEnd: leadership.recovery.gapEnd,
+            alwaysSkips: fencesProducers)
+    }
+
+    /// After a clean stop, a sole replica's log is compared with what it had only when it is first used. The controller
+    /// does not know of that loss. Coordinators keep no offsets that a user knows.
+    func hasLostEndAlone(_ state: inout State) -> Bool {
+        let leadership = state.machine.leadership
+        guard leadership.assignment.replicas.count == 1, let lost = state.log.loss?.end else {
+            return false
+        }
+        return lost.upperBound > max(leadership.recovery.gapEnd, state.log.knownEndOffset ?? .zero)
+            && !InternalTopics.contains(id.topic)
+    }
+
+    @inline(__always) func recoverIfDue(_ state: inout State) throws(LogError) {
+        guard let loss = state.machine.role?.recovery.openLoss, state.machine.isLeading else {
+            return
+        }
+        try recover(from: loss, &state)
+    }
+
+    @inline(never) private func recover(from loss: LeaderRecovery.Loss, _ state: inout State)
+        throws(LogError)
+    {
+        var wakeups = Wakeups()
         do throws(LogError) {
-            if !recovery.hasFlushedRecords { try abortOpenTransactions(&state) }
-            try leaveGap(after: recovery.gapEnd, &state)
+            if loss == .committed { try abortOpenTransactions(&state) }
+            if fencesProducers { try appendGaps(leaving: 0, &state) }
         } catch {
-            if !exchange(&state.hasFailedRecovery, with: true) {
+            if state.machine.role?.recovery.phase == .due(loss) {
                 context.warn(
-                    "\(id) may have lost records, and takes no new ones until it can skip their offsets: \(error)"
+                    "\(id) may have lost records, and takes no new ones until it can end its transactions: \(error)"
                 )
             }
+            step(.recoveryFailed, &state, &wakeups)
             throw error
         }
-        var wakeups = Wakeups()
         step(.recovered, &state, &wakeups)
         context.soon { [self] in
             context.propose(self)
             wakeAll()
             noteFlush()
         }
-        let isSole = state.machine.leadership.assignment.replicas.count == 1
-        // Coordinators keep no offsets that a user knows.
-        if isSole, InternalTopics.contains(id.topic) { return }
-        let cause =
-            recovery.hasFlushedRecords
-            ? "may have lost what was not on disk when its brokers or machines went down"
-            : "is led by this broker, which was out of sync when it was elected"
+        guard loss == .committed, let role = state.machine.role else { return }
         context.warn(
-            "\(id) \(cause): records from offset \(end) on are lost, if there were any. New ones "
-                + "begin at offset \(try state.log.logEndOffset), so that no group skips them")
-    }
-
-    /// A consumer that has read lost records is beyond the log's end. It has to wait for the gap, because OFFSET_OUT_OF_RANGE
-    /// would reset its position.
-    func requireRecovered(toRead offset: Offset, _ state: inout State) throws(Refusal) {
-        guard state.machine.isLeading, state.machine.role?.mustRecover == true,
-            let end = state.log.knownEndOffset, offset > end
-        else { return }
-        throw Refusal(.kafkaStorageError, "\(id) has yet to skip the offsets of lost records")
+            "\(id) is led by a replica that was out of sync or has lost files: records from offset "
+                + "\(role.epochStart) on are lost, if there were any. New ones begin at offset "
+                + "\(role.recovery.gapEnd), so that no group skips them")
     }
 
     /// Whether a coordinator has to wait for the recovery. Groups replay its markers, and transactions its gap.
     func mustReplayRecovery(_ state: inout State) -> Bool {
-        id.topic == CoordinatorTopic.transactions
-            || !state.machine.leadership.recovery.hasFlushedRecords
+        guard let loss = state.machine.role?.recovery.openLoss else { return false }
+        return fencesProducers || loss == .committed
     }
 
     /// The markers have the next epoch, so that the producers cannot go on with these transactions.
@@ -74,33 +104,53 @@ extension Partition {
             let marker = AppendedMarker(
                 writer: TransactionalWriter(id: producer.id, epoch: epoch), isCommit: false,
                 raisesEpoch: true, coordinatorEpoch: max(producer.coordinatorEpoch, 0))
+            let now = context.clock.wall()
             // Nothing is compressed, so nothing can fail.
-            if let batch = try? marker.batch(at: context.clock.wall()) {
-                try appendOwn(batch, &state)
-            }
+            guard let batch = try? marker.batch(at: now) else { continue }
+            noteOwn(try appendAfterDueGaps(batch, now: now, &state), &state)
         }
     }
 
-    /// - Parameter lastGap: where the newest gap of any replica ends.
-    private func leaveGap(after lastGap: Offset, _ state: inout State) throws(LogError) {
-        #if APUS_SABOTAGE
-        if isSabotaged("offsetsUsedAgain") { return }
-        #endif
-        for _ in 0..<Self.mostGaps {
-            let start = try state.log.logEndOffset
-            if let batch = try? OffsetGap.batch() { try appendOwn(batch, &state) }
-            if start >= lastGap { return }
-        }
-    }
-
-    private func appendOwn(_ batch: Bytes, _ state: inout State) throws(LogError) {
-        let result = try state.log.append(
-            batch, leaderEpoch: state.machine.leadership.epoch, now: context.clock.wall(),
+    /// Appends the gaps that are due and the batches in one write, so that a refusal or a duplicate leaves no gap.
+    @inline(never) func appendAfterDueGaps(_ batches: Bytes, now: Timestamp, _ state: inout State)
+        throws(LogError) -> AppendResult
+    {
+        try appendGaps(leaving: Self.mostJoinedGaps, &state)
+        let count = state.machine.role?.dueGaps ?? 0
+        var writer = ByteWriter(capacity: batches.count + count * RecordBatchHeader.size)
+        for _ in 0..<count { writer.write(raw: Self.gap) }
+        writer.write(raw: batches)
+        var result = try state.log.append(
+            writer.finish(), leaderEpoch: state.machine.leadership.epoch, now: now,
+            gapEnd: gapEnd(&state),
             flushDuty: .caller)
+        if !result.duplicate {
+            result.firstOffset = Offset(result.firstOffset.rawValue + Int64(count) * OffsetGap.size)
+        }
+        return result
+    }
+
+    private func appendGaps(leaving rest: Int, _ state: inout State) throws(LogError) {
+        for _ in 0..<max((state.machine.role?.dueGaps ?? 0) - rest, 0) {
+            let result = try state.log.append(
+                Self.gap, leaderEpoch: state.machine.leadership.epoch, now: context.clock.wall(),
+                flushDuty: .caller)
+            noteOwn(result, &state)
+        }
+    }
+
+    private static var gap: Bytes {
+        guard let batch = try? OffsetGap.batch() else {
+            preconditionFailure("a gap is not compressed")
+        }
+        return batch
+    }
+
+    private func noteOwn(_ result: AppendResult, _ state: inout State) {
         let hasMoved = state.machine.appended(
             upTo: result.lastOffset.advanced(by: 1), at: context.clock.monotonic(),
             mayJoin: context.mayJoin)
-        // No producer waits yet, and readers are woken at the end.
+        // No producer waits yet, and the caller wakes the readers.
         var wakeups = Wakeups()
         if hasMoved { storeHighWatermark(&state, &wakeups) }
     }

@@ -124,11 +124,11 @@ extension Partition {
         Refusal(code, "an earlier batch of this producer was refused by \(id)")
     }
 
-    /// A log takes any sequence number from a producer that it does not know, so a batch could overtake a refused one.
+    /// A log takes any sequence number from a producer that it does not know, or after a gap, so a batch could overtake a refused one.
     @inline(never) func requireOrder(of records: Bytes, _ state: inout State) throws(Refusal) {
         guard let header = try? RecordBatchHeader(reading: records),
             let code = state.refused.code(before: header, at: context.clock.monotonic()),
-            (try? state.log.producer(header.producerID)) == nil
+            (try? state.log.producer(header.producerID)) == nil || gapEnd(&state) > .zero
         else { return }
         throw repeating(code)
     }

@@ -24,7 +24,7 @@ extension Partition {
     func readLimit(_ state: inout State) throws(LogError) -> ReadLimit {
         ReadLimit(
             flushedEnd: try state.log.recoveryPoint,
-            isSynced: state.configuration.acknowledgesAfterFlush)
+            isSynced: state.configuration.acknowledgesAfterFlush, note: epochNote(&state))
     }
 
     /// Calls `body` once, from any thread, when the records below `end` are on disk (nil) or will not be.
@@ -65,31 +65,40 @@ extension Partition {
         guard state.machine.isLeading, state.machine.role != nil, let limit = try? readLimit(&state)
         else { return }
         step(.limitChanged(limit), &state, &wakeups)
-        if startsSync { startSyncIfDue(&state, &wakeups) }
+        if startsSync || limit.note == .missing { startSyncIfDue(&state, &wakeups) }
     }
 
     @inline(__always) func startSyncIfDue(_ state: inout State, _ wakeups: inout Wakeups) {
-        guard state.machine.role?.needsSync == true, !state.isSyncing else { return }
-        (state.isSyncing, wakeups.startsSync) = (true, true)
+        if state.machine.startSyncIfDue() { wakeups.syncEpoch = state.machine.leadership.epoch }
     }
 
     /// After a failure, the next append or housekeeping tries again.
-    @inline(never) func syncForReaders() {
-        let due = perform { state, wakeups -> Log? in
+    @inline(never) func syncForReaders(in epoch: LeaderEpoch) {
+        let due = perform { state, wakeups -> (Log, ReplicaGeneration, lacksNote: Bool)? in
+            guard state.machine.leadership.epoch == epoch else { return nil }
             // Housekeeping may have flushed enough.
             updateReadLimit(&state, &wakeups, startsSync: false)
-            state.isSyncing = state.machine.isLeading && state.machine.role?.needsSync == true
-            return state.isSyncing ? state.log : nil
+            guard state.machine.isLeading, let role = state.machine.role, role.needsSync else {
+                step(.syncEnded(epoch), &state, &wakeups)
+                return nil
+            }
+            return (state.log, state.machine.generation, role.lacksNote)
         }
-        guard let log = due else { return }
-        sync(log, upTo: log.knownEndOffset ?? .zero) { [self] refusal in
-            let goesOn = withState { state in
-                state.isSyncing = false
-                return (refusal == nil || state.log !== log)
+        guard let (log, generation, lacksNote) = due else { return }
+        let end = { @Sendable [self] (refusal: Refusal?) in
+            let goesOn = perform { state, wakeups in
+                if lacksNote, refusal == nil { updateReadLimit(&state, &wakeups) }
+                step(.syncEnded(epoch), &state, &wakeups)
+                return (refusal == nil || state.machine.generation != generation)
                     && state.machine.role?.needsSync == true
             }
             // A sync can end before its call returns, so the next one starts from a loop.
             if goesOn { context.soon { [self] in noteFlush() } }
+        }
+        if lacksNote {
+            noteEpoch(of: generation, end)
+        } else {
+            sync(log, upTo: log.knownEndOffset ?? .zero, end)
         }
     }
 

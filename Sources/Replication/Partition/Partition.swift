@@ -32,10 +32,6 @@ package final class Partition: Sendable {
         /// nil unless the topic is tiered.
         var tier: Tier?
         var held = HoldWaits()
-        /// A sync is under way that no producer waits for.
-        var isSyncing = false
-        /// The operator has been told that this leader cannot leave its gap.
-        var hasFailedRecovery = false
     }
 
     /// A producer that waits until its records are committed.
@@ -50,7 +46,8 @@ package final class Partition: Sendable {
         var parked: [Waiters.Parked] = []
         var commits: [(wait: CommitWait, refusal: Refusal?)] = []
         var hasProposal = false
-        var startsSync = false
+        /// The epoch in which a sync for readers starts.
+        var syncEpoch: LeaderEpoch?
 
         /// Allocates nothing for the first set of waiters.
         @inline(__always) mutating func add(_ waiters: Waiters) {
@@ -103,7 +100,7 @@ package final class Partition: Sendable {
             for waiter in wakeups.parked { waiter.wake() }
             for (wait, refusal) in wakeups.commits { wait.complete(refusal) }
             if wakeups.hasProposal { context.propose(self) }
-            if wakeups.startsSync { syncForReaders() }
+            if let epoch = wakeups.syncEpoch { syncForReaders(in: epoch) }
         }
         return try state.withLock { (state) throws(Failure) in try operation(&state, &wakeups) }
     }
@@ -224,7 +221,10 @@ package final class Partition: Sendable {
                 state.log.highWatermark = state.log.knownEndOffset ?? .zero
             }
             let wasInSync = state.machine.leadership.assignment.inSync.contains(context.node)
+            let wasSole = state.machine.leadership.assignment.replicas.count == 1
             step(.metadataChanged(new), &state, &wakeups)
+            // It needs a note now.
+            if wasSole, new.assignment.replicas.count > 1 { updateReadLimit(&state, &wakeups) }
             // Consumers that wait here are sent back to the leader.
             if wasInSync, !new.assignment.inSync.contains(context.node) {
                 wakeups.add(state.consumers)

@@ -1,3 +1,4 @@
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusWireProtocol
@@ -23,6 +24,10 @@ final class PartitionContext: Sendable {
     private let loops: [any JobLoop]
     /// Whether `__transaction_state` has `acknowledge.after.flush`.
     let syncsTransactions = Atomic(false)
+    /// Of each log directory.
+    let notes: [EpochNotes]
+    /// Whether all registered brokers take them.
+    let takesNotes = Atomic(false)
     /// Has the coordinators asked about the open transactions of a new leader. It takes no partition's lock.
     let whenTransactionsAreOpen = Guarded<@Sendable (TopicPartition) -> Void>({ _ in })
     let liveness: Liveness
@@ -55,7 +60,8 @@ final class PartitionContext: Sendable {
         soon: @escaping @Sendable (@escaping @Sendable () -> Void) -> Void = { _ in },
         loops: [any JobLoop] = [], liveness: Liveness = Liveness(),
         alterPartition: @escaping AlterPartition = { $1(nil) },
-        warn: @escaping @Sendable (String) -> Void = { _ in }, bucket: Bucket? = nil
+        warn: @escaping @Sendable (String) -> Void = { _ in }, bucket: Bucket? = nil,
+        notes: [EpochNotes] = []
     ) {
         self.node = node
         self.clock = clock
@@ -68,6 +74,7 @@ final class PartitionContext: Sendable {
         self.alterPartition = alterPartition
         self.warn = warn
         self.bucket = bucket
+        self.notes = notes
     }
 
     /// nil on any thread but a client loop.

@@ -132,6 +132,7 @@ extension Storage {
                         + "topic's id is \(replica.topicID): its files are kept in \(path); "
                         + "remove them if the records are not needed")
             }
+            try epochNotes(of: home).withdraw([replica.partition])
             return try home.createLog(
                 replica.partition, topicID: replica.topicID, configuration: replica.configuration)
         } catch {
@@ -179,6 +180,7 @@ extension Storage {
         }
         for (directory, share) in zip(directories, shares) where !share.isEmpty {
             do throws(LogError) {
+                try epochNotes(of: directory).withdraw(share.map(\.partition))
                 _ = try directory.createLogs(share)
             } catch {
                 world.log(
@@ -208,7 +210,10 @@ extension Storage {
             circumstances.isArchived = topic.archive != nil
             circumstances.hasWaited = hasWaited
             let step = RefillPlan(.lostEnd, circumstances).step
-            if step != .wait { withdrawSynced([id]) }
+            if step != .wait {
+                withdrawSynced([id])
+                guard (try? epochNotes(of: directory).withdraw([id])) != nil else { return true }
+            }
             // A log whose files are back need not wait. The log says why it cannot be used.
             try? log.reopen(
                 lostEnd: step == .wait ? .refused : step == .skipEnd ? .skipped : .refetched)
@@ -239,6 +244,7 @@ extension Storage {
                     "log \(id) is damaged, and is recreated from its leader; its old files "
                         + "are kept in \(path): remove them once the replica is in sync")
             }
+            try epochNotes(of: home).withdraw([id])
             let empty = try home.createLog(
                 id, topicID: damaged.topicID, configuration: damaged.configuration)
             empty.promiseRoom(size)
@@ -258,6 +264,7 @@ extension Storage {
             for (id, error) in directory.deleteLogs(ids.map(\.partition), haveMoved: home != nil) {
                 world.log(.error, "removing \(id): \(error)")
             }
+            epochNotes(of: directory).forget(ids.map(\.partition))
         }
     }
 

@@ -5,7 +5,7 @@ internal import ApusSettings
 package import ApusWireProtocol
 
 /// Keeps each directory's `SyncedLogs` true. They let a replica be elected after a power cut while another one
-/// is still down (`LogComparison`), and a sole replica go on without a gap.
+/// is still down (`LogComparison`), and `__transaction_state` go on without a gap.
 ///
 /// Only this broker's own `acknowledge.after.flush` counts, as its partitions apply it. `withdrawUnsynced` and
 /// `addSynced` are called on the publication lane, before and after the partitions get their settings.
@@ -15,31 +15,69 @@ extension Storage {
         for logs in syncedLogs { logs.inherit(from: predecessor) }
     }
 
-    /// The replicas that may have lost records which they had confirmed, of those that can lead without a comparison of logs.
-    /// A process that was killed in the middle of a write has lost none. Call it before the registration.
-    package func replicasWithLoss(of node: BrokerID, in image: MetadataImage) -> Set<
+    /// The replicas of `__transaction_state` that may have lost records which they had confirmed. A process that was killed in
+    /// the middle of a write has lost none. Call it before the registration.
+    package func replicasWithPossibleLoss(of node: BrokerID, in image: MetadataImage) -> Set<
         TopicIDPartition
     > {
-        guard let life = image.broker(node) else { return [] }
+        guard let life = image.broker(node),
+            let topic = image.topic(named: CoordinatorTopic.transactions)
+        else { return [] }
         let intact = directories.map {
             $0.likelyIntactIncarnations.contains(life.epoch, life.incarnationID)
         }
         if !intact.contains(false) { return [] }
         let synced = syncedLogs.map { $0.logs(listedBy: life.incarnationID) }
-        var lossy: Set<TopicIDPartition> = []
-        for topic in image.topics.values {
-            for partition in topic.partitions
-            where partition.replicas.contains(node)
-                && (partition.replicas.count == 1 || !image.hasEligibleLeaders)
-            {
-                let id = TopicPartition(topic: topic.name, partition: partition.index)
-                let isWhole = directories.indices.contains {
-                    directories[$0].log(id) != nil && (intact[$0] || synced[$0].contains(id))
-                }
-                if !isWhole { lossy.insert(TopicIDPartition(topic.id, partition.index)) }
+        return replicas(of: node, in: [topic]) { id, _ in
+            !directories.indices.contains {
+                directories[$0].log(id) != nil && (intact[$0] || synced[$0].contains(id))
             }
         }
-        return lossy
+    }
+
+    /// The replicas that lack records which were on their disk, by more than a power cut can explain: the disk was wiped or
+    /// restored, or files are missing or damaged. Call it before the registration.
+    package func replicasWithKnownLoss(of node: BrokerID, in image: MetadataImage) -> Set<
+        TopicIDPartition
+    > {
+        guard let life = image.broker(node) else { return [] }
+        let damaged = directories.map(\.damagedAtStart)
+        // A start removes the marker of the last clean stop before it registers.
+        let areRestored = directories.map {
+            $0.report.brokerEpoch != .none && $0.report.brokerEpoch < life.epoch
+                && !$0.likelyIntactIncarnations.contains(life.epoch, life.incarnationID)
+        }
+        return replicas(of: node, in: Array(image.topics.values)) { id, assigned in
+            if let place = directories.firstIndex(where: { $0.log(id) != nil }) {
+                return areRestored[place] || damaged[place].contains(id)
+                    || directories[place].log(id)?.loss?.end != nil
+            }
+            return directories.indices.contains { place in
+                let wasHere =
+                    assigned == directoryIDs[place]
+                    || directories.count == 1
+                        && [DirectoryID.unassigned, DirectoryID.migrating].contains(assigned)
+                return directories[place].missesRecords(of: id)
+                    || wasHere && (directories[place].report.isNew || areRestored[place])
+            }
+        }
+    }
+
+    private func replicas(
+        of node: BrokerID, in topics: [TopicImage],
+        where isWanted: (TopicPartition, _ directory: UUID128) -> Bool
+    ) -> Set<TopicIDPartition> {
+        var found: Set<TopicIDPartition> = []
+        for topic in topics {
+            for partition in topic.partitions {
+                guard let directory = partition.directory(on: node),
+                    isWanted(
+                        TopicPartition(topic: topic.name, partition: partition.index), directory)
+                else { continue }
+                found.insert(TopicIDPartition(topic.id, partition.index))
+            }
+        }
+        return found
     }
 
     /// The replica's high watermark, if its log has on disk every record that it ever confirmed.

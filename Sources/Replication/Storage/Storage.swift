@@ -23,6 +23,7 @@ package final class Storage: Sendable {
     private let withheld = Guarded<[TopicID: Set<PartitionIndex>]>([:])
     /// Of each directory, in the same order.
     let syncedLogs: [SyncedLogs]
+    let epochNotes: [EpochNotes]
 
     package init(
         world: World, clusterID: String, directories: [LogDirectory], directoryIDs: [UUID128],
@@ -38,6 +39,7 @@ package final class Storage: Sendable {
         let incarnation = UUID128.random(world.random)
         self.incarnation = incarnation
         syncedLogs = directories.map { SyncedLogs(of: $0, incarnation: incarnation) }
+        epochNotes = directories.map { EpochNotes(of: $0) }
         for directory in directories { directory.begin(incarnation) }
     }
 
@@ -106,6 +108,7 @@ package final class Storage: Sendable {
         }
         acceptSoleLosses(view.image)
         for logs in syncedLogs { logs.store() }
+        for notes in epochNotes { notes.tidy() }
         for directory in directories where !directory.isOffline {
             let trimmed = directory.housekeeping(now: now) { led($0) != nil }
             // The followers of an idle partition would not ask for its new start.
@@ -150,6 +153,7 @@ package final class Storage: Sendable {
     ///
     /// - Parameter brokerEpoch: for the next registration (KIP-966).
     package func close(brokerEpoch: BrokerEpoch = .none) -> Bool {
+        for notes in epochNotes { notes.tidy() }
         var isClean = true
         for directory in directories {
             do throws(LogError) {

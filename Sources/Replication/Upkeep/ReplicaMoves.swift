@@ -270,6 +270,7 @@ package final class ReplicaMoves: Sendable {
         let log = try Self.attempt { () throws(LogError) in
             let (end, copied) = (try source.logEndOffset, try copy.logEndOffset)
             guard copied == end else { throw .unexpectedEndOffset(expected: end, actual: copied) }
+            try storage.carryNote(of: source, to: move.target)
             return try move.target.adopt(copy, of: source)
         }
         let name = LogName(partition: move.partition.id, topicID: move.partition.topicID)

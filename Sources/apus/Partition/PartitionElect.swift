@@ -133,7 +133,7 @@ struct PartitionElect: ClusterCommand {
         var object = JSONObject(output)
         object.add("broker", Int64(replica.broker.rawValue))
         object.add("live", replica.isLive)
-        object.add("lastEpoch", replica.end.map { Int64($0.lastEpoch.rawValue) })
+        object.add("lastEpoch", replica.end.map { Int64($0.rank.rawValue) })
         object.add("endOffset", replica.end?.offset.rawValue)
         object.end(line: false)
     }
@@ -143,6 +143,6 @@ extension UncleanElectionPlan.Replica {
     fileprivate var text: String {
         guard let end else { return "\(broker): \(isLive ? "unknown" : "down")" }
         return "\(broker): \(end.offset)"
-            + (end.lastEpoch == .none ? "" : " (epoch \(end.lastEpoch))")
+            + (end.rank == .none ? "" : " (epoch \(end.rank))")
     }
 }

@@ -32,7 +32,7 @@ struct BrokerSeedTests {
     /// where others find it: `BusySeedTests`, `ClusterSeedTests`, `TransactionSeedTests`, `FencedMemberTests`.
     private static func symptoms(of sabotage: Sabotage) -> (words: [String], seed: UInt64)? {
         switch sabotage {
-        case .none, .sharedThreads, .greedyTimers, .copiedGroups, .unfencedCommit,
+        case .none, .sharedThreads, .greedyTimers, .copiedGroups, .unfencedCommit, .rankWithoutNote,
             .lonelyAcknowledgement, .uncomparedLogs, .presumedProgress, .formerProgress,
             .endAsWatermark, .cutToWatermark, .unawaitedMember, .earlyEnd, .lostWait,
             .anonymousCopies, .ignoredMinimum, .uncleanElection, .unreplayedJournal,

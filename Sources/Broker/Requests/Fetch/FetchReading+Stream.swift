@@ -28,7 +28,8 @@ extension FetchReading {
                 try partition.read(
                     by: follower, in: LeaderEpoch(target.currentLeaderEpoch),
                     from: cursor.confirmed,
-                    lastEpoch: target.lastEpoch, logStart: target.logStart, maxBytes: maxBytes,
+                    lastEpoch: target.lastEpoch, logStart: target.logStart,
+                    lacksNote: target.lacksNote, maxBytes: maxBytes,
                     minOneBatch: room > 0, isNews: isNews, sent: cursor.sent)
             }
             let allowed = min(max(target.maxBytes, 0), room)

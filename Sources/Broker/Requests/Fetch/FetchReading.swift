@@ -165,6 +165,7 @@ struct FetchReading: Sendable {
         return try partition.read(
             by: follower, in: epoch, from: target.fetchOffset,
             lastEpoch: target.lastEpoch,
-            logStart: target.logStart, maxBytes: maxBytes, minOneBatch: minOneBatch, isNews: isNews)
+            logStart: target.logStart, lacksNote: target.lacksNote, maxBytes: maxBytes,
+            minOneBatch: minOneBatch, isNews: isNews)
     }
 }

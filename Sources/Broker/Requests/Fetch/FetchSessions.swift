@@ -15,6 +15,7 @@ package struct FetchTarget: Sendable {
     /// Of a follower: the epoch of the last record that it has, and where its log begins.
     var lastEpoch = LeaderEpoch.none
     var logStart = Offset.none
+    var lacksNote = false
     /// As sent last in this session; an incremental answer leaves out what has not changed.
     var sentHighWatermark = Offset.none
     var sentLogStart = Offset.none
@@ -66,7 +67,7 @@ extension FetchRequest {
                         maxBytes: Int(partition.partitionMaxBytes),
                         currentLeaderEpoch: partition.currentLeaderEpoch,
                         lastEpoch: LeaderEpoch(partition.lastFetchedEpoch),
-                        logStart: Offset(partition.logStartOffset)))
+                        logStart: Offset(partition.logStartOffset), lacksNote: partition.lacksNote))
             }
         }
     }

@@ -1,4 +1,5 @@
 internal import ApusCoordination
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
@@ -40,6 +41,7 @@ struct Registration: Sendable {
             do throws(StartError) {
                 let image = replay.published
                 let survey = try ReplicaSurvey(storage, image, node: node)
+                storage.dropOutdatedNotes(of: node, in: image)
                 let known = image.broker(node)?.epoch ?? BrokerEpoch.none
                 assign(survey.request(from: node, known, ofLost: true), done) {
                     register(done) { epoch in
@@ -187,8 +189,13 @@ struct Registration: Sendable {
             storage.hasAll(of: $0) && !storage.hasLoss ? $0.epoch : nil
         }
         request.previousBrokerEpoch = (last ?? .none).rawValue
-        request.replicasWithLoss = storage.replicasWithLoss(of: node, in: member.feed.image)
+        request.replicasWithPossibleLoss = storage.replicasWithPossibleLoss(
+            of: node, in: member.feed.image)
+        request.replicasWithKnownLoss = storage.replicasWithKnownLoss(
+            of: node, in: member.feed.image)
         request.features = configuration.supportedFeatures.map { .init($0) }
+        request.features.append(
+            .with { ($0.name, $0.maxSupportedVersion) = (EpochNotes.featureName, 1) })
         if configuration.sendsKeepAlives {
             request.features.append(
                 .with { ($0.name, $0.maxSupportedVersion) = (BrokerSilences.featureName, 1) })

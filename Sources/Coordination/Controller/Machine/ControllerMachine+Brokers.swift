@@ -41,7 +41,7 @@ extension ControllerMachine {
             let isClean = image.broker(id)?.epoch.rawValue == request.previousBrokerEpoch
             records =
                 if !isClean {
-                    leadershipRecords(restarted: id, withLoss: request.replicasWithLoss)
+                    restartRecords(after: request)
                 } else if settings.isAlone, let renewals = renewals(of: id, in: record.logDirs) {
                     renewals
                 } else { leadershipRecords(return: id, context) }
@@ -221,29 +221,6 @@ extension ControllerMachine {
         _ passing: PassingBroker, without broker: BrokerID
     ) -> [MetadataRecord] {
         partitionChanges(passing) { loss(of: broker, by: $0) }
-    }
-
-    /// The changes with which `broker` begins another life after it has not stopped cleanly.
-    ///
-    /// - Parameter lossy: its replicas that may have lost records. One that will lead without a comparison of logs has
-    ///   to recover.
-    private func leadershipRecords(
-        restarted broker: BrokerID, withLoss lossy: Set<TopicIDPartition>
-    ) -> [MetadataRecord] {
-        let image = self.image
-        return image.topics.values.flatMap { topic in
-            topic.partitions.compactMap { partition -> MetadataRecord? in
-                let isSole = partition.replicas == [broker]
-                let mustRecover =
-                    lossy.contains(TopicIDPartition(topic.id, partition.index))
-                    && (isSole || !image.hasEligibleLeaders && partition.isr == [broker])
-                let loss = loss(of: broker, by: partition)
-                guard loss != nil || mustRecover else { return nil }
-                var change = loss ?? PartitionChange(partition)
-                if mustRecover { change.after.noteLoss(hasFlushedRecords: isSole) }
-                return change.record(of: topic.id, in: image, .restarted(broker))
-            }
-        }
     }
 
     /// The changes with which `broker` begins another life, with all its records.

@@ -5,6 +5,9 @@ package import ApusWireProtocol
 /// The logs of a leaderless partition's live replicas, compared for an election outside the in-sync
 /// and eligible sets. The controller creates it, and the caller fills in what the replicas report.
 ///
+/// Logs are ordered by rank, and then by length (`ReplicaLogEnd`). On a synced topic, nothing is committed in a leader epoch
+/// before all in-sync replicas have noted it. So the best of all logs has every committed record.
+///
 /// A replica that is down may have the most records, so an election that nobody asked for waits for it. The exception
 /// is `withAllRecords`: a live replica that is certain to have every record that was acknowledged with acks=all.
 ///
@@ -14,8 +17,8 @@ package import ApusWireProtocol
 ///    `acknowledge.after.flush` has been on since a flush of the whole log, in every incarnation that the controller
 ///    has registered since, and if recovery found no loss. The settings of other brokers do not matter. An emptied disk
 ///    or a copy from an earlier incarnation does not say so, and neither does Kafka or an earlier Apus.
-/// 3. A replica that is both has every such record. So has a synced one whose log ends later in the same leader epoch,
-///    because it continues that log. A log with a later epoch may have diverged instead, and then the election waits.
+/// 3. A replica that is both has every such record. So has a synced one whose log ends later with the same rank,
+///    because it continues that log. A log with a higher rank may have diverged instead, and then the election waits.
 /// 4. Two faults look like a power cut to the replica itself: a disk that is put back to a copy from its last
 ///    incarnation, and damage after the checkpointed recovery point. So a second synced replica must agree: both reach
 ///    every high watermark that was reported, and no live replica has a better log than the one that is elected.
@@ -45,7 +48,7 @@ package struct LogComparison: Sendable {
         }
         guard agreeing.count >= 2,
             agreeing.contains(where: {
-                lastKnownEligible.contains($0) && ends[$0]?.lastEpoch == greatest.lastEpoch
+                lastKnownEligible.contains($0) && ends[$0]?.rank == greatest.rank
             })
         else { return nil }
         return agreeing.first { ends[$0] == greatest }
@@ -151,8 +154,9 @@ extension ControllerMachine {
             }
             var change = PartitionChange(partition)
             let isOfAll = comparison.ends.count == partition.replicas.count
+            let areAllSynced = comparison.syncedHighWatermarks.count == partition.replicas.count
             change.election =
-                comparison.withAllRecords.map { .complete($0) }
+                (areAllSynced && isOfAll ? best : comparison.withAllRecords).map { .complete($0) }
                 ?? (isOfAll ? .best(best) : .unclean(best))
             guard let record = change.record(of: comparison.partition.topic, in: image) else {
                 continue

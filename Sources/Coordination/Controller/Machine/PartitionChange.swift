@@ -46,7 +46,7 @@ struct PartitionChange {
         if after.isBeingReassigned { endReassignment(image.configuredMinimumInSync(of: topic)) }
         let minimum = image.minimumInSync(of: topic).map { min($0, after.originalReplicaCount) }
         keepEligible(minimum, passing)
-        chooseLeader(in: image, passing)
+        chooseLeader(of: topic, in: image, passing)
         noteLeadership(minimum, passing)
         if after == before { return nil }
         var record = PartitionChangeRecord()
@@ -122,7 +122,8 @@ struct PartitionChange {
         if after.isr.count < minimum, after.isr.allSatisfy(eligible.contains) {
             let earlier = before.isr.count < minimum ? known : []
             restarted = after.replicas.filter {
-                eligible.contains($0) ? passing.hasRestarted($0) : earlier.contains($0)
+                eligible.contains($0)
+                    ? passing.hasRestarted($0) : earlier.contains($0) && !passing.hasLostRecords($0)
             }
         }
         if after.leader == .none {
@@ -132,7 +133,9 @@ struct PartitionChange {
         after.lastKnownEligibleLeaderReplicas = restarted
     }
 
-    private mutating func chooseLeader(in image: MetadataImage, _ passing: PassingBroker?) {
+    private mutating func chooseLeader(
+        of topic: TopicID, in image: MetadataImage, _ passing: PassingBroker?
+    ) {
         let able = zip(after.replicas, after.directories).filter { replica, directory in
             passing.canLead(replica, from: directory, leads: replica == before.leader, in: image)
         }.map(\.0)
@@ -154,8 +157,11 @@ struct PartitionChange {
         }) {
             (after.leader, after.isr, after.eligibleLeaderReplicas) = (next, [next], [])
             // A sole replica has said at its registration whether it may have lost records.
-            if after.replicas.count > 1 {
-                after.noteLoss(hasFlushedRecords: election == .best(next))
+            guard after.replicas.count > 1 else { return }
+            if election == .unclean(next) {
+                after.noteLoss(hasFlushedRecords: false)
+            } else if image.topic(topic)?.name == CoordinatorTopic.transactions {
+                after.noteLoss(hasFlushedRecords: true)
             }
         } else {
             after.leader = .none
@@ -200,8 +206,10 @@ extension PassingBroker? {
         }
     }
 
-    fileprivate func isLost(_ id: BrokerID) -> Bool {
-        if case .lost(id)? = self { true } else { hasRestarted(id) }
+    fileprivate func isLost(_ id: BrokerID) -> Bool { hasLostRecords(id) || hasRestarted(id) }
+
+    fileprivate func hasLostRecords(_ id: BrokerID) -> Bool {
+        if case .lost(id)? = self { true } else { false }
     }
 
     fileprivate func hasRestarted(_ id: BrokerID) -> Bool {

@@ -135,8 +135,10 @@ package enum Sabotage: String, CaseIterable, Sendable {
     case hangingTransactionsStay
     /// The coordinators' topics stay unsynced beside a synced topic.
     case unsyncedCoordinators
-    /// A leader that may lack committed records leaves no gap.
+    /// A leader that lacks committed records leaves no gap.
     case offsetsUsedAgain
+    /// Elections compare logs by their last records, and ignore the leader epochs that replicas have noted.
+    case rankWithoutNote
     /// The high watermark of a synced topic passes what is on the leader's disk.
     case shownBeforeSync
     /// A leader takes writes until the moment of a planned change.
@@ -224,6 +226,7 @@ package enum Sabotage: String, CaseIterable, Sendable {
     package var isSwitch: Bool {
         [
             .unfencedAfterLoss, .hangingTransactionsStay, .unsyncedCoordinators, .offsetsUsedAgain,
+            .rankWithoutNote,
             .shownBeforeSync, .handoverWithoutHold,
         ]
         .contains(self)

@@ -1,17 +1,17 @@
 package import ApusPrimitives
 
-/// Where a replica's log ends. The greater of two has the later last epoch, or else the higher offset.
+/// Where a replica's log ends. The greater of two has the higher rank, or else the higher offset.
 package struct ReplicaLogEnd: Comparable, Sendable {
-    /// The leader epoch of the last record; `.none` if there is no record.
-    package let lastEpoch: LeaderEpoch
+    /// The later of the last record's leader epoch and the one that the replica has noted; `.none` without either.
+    package let rank: LeaderEpoch
     package let offset: Offset
 
-    package init(lastEpoch: LeaderEpoch, offset: Offset) {
-        (self.lastEpoch, self.offset) = (lastEpoch, offset)
+    package init(rank: LeaderEpoch, offset: Offset) {
+        (self.rank, self.offset) = (rank, offset)
     }
 
     package static func < (left: Self, right: Self) -> Bool {
-        (left.lastEpoch, left.offset) < (right.lastEpoch, right.offset)
+        (left.rank, left.offset) < (right.rank, right.offset)
     }
 
     /// The replica with the greatest end, the first of equals. One whose end is unknown is chosen only
@@ -30,7 +30,7 @@ extension ListOffsetsRequest {
 /// Asks one broker where its logs of leaderless partitions end. Performs no I/O: send `nextRequest`
 /// and pass the response to `receive`, until there is no next request.
 ///
-/// The first ListOffsets asks for the latest offset. Apus responds with the epoch of the last record.
+/// The first ListOffsets asks for the latest offset. Apus responds with the log's rank.
 /// Kafka responds with the partition's current epoch, in which nobody has written. A second request
 /// then asks for the record with the largest timestamp, and its epoch stands in for the last one.
 package struct LogEndQuery: Sendable {
@@ -88,13 +88,13 @@ package struct LogEndQuery: Sendable {
                 let (epoch, end) = (LeaderEpoch(result.leaderEpoch), Offset(result.offset))
                 syncedHighWatermarks[id] = result.syncedHighWatermark
                 if let offset = offsets[id] {
-                    ends[id] = ReplicaLogEnd(lastEpoch: epoch, offset: offset)
+                    ends[id] = ReplicaLogEnd(rank: epoch, offset: offset)
                 } else if end == .zero {
-                    ends[id] = ReplicaLogEnd(lastEpoch: .none, offset: end)
+                    ends[id] = ReplicaLogEnd(rank: .none, offset: end)
                 } else if end > .zero, epoch == epochs[id] {
                     withoutEpoch[id] = end
                 } else if end > .zero {
-                    ends[id] = ReplicaLogEnd(lastEpoch: epoch, offset: end)
+                    ends[id] = ReplicaLogEnd(rank: epoch, offset: end)
                 }
             }
         }

@@ -20,7 +20,7 @@ package struct TopicIDPartition: Hashable, Comparable, Sendable {
 package struct RecoveryDetails: Equatable, Sendable {
     /// While the leader recovers: it lacks only records that no replica had on disk.
     package var hasFlushedRecords = false
-    /// Where the newest gap in the partition's offsets ends.
+    /// Where the newest gap in the partition's offsets ends, or will once the next record is written.
     package var gapEnd = Offset.zero
 
     package init() {}
@@ -55,7 +55,7 @@ extension PartitionChangeRecord {
 }
 
 extension AlterPartitionRequest.PartitionData {
-    /// Where the gap ends that the leader has left in its epoch; nil if it has left none.
+    /// Where the gap ends that the leader has reserved in its epoch; nil if it has not recovered in it.
     package var gapEnd: Offset? {
         get { RecoveryDetails(unknownTaggedFields[apus: 1])?.gapEnd }
         set {
@@ -77,30 +77,41 @@ extension AlterPartitionRequest {
 }
 
 extension BrokerRegistrationRequest {
-    /// Replicas that may have lost records which they had confirmed. Empty if the field is absent or malformed.
-    package var replicasWithLoss: Set<TopicIDPartition> {
-        get {
-            guard let field = unknownTaggedFields[apus: 0], field.count.isMultiple(of: 20) else {
-                return []
-            }
-            return Set(
-                stride(from: 0, to: field.count, by: 20).map { start in
-                    let topic = UUID128(
-                        high: field.load(at: start, as: UInt64.self),
-                        low: field.load(at: start + 8, as: UInt64.self))
-                    return TopicIDPartition(
-                        topic, PartitionIndex(field.load(at: start + 16, as: Int32.self)))
-                })
+    /// Replicas from which a power cut may have taken records that they had confirmed.
+    package var replicasWithPossibleLoss: Set<TopicIDPartition> {
+        get { Set(field: unknownTaggedFields[apus: 0]) }
+        set { unknownTaggedFields[apus: 0] = newValue.field }
+    }
+
+    /// Replicas that lack records which were on their disk.
+    package var replicasWithKnownLoss: Set<TopicIDPartition> {
+        get { Set(field: unknownTaggedFields[apus: 1]) }
+        set { unknownTaggedFields[apus: 1] = newValue.field }
+    }
+}
+
+extension Set<TopicIDPartition> {
+    /// Empty if the field is absent or malformed.
+    fileprivate init(field: Bytes?) {
+        self.init()
+        guard let field, field.count.isMultiple(of: 20) else { return }
+        for start in stride(from: 0, to: field.count, by: 20) {
+            let topic = UUID128(
+                high: field.load(at: start, as: UInt64.self),
+                low: field.load(at: start + 8, as: UInt64.self))
+            insert(
+                TopicIDPartition(topic, PartitionIndex(field.load(at: start + 16, as: Int32.self))))
         }
-        set {
-            var writer = ByteWriter(capacity: 20 * newValue.count)
-            for replica in newValue.sorted() {
-                writer.write(replica.topic)
-                writer.write(replica.index.rawValue)
-            }
-            let field = writer.finish()
-            unknownTaggedFields[apus: 0] = newValue.isEmpty ? nil : field
+    }
+
+    fileprivate var field: Bytes? {
+        if isEmpty { return nil }
+        var writer = ByteWriter(capacity: 20 * count)
+        for replica in sorted() {
+            writer.write(replica.topic)
+            writer.write(replica.index.rawValue)
         }
+        return writer.finish()
     }
 }
 

@@ -187,6 +187,8 @@ package struct FetchRequest: RequestMessage {
         package var partitionMaxBytes: Int32 = 0
         package var replicaDirectoryId: UUID128 = .zero
         package var highWatermark: Int64 = 9223372036854775807
+        /// An extension of Apus: a follower has yet to note the leader epoch. Kafka ignores it.
+        package var lacksNote: Bool = false
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -210,6 +212,7 @@ package struct FetchRequest: RequestMessage {
                     switch tags.tag {
                     case 0 where version >= 17: replicaDirectoryId = try reader.readUUID()
                     case 1 where version >= 18: highWatermark = try reader.readInt64()
+                    case 10000: lacksNote = try reader.readBool()
                     default: unknownTaggedFields.append(try tags.unknown(&reader))
                     }
                 }
@@ -240,6 +243,11 @@ package struct FetchRequest: RequestMessage {
                     var field = ByteWriter(capacity: 64)
                     field.write(highWatermark)
                     tags.add(1, field.finish())
+                }
+                if lacksNote {
+                    var field = ByteWriter(capacity: 64)
+                    field.write(lacksNote)
+                    tags.add(10000, field.finish())
                 }
                 tags.finish(into: &writer)
             }

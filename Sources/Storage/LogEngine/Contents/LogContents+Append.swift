@@ -18,7 +18,8 @@ extension LogContents {
     ///
     /// All of them are written or none. See `Log.append` for the contract.
     mutating func append(
-        _ bytes: Bytes, leaderEpoch: LeaderEpoch, now: Timestamp, _ configuration: LogConfiguration
+        _ bytes: Bytes, leaderEpoch: LeaderEpoch, now: Timestamp, gapEnd: Offset,
+        _ configuration: LogConfiguration
     ) throws(LogError) -> AppendResult {
         guard !bytes.isEmpty else {
             throw .invalidBatch(.truncated(needed: RecordBatchHeader.size, available: 0))
@@ -28,7 +29,7 @@ extension LogContents {
         // An append time is the cluster's, and the file's modification time is this machine's.
         let own = logAppendTime == nil ? now : context.world.clock.wall()
         var summary = AppendSummary(now: own, lastOffset: first.advanced(by: -1))
-        if let duplicate = try check(bytes, &summary, configuration) {
+        if let duplicate = try check(bytes, &summary, gapEnd: gapEnd, configuration) {
             return AppendResult(
                 firstOffset: duplicate.firstOffset, lastOffset: duplicate.lastOffset,
                 logAppendTime: configuration.timestampType == .logAppendTime
@@ -112,7 +113,8 @@ extension LogContents {
     /// Validates a leader's batches before anything changes. Returns the earlier batch if one of them
     /// is a duplicate.
     private mutating func check(
-        _ bytes: Bytes, _ summary: inout AppendSummary, _ configuration: LogConfiguration
+        _ bytes: Bytes, _ summary: inout AppendSummary, gapEnd: Offset,
+        _ configuration: LogConfiguration
     ) throws(LogError) -> ProducerEntry.Batch? {
         // The producers' state after the batches checked so far. It is used only if the append has
         // several batches.
@@ -138,7 +140,8 @@ extension LogContents {
             guard !overflow, last < .max else { throw .offsetsExhausted(endOffset) }
             if header.hasProducerID {
                 let duplicate = try check(
-                    header, marker, now: summary.now, staging: size < bytes.count, &staged)
+                    header, marker, now: summary.now, gapEnd: gapEnd, staging: size < bytes.count,
+                    &staged)
                 if let duplicate { return duplicate }
             }
             summary.add(header)
@@ -151,7 +154,8 @@ extension LogContents {
     /// Checks a batch against its producer's state, and returns the earlier batch if it is a duplicate.
     /// If `staging`, it keeps the new state in `staged` for the batches that follow.
     private mutating func check(
-        _ header: RecordBatchHeader, _ marker: TransactionMarker?, now: Timestamp, staging: Bool,
+        _ header: RecordBatchHeader, _ marker: TransactionMarker?, now: Timestamp, gapEnd: Offset,
+        staging: Bool,
         _ staged: inout [ProducerID: ProducerEntry]
     ) throws(LogError) -> ProducerEntry.Batch? {
         let id = header.producerID
@@ -160,6 +164,9 @@ extension LogContents {
             switch marker.map({ known.validate($0, header) }) ?? known.validate(header) {
             case .accept: break
             case .duplicate(let batch): return batch
+            // Clients take that error for fatal, and the records that they skip were lost here.
+            case .refuse(.outOfOrderSequence)
+            where staged[id] == nil && known.mayHaveLost(before: header, gapEnd: gapEnd): break
             case .refuse(let error):
                 guard case .outOfOrderSequence = error, header.producerEpoch == known.epoch,
                     try recoverEarlierBatches(of: id, backTo: header.baseSequence),

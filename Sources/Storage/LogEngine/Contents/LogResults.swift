@@ -3,7 +3,7 @@ package import ApusPrimitives
 /// What an append did.
 package struct AppendResult: Sendable, Equatable {
     /// The offset of the first record; of the earlier append when `duplicate`.
-    package let firstOffset: Offset
+    package var firstOffset: Offset
     package let lastOffset: Offset
     /// The timestamp that the log gave the records; `.none` if they keep their own.
     package let logAppendTime: Timestamp

@@ -41,10 +41,9 @@ package final class SyncedLogs: Sendable {
         (self.directory, self.incarnation) = (directory, incarnation)
         guard let content = try? context.readSmallFile(path) else { return }
         let lines = (try? CheckpointText.decode(content, fields: 4, file: path)) ?? []
-        let report = directory.report
-        let damaged = Set(report.findings.filter { !$0.kind.isTornEnd }.map(\.partition))
+        let damaged = directory.damagedAtStart
         var found = State().found
-        for fields in lines where report.keptJournal == nil {
+        for fields in lines {
             guard let index = Int32(fields[1]), let topicID = TopicID(fields[2]),
                 let writer = UUID128(fields[3])
             else { continue }

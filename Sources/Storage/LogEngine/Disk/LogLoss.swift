@@ -7,7 +7,7 @@ package struct LogLoss: Sendable, Equatable {
     /// Offsets between two segments, ascending.
     var middle: [Range<Offset>] = []
     /// Offsets that were on disk after the last record.
-    var end: Range<Offset>?
+    package internal(set) var end: Range<Offset>?
     /// The log cannot be opened.
     var isUnreadable = false
     /// The log was opened with an end below what had been flushed or committed.

@@ -18,6 +18,7 @@ extension Log {
     ///   - producer: the append throws `transactionUnderWay` while this producer has an open
     ///     transaction here, or while the end is held (`holdEnd`).
     ///   - keepsLatestEpoch: `leaderEpoch` is used only if the log has no epoch yet.
+    ///   - gapEnd: records were lost below it. A producer that has not written since may skip sequence numbers.
     ///   - flushDuty: `.caller` for an event loop, which must not wait for a sync.
     /// - Throws: an error that rejects the batches, such as `outOfOrderSequence`; `io` for a full disk;
     ///   `offline`. Nothing has changed then, unless the error comes from a flush for `flushMessages`.
@@ -25,6 +26,7 @@ extension Log {
     package func append(
         _ batches: Bytes, leaderEpoch: LeaderEpoch, now: Timestamp, expectedEnd: Offset? = nil,
         yieldingTo producer: ProducerID? = nil, keepsLatestEpoch: Bool = false,
+        gapEnd: Offset = .zero,
         flushDuty: FlushDuty = .append
     ) throws(LogError) -> AppendResult {
         var result = try withContents(appending: true) {
@@ -40,7 +42,7 @@ extension Log {
             }
             let epoch = keepsLatestEpoch ? contents.epochs.latest ?? leaderEpoch : leaderEpoch
             var result = try contents.append(
-                batches, leaderEpoch: epoch, now: now, configuration)
+                batches, leaderEpoch: epoch, now: now, gapEnd: gapEnd, configuration)
             result.isFlushDue = contents.isFlushDue(after: result, configuration)
             return result
         }

@@ -90,6 +90,18 @@ package struct ProducerEntry: Sendable, Equatable {
             .outOfOrderSequence(id, expected: expected, found: header.baseSequence))
     }
 
+    /// Whether a loss below `gapEnd` explains that the batch is ahead of this producer's last one. A transaction must not go on
+    /// without its lost records.
+    func mayHaveLost(before header: RecordBatchHeader, gapEnd: Offset) -> Bool {
+        guard !header.attributes.isTransactional, let last = batches.last, last.lastOffset < gapEnd
+        else {
+            return false
+        }
+        // Sequence numbers wrap around, so half of them count as ahead.
+        let ahead = (header.baseSequence &- lastSequence) & .max
+        return header.producerEpoch > epoch || ahead > 0 && ahead <= .max / 2
+    }
+
     /// Checks a marker that ends the producer's transaction. It may carry the next epoch, which fences
     /// the producer's earlier requests (KIP-890).
     func validate(_ marker: TransactionMarker, _ header: RecordBatchHeader) -> Verdict {

@@ -58,9 +58,9 @@ final class LonePartition {
         partition.apply(Leadership(topic.partitions[0]))
     }
 
-    /// Makes broker 1 the leader in epoch 6, alone in sync, as after a possible loss of records.
+    /// Makes broker 1 the leader in epoch 6, alone in sync, as after a loss of records.
     func electAfterLoss(
-        lagging: [Int32] = [], hasFlushedRecords: Bool = true, gapEnd: Int64 = 0, change: Int32 = 0
+        lagging: [Int32] = [], hasFlushedRecords: Bool = false, gapEnd: Int64 = 0, change: Int32 = 0
     )
         throws
     {

@@ -1,16 +1,14 @@
 import ApusLogEngine
 import ApusPrimitives
 import ApusRecordFormat
-import ApusTestDoubles
 import ApusTestSupport
 import ApusWireProtocol
-import Glibc
 import Testing
 
 @testable import ApusMetadata
 @testable import ApusReplication
 
-@Suite("No offset that a reader has seen is used again")
+@Suite("What a leader shows to readers, and how it goes on after a loss")
 struct LeaderRecoveryTests {
     private let lone: LonePartition
     private let now = PosixClock().wall()
@@ -20,6 +18,13 @@ struct LeaderRecoveryTests {
 
     private func append(acks: Int16 = 1) throws -> AppendResult {
         try partition.append(batch(["a"]), acks: acks, now: now)
+    }
+
+    private func send(sequence: Int32) throws -> AppendResult {
+        var builder = RecordBatchBuilder(
+            producer: .init(id: ProducerID(7), epoch: ProducerEpoch(0), baseSequence: sequence))
+        builder.append(timestamp: now, key: nil, value: nil)
+        return try partition.append(try builder.build(), acks: 1, now: now)
     }
 
     @Test("a synced topic shows a record when it is on disk, and before it is acknowledged")
@@ -52,33 +57,60 @@ struct LeaderRecoveryTests {
         #expect(try partition.highWatermark == Offset(1))
     }
 
-    @Test("a leader that may have lost records leaves one gap, and tells the controller its end")
+    @Test("a leader that lacks committed records writes one gap, together with its next record")
     func gap() throws {
         _ = try append()
         try lone.electAfterLoss()
+        #expect(try partition.highWatermark == Offset(1))
+        #expect(try partition.currentLog.logEndOffset == Offset(1))
+        #expect(partition.openProposal?.gapEnd == Offset(1 + OffsetGap.size))
         #expect(try append().firstOffset == Offset(1 + OffsetGap.size))
         #expect(try append().firstOffset == Offset(2 + OffsetGap.size))
-        #expect(partition.openProposal?.gapEnd == Offset(1 + OffsetGap.size))
     }
 
-    private struct FullDisk: FileFaults {
-        func write(_ chunks: [Bytes], at position: Int, to file: any File) throws(FileError) {
-            if file.path.hasSuffix(".log") {
-                throw FileError(operation: "write", path: file.path, code: ENOSPC)
-            }
-            try file.write(chunks, at: position)
-        }
+    @Test("a power cut leaves no gap")
+    func powerCut() throws {
+        _ = try append()
+        try lone.electAfterLoss(hasFlushedRecords: true)
+        #expect(try append().firstOffset == Offset(1))
+        #expect(partition.openProposal?.gapEnd == .zero)
     }
 
-    @Test("a consumer that has read lost records is not reset while the gap cannot be written")
-    func noRoomForGap() throws {
-        let lone = try LonePartition(files: FaultyFileSystem(FullDisk()))
+    @Test("a repeated batch and a refused one leave the gap due")
+    func noRecordNoGap() throws {
+        _ = try send(sequence: 10)
         try lone.electAfterLoss()
-        let refusal = #expect(throws: Refusal.self) {
-            try lone.partition.read(
+        #expect(try send(sequence: 10).firstOffset == .zero)
+        #expect(throws: Refusal.self) { try send(sequence: 5) }
+        #expect(try partition.currentLog.logEndOffset == Offset(1))
+        #expect(try send(sequence: 11).firstOffset == Offset(1 + OffsetGap.size))
+        #expect(try send(sequence: 11).firstOffset == Offset(1 + OffsetGap.size))
+    }
+
+    @Test(
+        "an idempotent producer goes on after its lost records, and skips no others",
+        arguments: [true, false])
+    func lostSequences(isGapWritten: Bool) throws {
+        _ = try send(sequence: 0)
+        #expect(throws: Refusal.self) { try send(sequence: 5) }
+        try lone.electAfterLoss()
+        if isGapWritten { _ = try append() }
+        #expect(try send(sequence: 5).firstOffset > Offset(OffsetGap.size))
+        #expect(
+            #expect(throws: Refusal.self) { try send(sequence: 7) }?.code
+                == .outOfOrderSequenceNumber)
+    }
+
+    @Test("until the next record, a consumer beyond the end is out of range, as in Kafka")
+    func beyondTheEnd() throws {
+        func read() throws -> PartitionSlice {
+            try partition.read(
                 from: Offset(7), isolation: .uncommitted, maxBytes: 1000, minOneBatch: true)
         }
-        #expect(refusal?.code == .kafkaStorageError)
+        try lone.electAfterLoss()
+        #expect(#expect(throws: Refusal.self) { try read() }?.code == .offsetOutOfRange)
+        _ = try append()
+        #expect(try read().highWatermark == Offset(1 + OffsetGap.size))
     }
 
     @Test("it tells the controller again if another change has come first")
@@ -89,31 +121,12 @@ struct LeaderRecoveryTests {
         #expect(partition.openProposal?.partitionEpoch == PartitionEpoch(1))
     }
 
-    @Test("what follows the gap is shown only when the gap is on disk")
-    func afterGap() throws {
-        try lone.electAfterLoss()
-        _ = try append()
-        try eventually { try partition.highWatermark == Offset(1 + OffsetGap.size) }
-        #expect(try partition.currentLog.recoveryPoint >= Offset(OffsetGap.size))
-    }
-
-    @Test("a leader that lacks an earlier gap goes a whole gap beyond it")
-    func earlierGap() throws {
-        try lone.electAfterLoss(hasFlushedRecords: false, gapEnd: OffsetGap.size + 50)
-        #expect(try append().firstOffset >= Offset(2 * OffsetGap.size + 50))
-    }
-
-    @Test("a follower joins only with the gap")
-    func joining() throws {
-        try lone.electAfterLoss(lagging: [2])
-        lone.configure(["min.insync.replicas": "2"])
-        _ = try partition.highWatermark
-        let told = try #require(partition.openProposal)
-        partition.step(.proposalAccepted(told, inSync: told.inSync, PartitionEpoch(1)))
-        try lone.fetch(by: 2, from: 0)
-        #expect(partition.openProposal == nil)
-        try lone.fetch(by: 2, from: OffsetGap.size)
-        #expect(partition.openProposal?.inSync == [BrokerID(1), BrokerID(2)])
+    @Test(
+        "a leader that lacks earlier gaps goes a whole gap beyond them",
+        arguments: [1, 30] as [Int64])
+    func earlierGaps(count: Int64) throws {
+        try lone.electAfterLoss(gapEnd: count * OffsetGap.size + 50)
+        #expect(try append().firstOffset == Offset((count + 2) * OffsetGap.size))
     }
 
     @Test(
@@ -130,5 +143,8 @@ struct LeaderRecoveryTests {
         let expected = KnownProducer(
             epoch: ProducerEpoch(hasFlushedRecords ? 0 : 1), isInTransaction: hasFlushedRecords)
         #expect(try partition.currentLog.producer(ProducerID(7)) == expected)
+        #expect(
+            try partition.currentLog.logEndOffset
+                == Offset(hasFlushedRecords ? 1 : 2 + OffsetGap.size))
     }
 }

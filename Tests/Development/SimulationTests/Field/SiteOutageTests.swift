@@ -18,7 +18,8 @@ struct SiteOutageTests {
         "two of three nodes bring back a synced topic, its group's offset and its open transaction")
     func twoOfThree() throws { try returnWithTwo(.none) }
 
-    @Test("a group that has passed lost records gets all that are written after the power cut")
+    @Test(
+        "a group that has passed lost records gets all that are written after an unclean election")
     func laterRecords() throws { try passLostRecords(.none) }
 
     @Test("a reader of a synced topic gets only what is on the leader's disk")
@@ -38,7 +39,9 @@ struct SiteOutageTests {
 
     @Test(
         "a server without one of the guards is found out",
-        arguments: Sabotage.allCases.filter { $0.isSwitch && $0.isCompiledIn })
+        arguments: Sabotage.allCases.filter {
+            $0.isSwitch && $0.isCompiledIn && $0 != .rankWithoutNote
+        })
     func sabotage(_ sabotage: Sabotage) {
         func expect(_ symptom: String, _ scenario: (Sabotage) throws -> Void) {
             let violation = #expect(throws: Violation.self) { try scenario(sabotage) }
@@ -108,10 +111,17 @@ struct SiteOutageTests {
     }
 
     private func passLostRecords(_ sabotage: Sabotage) throws {
-        let field = try ClusterField(sabotage: sabotage)
+        let field = try ClusterField(
+            of: 5,
+            settings: [("min.insync.replicas", "1"), ("unclean.leader.election.enable", "true")],
+            sabotage: sabotage)
+        field.node(3).kill()
+        try field.until("3 is out") { try field.partition().isr.count == 2 }
         try field.insist(field.records(0..<10))
-        try field.requireRecords(0..<10)
-        try cutPower(field)
+        for id: Int32 in [4, 5] { field.node(id).kill() }
+        try field.start([3])
+        try field.until("3 leads") { try field.partition().leader.rawValue == 3 }
+        try field.start([4, 5])
         try field.insist(field.records(10..<25))
         try field.requireRecords(10..<25, from: 10)
         try field.requireEqualReplicas()

@@ -1,0 +1,131 @@
+import ApusLogEngine
+import ApusMetadata
+import ApusPrimitives
+import ApusRecordFormat
+import ApusWireProtocol
+import Testing
+
+@testable import ApusSimulation
+
+/// The replicas are on brokers 3, 4 and 5.
+@Suite("Only a known loss makes a gap, and the log ends at its last record") struct KnownLossTests {
+    private static let log = "/data/\(ClusterField.partition)/"
+    private static let notes = "/data/\(EpochNotes.fileName)"
+
+    private func field(isSynced: Bool = true, minimum: Int = 1) throws -> ClusterField {
+        let field = try ClusterField(
+            of: 5,
+            settings: [
+                ("acknowledge.after.flush", "\(isSynced)"), ("min.insync.replicas", "\(minimum)"),
+            ])
+        try field.insist(field.records(0..<3))
+        return field
+    }
+
+    private func stop(_ ids: [Int32], _ field: ClusterField) throws {
+        for id in ids {
+            field.node(id).stop()
+            try field.until("\(id) is down") { field.node(id).isDown }
+        }
+    }
+
+    private func requireEnd(_ end: Int64, _ field: ClusterField) throws {
+        try field.until("the log ends at \(end)") {
+            let found = try field.end(at: field.leader())
+            return found?.code == .noError && found?.offset == end
+        }
+    }
+
+    @Test("a power cut of all replicas leaves Kafka's offsets", arguments: [true, false])
+    func powerCut(isSynced: Bool) throws {
+        let field = try field(isSynced: isSynced)
+        for node in field.scene.nodes { node.losePower(.nothing) }
+        try field.start([1, 2, 3, 4, 5])
+        try requireEnd(isSynced ? 3 : 0, field)
+        #expect(try field.insist(field.records(3..<4)) == (isSynced ? 3 : 0))
+    }
+
+    enum Accident: CaseIterable { case removedLog, restoredDisk }
+
+    @Test(
+        "after a loss on the last in-sync disk, the gap waits for the next record, through a restart and another leader",
+        arguments: Accident.allCases)
+    func lastDisk(_ accident: Accident) throws {
+        let field = try field()
+        try stop([5], field)
+        let backup = field.node(5).backUp()
+        try field.start([5])
+        try field.requireEqualReplicas()
+        try stop([3, 4], field)
+        try field.insist(field.records(3..<6))
+        try stop([5], field)
+        switch accident {
+        case .restoredDisk: field.node(5).restore(backup)
+        case .removedLog:
+            field.node(5).change { disk in
+                for path in disk.paths.sorted() where path.hasPrefix(Self.log) { disk.remove(path) }
+            }
+        }
+        try field.start([3, 4, 5])
+        try field.requireEqualReplicas()
+        try requireEnd(3, field)
+        for node in field.scene.nodes { node.losePower(.nothing) }
+        try field.start([1, 2, 3, 4, 5])
+        try field.requireEqualReplicas()
+        try stop([field.leader()], field)
+        try requireEnd(3, field)
+        #expect(try field.insist(field.records(6..<7)) == 3 + OffsetGap.size)
+        try field.requireRecords([6], from: 6)
+    }
+
+    @Test(
+        "a sole replica whose segment was shortened after a clean stop skips the lost offsets, also after a restart"
+    )
+    func shortenedSegment() throws {
+        let field = try DiskField(of: 1)
+        let (topic, node) = (field.topics[0], field.node(1))
+        func restart(meanwhile change: (inout DiskState) -> Void) throws {
+            node.stop()
+            try field.until("it is down", within: 5000) { node.isDown }
+            node.change(change)
+            node.start()
+            try field.until("it is up", within: 5000) { node.isUp }
+            try field.until("it has one record", within: 5000) { try field.end(of: topic) == 1 }
+        }
+        try field.requireWrites(within: 5000)
+        try restart { disk in
+            let path = "/data/\(topic)-0/00000000000000000000.log"
+            let content = disk.content(path) ?? []
+            disk.replace(path, with: Array(content.prefix(content.count / 2)))
+        }
+        try field.scene.pass(milliseconds: 100)
+        try restart { _ in }
+        try field.requireWrites(within: 5000)
+        #expect(try field.end(of: topic) == 2 + OffsetGap.size)
+    }
+
+    @Test("every replica notes a new leader epoch, and loses the note with its log")
+    func notes() throws {
+        let field = try field(minimum: 2)
+        func noted(by id: Int32) -> Bool {
+            let text = field.node(id).content.after(.nothing).content(Self.notes) ?? []
+            return String(decoding: text, as: UTF8.self).contains("\(ClusterField.topicName) 0 ")
+        }
+        #expect(!field.replicas.contains(where: noted))
+        try stop([3], field)
+        try field.insist(field.records(3..<4))
+        #expect(noted(by: 4) && noted(by: 5))
+        try field.start([3])
+        try field.requireEqualReplicas()
+        #expect(noted(by: 3))
+        for id in field.replicas { field.node(id).losePower(.nothing) }
+        field.node(3).change { disk in
+            for path in disk.paths.sorted() where path.hasPrefix(Self.log) { disk.remove(path) }
+        }
+        try field.start([3])
+        #expect(!noted(by: 3))
+        try field.start([4, 5])
+        try field.requireRecords(0..<4)
+        #expect(try field.insist(field.records(4..<5)) == 4)
+    }
+}
