@@ -101,45 +101,86 @@ struct CheckTests {
 
     // MARK: Losses
 
-    @Test("a loss of power gives no offset to another record")
+    private func see(_ number: Int32, at offset: Int, in history: PartitionHistory, era: Int? = nil)
+    {
+        history.see(RecordMark(producer: 1, number: number), at: offset, era: era)
+    }
+
+    @Test("an unsynced topic uses again only the offsets that a power cut may have taken")
     func offsetUsedAgain() {
-        losable.see(RecordMark(producer: 1, number: 0), at: 0)
+        for offset in [4, 5] { see(0, at: offset, in: losable) }
+        losable.powerLost(keeping: 5)
+        see(1, at: 5, in: losable)
+        #expect(judge.violation == nil)
+        see(1, at: 4, in: losable)
+        #expect(isAccused(of: "offset 4: it was 1#0, now it is 1#1"))
+    }
+
+    @Test("one power cut gives an offset one more record, whatever late responses say")
+    func offsetUsedThrice() {
         losable.powerLost()
-        losable.see(RecordMark(producer: 1, number: 1), at: 0)
+        see(1, at: 0, in: losable)
+        see(0, at: 0, in: losable, era: 0)
+        #expect(judge.violation == nil)
+        see(2, at: 0, in: losable)
+        #expect(isAccused(of: "it was 1#1, now it is 1#2"))
+    }
+
+    @Test(
+        "no offset is used again after a known loss, or on a synced topic",
+        arguments: [true, false])
+    func offsetStaysUsed(isKnownLoss: Bool) {
+        let history = isKnownLoss ? losable : kept
+        see(0, at: 0, in: history)
+        if isKnownLoss { history.filesLost(keeping: 0) } else { history.powerLost() }
+        see(1, at: 0, in: history)
         #expect(isAccused(of: "it was 1#0, now it is 1#1"))
     }
 
-    @Test("a loss of power puts no reader out of range")
-    func range() {
-        losable.powerLost()
-        _ = losable.strays("reader", from: 5)
-        #expect(isAccused(of: "offset 5 of losable is out of range"))
+    @Test(
+        "a reader is out of range only beyond what a later power cut has kept",
+        arguments: [(5, 0), (6, 1)])
+    func range(position: Int64, era: Int) {
+        losable.powerLost(keeping: 5)
+        _ = losable.strays("reader", from: 6, reachedIn: 0)
+        #expect(judge.violation == nil)
+        _ = losable.strays("reader", from: position, reachedIn: era)
+        #expect(isAccused(of: "offset \(position) of losable is out of range"))
+    }
+
+    @Test("a power cut puts no reader of a synced topic out of range")
+    func syncedRange() {
+        kept.powerLost()
+        _ = kept.strays("reader", from: 5, reachedIn: 0)
+        #expect(isAccused(of: "offset 5 of kept is out of range"))
     }
 
     @Test("a record that was read may be lost, unless its topic is synced")
     func readRecord() {
         for history in [losable, kept] {
             #expect(judge.violation == nil)
-            history.see(RecordMark(producer: 1, number: 0), at: 0)
+            see(0, at: 0, in: history)
             history.powerLost()
-            history.audit(PartitionHistory.Log(gaps: [0..<1000]))
+            history.audit(PartitionHistory.Log())
         }
-        #expect(isAccused(of: "kept ends at 1000 and lacks offset 0"))
+        #expect(isAccused(of: "kept ends at 0 and lacks offset 0"))
     }
 
-    @Test("offsets are skipped only after a loss of power")
+    @Test("offsets are skipped only after a known loss")
     func gapWithoutLoss() {
+        kept.filesLost(keeping: 0)
+        kept.see(gap: 0..<1000)
+        #expect(judge.violation == nil)
+        losable.powerLost()
         losable.see(gap: 0..<1000)
-        #expect(isAccused(of: "no power was lost"))
+        #expect(isAccused(of: "losable skips the offsets 0..<1000 without a known loss"))
     }
 
-    @Test("a fault of the disk allows a gap, but no lost record")
-    func gapAfterBadDisk() {
-        losable.hasHadDiskFault = true
-        losable.see(RecordMark(producer: 1, number: 0), at: 0)
-        losable.see(gap: 0..<1000)
-        losable.audit(PartitionHistory.Log(gaps: [0..<1000]))
-        #expect(isAccused(of: "lacks offset 0"))
+    @Test("no log ends in a gap")
+    func gapAtEnd() {
+        kept.filesLost(keeping: 0)
+        kept.audit(PartitionHistory.Log(gaps: [0..<1000]))
+        #expect(isAccused(of: "kept ends in a gap"))
     }
 
     @Test("the records after a gap keep their offsets")

@@ -18,7 +18,7 @@ struct ClusterSeedTests {
         (.endAsWatermark, 1), (.lonelyAcknowledgement, 18), (.unawaitedMember, 106),
         (.formerProgress, 103), (.anonymousCopies, 5), (.uncomparedLogs, 12),
         (.presumedProgress, 1), (.sentAsConfirmed, 5),
-        (.ignoredMinimum, 1), (.unsyncedCoordinators, 1), (.offsetsUsedAgain, 1),
+        (.ignoredMinimum, 1), (.unsyncedCoordinators, 1),
         (.shownBeforeSync, 1), (.handoverWithoutHold, 1),
     ]
 
@@ -26,6 +26,15 @@ struct ClusterSeedTests {
     func sabotage(_ sabotage: Sabotage, first: UInt64) {
         searchSeeds(for: sabotage, from: first, limit: 400) {
             try ClusterSeed(seed: $0, sabotage: $1).run()
+        }
+    }
+
+    @Test(
+        "a known loss without a gap is found out",
+        .enabled(if: Sabotage.offsetsUsedAgain.isCompiledIn))
+    func missingGap() {
+        searchSeeds(for: Sabotage.offsetsUsedAgain, from: 1, limit: 20, symptoms: [", now it is"]) {
+            try ClusterSeed(seed: $0, sabotage: $1, incident: .lostReplicas).run()
         }
     }
 }

@@ -24,7 +24,8 @@ struct TransactionSeedTests {
     /// A seed that is quick to find it.
     private static func firstSeed(of sabotage: Sabotage) -> UInt64 {
         switch sabotage {
-        case .forgottenTransactions, .offsetsUsedAgain: 2
+        case .forgottenTransactions: 2
+        case .offsetsUsedAgain: 6
         case .keptEpoch: 3
         case .offsetsOutside: 5
         default: 1

@@ -25,6 +25,7 @@ extension ArchiveSeed {
             ledger.partitions.indices.lazy.compactMap { self.unrest(of: $0, ledger) }.first
         }
         ledger.runDeferredChecks()
+        try scene.requireLegalGaps { _ in isLossy }
         try waitForRest(ledger)
         return ledger.partitions.reduce(0) { $0 + $1.log.batches.count }
     }

@@ -3,11 +3,12 @@
 /// `Judge` counts an excuse when the check would have failed without it. A run of seeds prints the count of
 /// each one that applied, so an excuse that hides most of a check shows.
 package enum Excuse: String, CaseIterable, Sendable {
-    // Power cuts
+    // Power cuts on topics that opt out of syncs, and known losses
     case lostRecord
     case gapInRecords
-    case gapInSyncedTopic
-    case gapAfterDiskFault
+    case offsetUsedAgain
+    case skippedRecord
+    case beyondEnd
     case forgottenProducer
     case lostOffset
     case damagedLog
@@ -61,12 +62,13 @@ package enum Excuse: String, CaseIterable, Sendable {
     /// What was accepted, and why.
     package var explanation: String {
         switch self {
-        case .lostRecord: "an acknowledged record is gone after a power cut"
-        case .gapInRecords: "a producer's records have a gap after a power cut"
-        case .gapInSyncedTopic: "a synced topic skips offsets after a power cut"
-        case .gapAfterDiskFault:
-            "offsets are skipped after failing syncs, or a start on a full disk"
-        case .forgottenProducer: "a sequence is refused after a power cut"
+        case .lostRecord: "an acknowledged record is gone after a loss"
+        case .gapInRecords: "some of a producer's records are missing after a loss"
+        case .offsetUsedAgain:
+            "an offset that a power cut took from an unsynced topic is used again"
+        case .skippedRecord: "a reader misses the second record of such an offset"
+        case .beyondEnd: "a reader is beyond the end of a log that has lost what it read"
+        case .forgottenProducer: "a sequence is refused after a loss"
         case .lostOffset: "a committed offset is gone after a power cut, and no topic is synced"
         case .damagedLog: "committed batches are discarded from a log that a power cut damaged"
         case .tornTransaction:

@@ -124,6 +124,9 @@ struct BreakageJudgement {
             try topic.requireCommittedRecords(on: broker)
         }
         try cluster.until { () throws(Violation) in try unexplainedProblem() }
+        try cluster.scene.requireLegalGaps(on: cluster.brokers.filter(\.isUp)) { _ in
+            terms.destroysRecords
+        }
     }
 
     /// The health check must name a victim that is down, and must not blame another node. With a victim that is up, it

@@ -43,10 +43,8 @@ enum DeliveryPromise: Sendable {
 
 /// What clients were promised of one partition, and what they saw of it.
 ///
-/// An offset that was read or acknowledged never has another record, and is never out of range unless it was
-/// deleted. Its record stays until the power fails. Then a partition may lose its records from some offset on,
-/// unless its topic acknowledges after the flush, and an empty batch takes their offsets.
-/// An *era* is the time between two such losses. Of replicas it may be known what all of them kept.
+/// A record that was read or acknowledged keeps its offset, which is never out of range unless it was deleted.
+/// `LogLosses` has the exceptions, and defines eras. A log has a gap only after a known loss, and never at its end.
 final class PartitionHistory {
     /// What was known when a question was sent: by that its answer is judged.
     struct Moment {
@@ -66,20 +64,15 @@ final class PartitionHistory {
     let judge: Judge
     /// By offset, with the last era in which the record was there.
     private var seen: [Int: (mark: RecordMark, era: Int)] = [:]
-    /// A machine has lost power. A leader then cannot know that nothing is lost, and may leave a gap.
-    var mayHaveGap = false
     /// Syncs have failed, or the broker has started on a full disk. It may then lack the proof that its logs are whole.
     var hasHadDiskFault = false
     private var acknowledged: [Acknowledged] = []
     /// Since when there are known to be records up to an offset; both grow.
     private var growth: [(end: Int, time: MonotonicTime)] = []
-    private(set) var era = 0
-    /// By era: its end took nothing below that offset.
-    private var keptEnds: [Int] = []
+    private(set) var losses = LogLosses()
     private var promises: [Int32: DeliveryPromise] = [:]
     /// What is expected of single records, where it is less than of their producer's others.
     private var lowered: [RecordMark: DeliveryPromise] = [:]
-    private(set) var acknowledgedEnd: Int64 = 0
     /// After the last record that was acknowledged and has to be there.
     private(set) var requiredEnd: Int64 = 0
     /// It was seen to be served: a new partition that finds no room on the disk is not, until the
@@ -100,8 +93,10 @@ final class PartitionHistory {
         self.judge = judge
     }
 
+    var era: Int { losses.era }
+
     /// Something that was acknowledged may be gone.
-    var mayHaveLost: Bool { era > 0 && !survivesPowerLoss }
+    var mayHaveLost: Bool { losses.hasAny }
 
     var acknowledgedCount: Int { acknowledged.count }
 
@@ -124,13 +119,14 @@ final class PartitionHistory {
         _ first: RecordMark, count: Int, at offset: Int64, era sent: Int, now: MonotonicTime
     ) {
         let end = Int(offset) + count
-        acknowledgedEnd = max(acknowledgedEnd, Int64(end))
         if sent == era, end > growth.last?.end ?? 0 { growth.append((end, now)) }
         for index in 0..<count {
             let mark = RecordMark(producer: first.producer, number: first.number + Int32(index))
             let place = Int(offset) + index
             see(mark, at: place, era: sent)
-            if !mayBeLost(place, era: sent) { requiredEnd = max(requiredEnd, Int64(place) + 1) }
+            if !losses.mayBeLost(place, since: sent) {
+                requiredEnd = max(requiredEnd, Int64(place) + 1)
+            }
             acknowledged.append(Acknowledged(era: sent, offset: place, mark: mark))
         }
     }
@@ -158,48 +154,51 @@ final class PartitionHistory {
     ///
     /// - Parameter era: the one in which the request was sent; nil for the present one.
     func see(_ mark: RecordMark, at offset: Int, era: Int? = nil) {
-        let before = seen[offset]
-        seen[offset] = (mark, max(era ?? self.era, before?.era ?? 0))
-        if let before = before?.mark, before != mark {
-            judge.accuse("\(name) offset \(offset): it was \(before), now it is \(mark)")
+        let era = era ?? self.era
+        if let before = seen[offset] {
+            let mayDiffer = losses.mayBeUsedAgain(offset, since: min(era, before.era))
+            judge.require(
+                before.mark == mark || judge.excuse(.offsetUsedAgain, if: mayDiffer),
+                "\(name) offset \(offset): it was \(before.mark), now it is \(mark)")
+            if before.era > era { return }
         }
+        seen[offset] = (mark, era)
     }
 
     /// Somebody has read an empty batch.
     func see(gap: Range<Int>) {
-        if judge.excuse(.gapAfterDiskFault, if: !mayHaveGap && hasHadDiskFault) { return }
-        judge.require(mayHaveGap, "\(name) skips the offsets \(gap), and no power was lost")
-        judge.excuse(.gapInSyncedTopic, if: survivesPowerLoss)
+        judge.require(losses.allowsGap, "\(name) skips the offsets \(gap) without a known loss")
     }
 
     /// What nobody had flushed may be gone.
     ///
     /// - Parameter end: nothing below it is.
     func powerLost(keeping end: Int = 0) {
-        era += 1
-        keptEnds.append(end)
-        mayHaveGap = true
+        losses.notePowerCut(taking: survivesPowerLoss ? 0..<0 : end..<Int.max)
+        beginEra()
+    }
+
+    /// The records from `end` on are gone, and the brokers can tell.
+    func filesLost(keeping end: Int) {
+        losses.noteKnownLoss(keeping: end)
+        beginEra()
+    }
+
+    private func beginEra() {
         growth = []
         startOfEra = nil
-        requiredEnd = survivesPowerLoss ? acknowledgedEnd : min(requiredEnd, Int64(end))
+        requiredEnd = min(requiredEnd, Int64(losses.keptEnd(since: era - 1)))
     }
-
-    /// Whatever was known in an era is still so below that offset.
-    func keptEnd(since era: Int) -> Int {
-        survivesPowerLoss ? .max : keptEnds[era...].min() ?? .max
-    }
-
-    /// Whether a record may be gone that was read or acknowledged in an era.
-    private func mayBeLost(_ offset: Int, era: Int) -> Bool { offset >= keptEnd(since: era) }
 
     // MARK: The audit
 
     /// Compares a reading of the whole log with all that was promised.
     func audit(_ log: Log) {
         auditStart(log)
+        judge.require(log.gaps.last?.upperBound != log.end, "\(name) ends in a gap, at \(log.end)")
         auditAcknowledged(log)
         let lost = seen.filter { offset, found in
-            offset >= log.start && log[offset] == nil && !mayBeLost(offset, era: found.era)
+            offset >= log.start && log[offset] == nil && !losses.mayBeLost(offset, since: found.era)
         }
         if let first = lost.keys.min() {
             judge.accuse(
@@ -228,7 +227,7 @@ final class PartitionHistory {
         for entry in acknowledged where entry.offset >= log.start {
             let found = log[entry.offset]
             if found == entry.mark { continue }
-            if !judge.excuse(.lostRecord, if: mayBeLost(entry.offset, era: entry.era)) {
+            if !judge.excuse(.lostRecord, if: losses.mayBeLost(entry.offset, since: entry.era)) {
                 judge.accuse(
                     "\(name) lost \(entry.mark), acknowledged at offset \(entry.offset): there is "
                         + (found?.description ?? "nothing"))

@@ -6,7 +6,7 @@ internal import ApusWireProtocol
 ///
 /// States: *without a connection*; *fetching*, one request under way. Inputs: answers, the loss of
 /// the connection. It reads each partition from the offset it has reached. If that is out of range,
-/// because the log begins after it, it asks where the log begins and goes on there.
+/// because of a deletion or a loss, it asks where the log begins and goes on there.
 /// Fetches wait at the broker, within a session where the
 /// settings say so.
 ///
@@ -200,7 +200,8 @@ final class SimulatedConsumer: LinkOwner, @unchecked Sendable {
         switch ErrorCode(rawValue: data.errorCode) {
         case .noError: break
         case .offsetOutOfRange:
-            readings[index].astray = history.strays(name, from: asked)
+            readings[index].astray = history.strays(
+                name, from: asked, reachedIn: readings[index].era)
             return false
         case let code?:
             history.requireRetriable(code, "\(name): \(history.name) is refused with \(code)")

@@ -3,11 +3,11 @@ internal import ApusPrimitives
 internal import ApusWireProtocol
 
 /// A consumer of one partition that follows its leader, from offset 0 on. It knows no leader epoch of its position, so
-/// it cannot notice that records were lost, and goes back only if it is told to (`seek`).
+/// it cannot notice that records were lost. It goes back if it is told to (`seek`), and sometimes if it is out of range.
 ///
 /// It requires:
-/// - Its position is never out of range.
-/// - No leader says that the partition ends before what was committed under it or an earlier one, unless the power failed.
+/// - Its position is out of range only if a loss may have taken the record before it.
+/// - No leader says that the partition ends before what was committed under it or an earlier one, unless there was a loss.
 /// - What it reads of a synced topic is on the leader's disk.
 ///
 /// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
@@ -32,6 +32,8 @@ final class ClusterConsumer: @unchecked Sendable {
     private(set) var answerCount = 0
     /// The one of which `committed` is.
     private var era = 0
+    /// The last era in which its position was not beyond the high watermark.
+    private var positionEra = 0
 
     private static let pause: ClosedRange<Int64> = 10...150
 
@@ -71,6 +73,7 @@ final class ClusterConsumer: @unchecked Sendable {
     /// Requires that it has read every record of the log below its position.
     func requireRecords(of whole: PartitionHistory.Log) {
         for (offset, mark) in whole.entries where offset < log.end && !delivered.contains(mark) {
+            if judge.excuse(.skippedRecord, if: history.losses.mayBeUsedAgain(offset)) { continue }
             return judge.accuse(
                 "\(name) has skipped \(mark) at offset \(offset) of \(history.name)")
         }
@@ -80,17 +83,21 @@ final class ClusterConsumer: @unchecked Sendable {
         link.refresh(after: Self.pause) { [weak self] in self?.goOn() }
     }
 
-    /// Forgets how much was committed, as far as a loss of power may have taken it. Returns whether there was one.
+    /// Forgets how much was committed, as far as a loss may have taken it. Returns whether there was one.
     @discardableResult private func noteLoss() -> Bool {
         if era == history.era { return false }
-        committed.end = min(committed.end, Int64(history.keptEnd(since: era)))
+        committed.end = min(committed.end, Int64(history.losses.keptEnd(since: era)))
         era = history.era
         return true
     }
 
     private func goOn() {
         noteLoss()
-        if let start = target.take() { log = PartitionHistory.Log(start: start) }
+        if let start = target.take() {
+            log = PartitionHistory.Log(start: start)
+            // A group's offset may be from any era.
+            positionEra = 0
+        }
         if random.chance(4), let epoch = link.known[partition]?.epoch { return askForEnd(epoch) }
         fetch()
     }
@@ -171,6 +178,13 @@ final class ClusterConsumer: @unchecked Sendable {
         where link.isDeposed(link.known[partition]?.leader ?? -1, asLeaderOf: partition):
             judge.excuse(.deposedLeaderOutOfRange)
             return tryAgain()
+        case .offsetOutOfRange where history.losses.mayEnd(before: log.end, since: positionEra):
+            judge.excuse(.beyondEnd)
+            // Otherwise it waits for the log to reach its position.
+            if random.chance(8) {
+                log = PartitionHistory.Log(start: history.losses.keptEnd(since: positionEra))
+            }
+            return tryAgain()
         case let code? where code.mayHaveMoved: return tryAgain()
         case let code:
             return judge.accuse(
@@ -186,6 +200,7 @@ final class ClusterConsumer: @unchecked Sendable {
             name: name, history: history, judge: judge, highWatermark: highWatermark, era: era)
         let found = reading.read(data.records, from: Int64(log.end))
         log.append(found)
+        if log.end <= highWatermark { positionEra = era }
         delivered.formUnion(found.records)
         if era == history.era, case .bytes(let bytes)? = data.records {
             link.noteRead(StoredLog.Batch.all(in: bytes), of: partition)

@@ -213,7 +213,6 @@ final class PassingTopic: @unchecked Sendable {
         -> PartitionHistory.Log
     {
         let history = PartitionHistory(label, survivesPowerLoss: false, judge: scene.judge)
-        history.mayHaveGap = scene.nodes.contains { $0.powerLossCount > 0 }
         let reading = RecordReading(
             name: Self.name, history: history, judge: scene.judge,
             highWatermark: data.highWatermark)

@@ -15,6 +15,8 @@ package enum ClusterIncident: CaseIterable, Sendable {
     case restoreAfterBlackout
     /// All nodes go down, and return at new addresses.
     case relocation
+    /// One node stops. The others go on, then stop too, and lose the topic's files. That is a known loss.
+    case lostReplicas
 
     /// All nodes lose power, and one stays down. The topic is synced, so writes and groups must go on.
     case lastingBlackout

@@ -28,6 +28,7 @@ extension ClusterSeed {
         switch incident {
         case .restore, .restoreAfterBlackout: try restoreVictim()
         case .relocation: try relocate()
+        case .lostReplicas: try loseReplicas()
         case .lastingBlackout: try leaveVictimDown(availability)
         default: try breakVictim(availability)
         }
@@ -56,7 +57,7 @@ extension ClusterSeed {
         case .kill, .restore: node.kill()
         case .powerLoss: losePower([node])
         case .restoreAfterBlackout, .lastingBlackout: losePower(scene.nodes)
-        case .stop: node.stop()
+        case .stop, .lostReplicas: node.stop()
         case .pause: node.prolongPause()
         case .isolation:
             close(node, from: scene.nodes.filter { $0 !== node }, incidentRandom.below(4))
@@ -103,6 +104,23 @@ extension ClusterSeed {
         let before = answerCounts
         try scene.within(2 * Self.healing, "groups read \(circumstance)") {
             zip(answerCounts, before).allSatisfy(>)
+        }
+    }
+
+    private func loseReplicas() throws(Violation) {
+        let others = scene.nodes.filter { $0 !== victim }
+        inflict(incident, on: victim)
+        try scene.within(Self.healing, "node \(victim.id) stops") { victim.isDown }
+        try scene.pass(milliseconds: Int64(incidentRandom.below(2000)))
+        // A clean stop writes the checkpoints, from which a node knows that it had records.
+        for node in others { node.stop() }
+        try scene.within(Self.healing, "all nodes stop") { others.allSatisfy(\.isDown) }
+        for history in topic.histories {
+            for node in others {
+                let directory = StoredLog(of: history.name, on: node.content).directory
+                node.change { $0.remove(directory) }
+            }
+            history.filesLost(keeping: StoredLog(of: history.name, on: victim.content).end)
         }
     }
 

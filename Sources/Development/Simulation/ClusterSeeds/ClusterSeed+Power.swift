@@ -21,7 +21,6 @@ extension ClusterSeed {
         for node in nodes {
             node.losePower([.nothing, .everything, .random(seed: random.next())][random.below(3)])
         }
-        for history in topic.histories { history.mayHaveGap = true }
         for (log, before) in zip(logs, before) {
             let after = ends(of: log, on: nodes)
             if let image {

@@ -348,6 +348,7 @@ package final class ClusterSeed: NodesSeed {
             }
             return nil
         }
+        try scene.requireLegalGaps { $0 == topic.name && topic.histories[0].losses.allowsGap }
     }
 
     private func stopAll() throws(Violation) {

@@ -155,10 +155,12 @@ extension GroupMember {
             history.told(name, start: data.logStartOffset, asked: moment)
             let found = records.read(data.records, from: reading.shares[index].position)
             reading.shares[index].position = Int64(found.end)
+            reading.shares[index].era = history.era
             reading.shares[index].highWatermark = data.highWatermark
             group.processed(partition, upTo: reading.shares[index].position)
         case .offsetOutOfRange:
-            reading.shares[index].astray = history.strays(name, from: asked[place].position)
+            reading.shares[index].astray = history.strays(
+                name, from: asked[place].position, reachedIn: reading.shares[index].era)
         case let code:
             history.requireRetriable(
                 code, "\(name): \(history.name) is refused with error \(data.errorCode)")
@@ -199,6 +201,7 @@ extension GroupMember {
             group.restarted(partition)
         }
         reading.shares[index].position = start
+        reading.shares[index].era = history.era
         reading.shares[index].highWatermark = nil
         reading.shares[index].astray = nil
         // What it passes over is not there to be read.

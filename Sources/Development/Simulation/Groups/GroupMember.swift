@@ -20,6 +20,8 @@ struct GroupReading {
     struct Share {
         let partition: TopicPartition
         var position: Int64
+        /// In which the position was reached. An offset of the group may be from the first.
+        var era = 0
         var highWatermark: Int64?
         /// The last commit that was acknowledged here.
         var committed: Int64

@@ -21,6 +21,21 @@ extension ClusterScene {
         }
     }
 
+    /// As `blackOut`. Returns for each partition of the topic the offsets whose records may be gone.
+    func blackOut(seed: UInt64, watching name: String) -> [Range<Int>] {
+        let partitions = nodes.image?.topic(named: name)?.partitions ?? []
+        func logs(of partition: PartitionImage) -> [StoredLog] {
+            nodes.replicas(of: partition).map {
+                StoredLog(of: "\(name)-\(partition.index)", on: $0.content)
+            }
+        }
+        let ends = partitions.map { logs(of: $0).compactMap(\.allBatches.last?.end).max() ?? 0 }
+        blackOut(seed: seed)
+        return zip(partitions, ends).map { partition, end in
+            Int(min(StoredLog.commonEnd(of: logs(of: partition)), end))..<Int(end)
+        }
+    }
+
     /// The kernels of all machines write the segments of this log to disk.
     func writeBack(_ log: String) {
         for node in nodes {
@@ -57,6 +72,15 @@ extension ClusterScene {
             return nodes.allSatisfy(\.isUp) && nodes.agree
                 ? nil : "all nodes have the same metadata"
         }
+    }
+}
+
+extension StoredLog {
+    /// The offset from which some of the logs have nothing, or other batches than the rest.
+    fileprivate static func commonEnd(of logs: [StoredLog]) -> Int64 {
+        let all = logs.map(\.batches)
+        let disputed = Dictionary(grouping: Set(all.joined()), by: \.start).filter { $1.count > 1 }
+        return (all.map { $0.last?.end ?? 0 } + disputed.keys).min() ?? 0
     }
 }
 

@@ -1,3 +1,4 @@
+internal import ApusMetadata
 internal import ApusPrimitives
 
 /// A run in which things go wrong as its plan has it.
@@ -46,6 +47,27 @@ extension NodesSeed {
             if seed.isHealed { return }
             if node.isDown { node.start() }
             if !node.isUp { seed.startLater(node) }
+        }
+    }
+}
+
+extension NodesSeed where Stage == ClusterScene {
+    /// Kills a node, and starts it again as the leader of one of its partitions with two replicas dies.
+    func provokeUncleanElection(_ node: SimulatedNode) {
+        node.kill()
+        later(Int64(1200 + random.below(1500))) { seed in
+            if seed.isHealed { return }
+            let partitions = seed.scene.nodes.image?.topicsByName.flatMap(\.partitions) ?? []
+            let shared = partitions.filter {
+                $0.replicas.count == 2 && $0.replicas.contains(BrokerID(Int32(node.id)))
+            }
+            let id = shared.randomElement(using: &seed.random)?.leader.rawValue
+            for leader in seed.scene.nodes where Int32(leader.id) == id {
+                leader.kill()
+                seed.later(2500) { $0.startLater(leader) }
+            }
+            node.start()
+            seed.startLater(node)
         }
     }
 }

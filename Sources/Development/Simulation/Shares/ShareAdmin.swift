@@ -21,10 +21,7 @@ final class ShareAdmin: SideClient, @unchecked Sendable {
     }
 
     override func step() {
-        let request = CreateTopicsRequest(
-            ShareRules.topic, partitions: rules.partitions, replicas: scene.nodes.count,
-            configuration: rules.topicSettings)
-        create(request) { [self] in configure() }
+        create(rules.topicRequest(nodes: scene.nodes.count)) { [self] in configure() }
     }
 
     private func create(_ request: CreateTopicsRequest, then done: @escaping @Sendable () -> Void) {

@@ -8,7 +8,7 @@ internal import ApusWireProtocol
 /// - No delivery count exceeds the limit, or falls to one whose release was confirmed.
 /// - A record whose acceptance or rejection was confirmed is not delivered again.
 /// - The acknowledgements of a member that holds the records are not refused.
-/// - An offset never gets another record.
+/// - An offset gets another record only as `LogLosses` allows.
 ///
 /// After a power cut without a synced topic, only the limit and the last rule hold. The group may have forgotten what it
 /// confirmed. It may also start over at any later time, when its coordinator initializes the partition again.
@@ -44,6 +44,7 @@ final class ShareHistory {
     private(set) var confirmedCount = 0
     /// A power cut may have taken records, dead letters and the group's state.
     var mayHaveLost = false
+    var losses = LogLosses()
 
     /// Milliseconds by which a broker's idea of the present may lag within one turn of its loop.
     private static let slack: Int64 = 50
@@ -71,7 +72,9 @@ final class ShareHistory {
             received: clock.monotonic(), lockedUntil: lockEnd(fetch))
         var record = records.removeValue(forKey: offset) ?? Record()
         judge.require(
-            record.deliveries.isEmpty || record.value == value, "\(name(offset)) has changed")
+            record.deliveries.isEmpty || record.value == value
+                || judge.excuse(.offsetUsedAgain, if: losses.mayBeUsedAgain(Int(offset))),
+            "\(name(offset)) has changed")
         judge.require(
             (1...rules.deliveryLimit).contains(count),
             "\(name(offset)) is delivered with count \(count), and the limit is \(rules.deliveryLimit)"

@@ -8,7 +8,8 @@ internal import ApusPrimitives
 /// - With dead letters, it has one unless it was accepted. No other record has one.
 /// - With `read_committed`, it was not delivered if its transaction was aborted.
 ///
-/// A power cut without a synced topic may take dead letters and commit markers. It lets the group skip no record.
+/// A power cut without a synced topic may take dead letters and commit markers. The group may then take its state of a
+/// lost record for that of the next record at that offset, as in Kafka. It skips no other record.
 final class ShareLedger {
     let rules: ShareRules
     let histories: [ShareHistory]
@@ -31,15 +32,26 @@ final class ShareLedger {
             ShareHistory(partition: $0, rules: rules, judge: scene.judge, clock: scene.agenda.clock)
         }
         stored = histories.map { StoredShareState(of: $0) }
-        transactions = TransactionLedger(judge: scene.judge)
+        transactions = TransactionLedger(partitions: rules.partitions, judge: scene.judge)
         terms = histories.map { _ in (nil, scene.agenda.now, .none) }
     }
 
     /// The power has failed, and no topic is synced. The state has to be read again.
-    func noteLoss() {
-        for history in histories { history.mayHaveLost = true }
+    ///
+    /// - Parameter offsets: by partition, those whose records may be gone.
+    func notePowerCut(taking offsets: [Range<Int>]) {
+        for (history, taken) in zip(histories, offsets) {
+            history.mayHaveLost = true
+            history.losses.notePowerCut(taking: taken)
+        }
         stored = histories.map { StoredShareState(of: $0) }
-        transactions.noteLoss()
+        transactions.notePowerCut(taking: offsets)
+    }
+
+    /// Unclean elections may have taken records of the topic, but nothing of the group's state.
+    func noteKnownLoss() {
+        for history in histories { history.losses.noteKnownLoss(keeping: 0) }
+        transactions.noteKnownLoss()
     }
 
     /// The term of a node, if it leads the partition by the newest metadata and knows it.
@@ -67,6 +79,13 @@ final class ShareLedger {
 
     // MARK: The audit
 
+    /// Whether the stored start offset is at the log's end, or beyond it because of a loss.
+    func isAtEnd(_ index: Int, logEnd: Int64) -> Bool {
+        let start = stored[index].start
+        let mayBeBeyond = start > logEnd && histories[index].losses.mayEnd(before: Int(start))
+        return start == logEnd || judge.excuse(.beyondEnd, if: mayBeBeyond)
+    }
+
     /// - Parameters:
     ///   - logs: by partition, what is left of it.
     ///   - letters: the records of the dead-letter topic.
@@ -85,11 +104,20 @@ final class ShareLedger {
             for record in log where record.offset >= history.deletedBelow && !record.isControl {
                 let letter = lettered[history.partition][record.offset]
                 let isDue = record.offset >= first ?? 0
-                if let problem = problem(of: record, in: history, letter: letter, isDue: isDue) {
+                if let problem = problem(of: record, in: history, letter: letter, isDue: isDue),
+                    !judge.excuse(.skippedRecord, if: mayBeMistaken(record, in: history))
+                {
                     return judge.accuse("\(history.name(record.offset)) \(problem)")
                 }
             }
         }
+    }
+
+    /// Whether the group's state may be that of an earlier record at its offset. That excuses no aborted record's delivery.
+    private func mayBeMistaken(_ record: LoggedRecord, in history: ShareHistory) -> Bool {
+        let isDelivered = history.records[record.offset]?.value == record.value
+        return history.losses.mayBeUsedAgain(Int(record.offset))
+            && !(isDelivered && record.isAborted && rules.readsCommitted)
     }
 
     private func problem(

@@ -9,6 +9,8 @@ struct ShareRules: Sendable {
 
     /// The topics have `acknowledge.after.flush`, whatever the brokers have.
     let isSynced: Bool
+    /// The group's topic has two replicas, of which one is enough and any may lead.
+    let isUnclean: Bool
     let partitions: Int
     /// In milliseconds.
     let lockDuration: Int64
@@ -22,8 +24,9 @@ struct ShareRules: Sendable {
     /// Members also drop connections on which they await a response.
     let dropsRequests: Bool
 
-    init(_ random: inout SeededRandom, isSynced: Bool, sabotage: Sabotage) {
+    init(_ random: inout SeededRandom, isSynced: Bool, isUnclean: Bool, sabotage: Sabotage) {
         self.isSynced = isSynced
+        self.isUnclean = isUnclean
         partitions = 1 + random.below(3)
         lockDuration = sabotage == .shortLocks ? 3000 : [1000, 2000][random.below(2)]
         deliveryLimit = [2, 3, 5][random.below(3)]
@@ -36,7 +39,18 @@ struct ShareRules: Sendable {
         dropsRequests = random.chance(2)
     }
 
-    /// Of every topic of the run.
+    /// Creates the group's topic.
+    func topicRequest(nodes: Int) -> CreateTopicsRequest {
+        let unclean = [
+            ("min.insync.replicas", "1"), ("unclean.leader.election.enable", "true"),
+            ("acknowledge.after.flush", "\(isSynced)"),
+        ]
+        return CreateTopicsRequest(
+            Self.topic, partitions: partitions, replicas: isUnclean ? 2 : nodes,
+            configuration: isUnclean ? unclean : topicSettings)
+    }
+
+    /// Of every topic of the run that has no unclean elections.
     var topicSettings: [(String, String)] {
         [("min.insync.replicas", "2"), ("acknowledge.after.flush", "\(isSynced)")]
     }

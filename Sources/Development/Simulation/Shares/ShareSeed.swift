@@ -6,7 +6,7 @@ internal import ApusWireProtocol
 /// A run of a cluster of three nodes and of a share group, faults and all, from one number.
 ///
 /// Every fifth seed has one node instead. The topics of seeds 0 and 1 of every four are synced, and then a power cut
-/// excuses nothing.
+/// excuses nothing. Seeds 5 and 7 of every eight also have unclean elections.
 ///
 /// Phases: as those of `TransactionSeed`. `ShareHistory` and `StoredShareState` check what happens meanwhile. In the end the
 /// lag is 0, and `ShareLedger` accounts for every record. Every second seed has `JobRounds` beside it, and loses power
@@ -45,13 +45,15 @@ package final class ShareSeed: NodesSeed {
         var random = SeededRandom(seed: seed)
         let isAlone = seed % 5 == 0 && sabotage == .none
         let hasRounds = seed % 2 == 0 && sabotage == .none
+        let isUnclean = [5, 7].contains(seed % 8) && !isAlone
         let scene = try ClusterScene(
             of: isAlone ? 1 : 3, seed: random.next(),
-            overrides: Self.settings(&random) + [
+            overrides: Self.settings(&random, isUnclean: isUnclean) + [
                 NodeSettings.syncing(seed % 8 < 2 && sabotage == .none)
             ] + (hasRounds ? JobRounds.settings : []),
             sabotage: sabotage, isInterleaved: isInterleaved, trace: trace)
-        let rules = ShareRules(&random, isSynced: seed % 4 < 2, sabotage: sabotage)
+        let rules = ShareRules(
+            &random, isSynced: seed % 4 < 2, isUnclean: isUnclean, sabotage: sabotage)
         scene.trace?(.info, "\(rules)")
         let ledger = ShareLedger(rules, in: scene)
         admin = ShareAdmin(rules, in: scene, seed: random.next())
@@ -82,7 +84,7 @@ package final class ShareSeed: NodesSeed {
             pace: [300...1500, 1000...4000, 3000...8000][random.below(3)],
             duration: Int64(6000 + random.below(8000)), &random)
         mover =
-            seed % 3 == 0 && !isAlone && sabotage == .none
+            seed % 3 == 0 && !isAlone && !isUnclean && sabotage == .none
             ? FollowerMover(partitions: rules.partitions, in: scene, seed: random.next()) : nil
         rounds =
             hasRounds
@@ -90,8 +92,8 @@ package final class ShareSeed: NodesSeed {
         (self.scene, self.ledger, self.random) = (scene, ledger, random)
     }
 
-    private static func settings(_ random: inout SeededRandom) -> [String] {
-        let session = [1000, 3000][random.below(2)]
+    private static func settings(_ random: inout SeededRandom, isUnclean: Bool) -> [String] {
+        let session = [1000, 3000][random.below(isUnclean ? 1 : 2)]
         let often = [500, 2000, 300_000]
         return [
             "broker.session.timeout.ms=\(session)", "broker.heartbeat.interval.ms=\(session / 4)",
@@ -146,6 +148,7 @@ package final class ShareSeed: NodesSeed {
         try scene.pass(milliseconds: 100)
         try scene.within(Self.healing, "the nodes know them") { scene.nodes.agree }
         scene.pauses?.isGentle = false
+        if ledger.rules.isUnclean { ledger.noteKnownLoss() }
         if random.chance(3) { scene.fabric.weather.delayedPercent = 2 }
         scene.onLoop { [clients, transactions] in
             for client in clients { client.start() }
@@ -160,6 +163,11 @@ package final class ShareSeed: NodesSeed {
         rounds?.finish()
         for member in members { member.isSteady = true }
         try scene.heal(within: Self.healing)
+        if ledger.rules.isUnclean {
+            // Any fault may have led to such an election.
+            try scene.waitUntilInSync(within: Self.healing)
+            ledger.noteKnownLoss()
+        }
         let before = producer.progress
         try scene.within(Self.healing, "records are produced") { producer.progress > before }
     }
@@ -168,8 +176,8 @@ package final class ShareSeed: NodesSeed {
         let rules = ledger.rules
         switch random.below(3) {
         case 0: try HandoverCheck(isFlushed: rules.isSynced, in: scene, seed: random.next()).run()
-        // The mover's partitions and the dead-letter topic may have fewer than three replicas.
-        case 1 where rules.isSynced && mover == nil && !rules.hasDeadLetters:
+        // In the other runs, some partitions may have fewer than three replicas.
+        case 1 where rules.isSynced && mover == nil && !rules.hasDeadLetters && !rules.isUnclean:
             try scene.withoutOneAfterBlackout(seed: random.next(), within: Self.healing) {
                 () throws(Violation) in
                 // Responses from before the cut arrive meanwhile.
@@ -205,7 +213,7 @@ package final class ShareSeed: NodesSeed {
                 let end = log(of: ShareRules.topic, index)?.batches.last?.end
                 let told = admin.offsets[index]
                 if told?.lag == 0, told?.startOffset == stored.start,
-                    stored.start == end ?? stored.start
+                    ledger.isAtEnd(index, logEnd: end ?? stored.start)
                 {
                     continue
                 }
@@ -225,6 +233,7 @@ package final class ShareSeed: NodesSeed {
             scene.judge.accuse("a log cannot be read: \(error)")
         }
         try scene.requireLegal()
+        try scene.requireLegalGaps { $0 == ShareRules.topic && ledger.rules.isUnclean }
     }
 
     /// As its leader has it, or else its first replica.
@@ -248,6 +257,8 @@ package final class ShareSeed: NodesSeed {
         switch fault {
         case .kill: node.kill()
         case .stop: node.stop()
+        case .blackout where ledger.rules.isUnclean && !random.chance(4):
+            return provokeUncleanElection(node)
         case .isolate where scene.nodes.count == 1, .blackout: return blackOut()
         case .isolate: return scene.isolate(node, milliseconds: duration)
         case .pause: return node.pause(milliseconds: duration)
@@ -258,10 +269,10 @@ package final class ShareSeed: NodesSeed {
 
     private func blackOut() {
         guard ledger.rules.isSynced || rounds == nil else { return }
-        scene.blackOut(seed: random.next())
+        let taken = scene.blackOut(seed: random.next(), watching: ShareRules.topic)
         for node in scene.nodes { startLater(node) }
         if ledger.rules.isSynced { return }
-        ledger.noteLoss()
+        ledger.notePowerCut(taking: taken)
         for reader in readers { reader.startOver() }
     }
 }

@@ -2,7 +2,7 @@ internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
 
-/// A consumer of the committed records of one partition, from offset 0 on. It never goes back.
+/// A consumer of the committed records of one partition, from offset 0 on. It goes back only if it stays out of range.
 ///
 /// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
 final class CommittedReader: @unchecked Sendable {
@@ -16,6 +16,10 @@ final class CommittedReader: @unchecked Sendable {
     private var highWatermark: Int64 = -1
     /// Answers that have to come before it knows the end.
     private var awaited = 0
+    /// Responses in a row that called its position out of range.
+    private var refusals = 0
+
+    private static let mostRefusals = 20
 
     init(
         _ name: String, of topic: ReplicatedTopic, partition: Int, _ ledger: TransactionLedger,
@@ -45,9 +49,11 @@ final class CommittedReader: @unchecked Sendable {
     /// Requires that it has read all of these that lie below its position.
     func requireRecords(_ all: [TransactionLedger.Found]) {
         let own = Set(records.map(\.mark))
-        guard let skipped = all.first(where: { $0.offset < next && !own.contains($0.mark) }) else {
-            return
+        let skipped = all.first {
+            $0.offset < next && !own.contains($0.mark)
+                && !ledger.excuses(skipping: $0.offset, in: partition)
         }
+        guard let skipped else { return }
         judge.accuse(
             "partition \(partition) offset \(skipped.offset): a reader has skipped \(skipped.mark)")
     }
@@ -63,6 +69,13 @@ final class CommittedReader: @unchecked Sendable {
     }
 
     private func answered(_ response: FetchResponse) {
+        if response.isOutOfRange, ledger.excuses(outOfRange: next, in: partition) {
+            refusals += 1
+            if refusals > Self.mostRefusals { next = 0 }
+            highWatermark = -1
+            return link.later(50...200) { [weak self] in self?.fetch() }
+        }
+        refusals = 0
         guard let data = response.partition, data.errorCode == 0 else {
             return judge.accuse(
                 "error \(response.partition?.errorCode ?? -1) at offset \(next) of partition "
@@ -84,4 +97,6 @@ final class CommittedReader: @unchecked Sendable {
 extension FetchResponse {
     /// Of a request for one.
     var partition: PartitionData? { responses.first?.partitions.first }
+
+    var isOutOfRange: Bool { partition?.errorCode == ErrorCode.offsetOutOfRange.rawValue }
 }

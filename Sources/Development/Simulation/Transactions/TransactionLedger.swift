@@ -2,8 +2,8 @@
 ///
 /// Readers of committed records are compared with it while they read, the whole in the end (`audit`).
 ///
-/// A loss (`noteLoss`) may take any part of the transactions that were begun before it. It excuses nothing else:
-/// no record is read that nobody asked to commit, and no offset is used twice.
+/// A loss may take any part of the transactions that were begun before it, and `LogLosses` says what becomes of their
+/// offsets. Even then no record is read that nobody asked to commit.
 final class TransactionLedger {
     private enum Fate {
         /// Nobody has asked to commit it: none of its records may be read, ever.
@@ -34,8 +34,13 @@ final class TransactionLedger {
     private var seen: [Place: TransactionMark] = [:]
     private(set) var committedCount = 0
     private(set) var mayHaveLost = false
+    /// By partition.
+    private(set) var losses: [LogLosses]
 
-    init(judge: Judge) { self.judge = judge }
+    init(partitions: Int, judge: Judge) {
+        self.judge = judge
+        losses = Array(repeating: LogLosses(), count: partitions)
+    }
 
     // MARK: What clients do
 
@@ -51,8 +56,21 @@ final class TransactionLedger {
         committedCount += 1
     }
 
-    /// A power cut or an unclean election may have taken committed records.
-    func noteLoss() {
+    /// The power has failed, and the topic is not synced.
+    ///
+    /// - Parameter offsets: by partition, those whose records may be gone.
+    func notePowerCut(taking offsets: [Range<Int>]) {
+        for (index, taken) in offsets.enumerated() { losses[index].notePowerCut(taking: taken) }
+        noteLoss()
+    }
+
+    /// Unclean elections may have taken committed records.
+    func noteKnownLoss() {
+        for index in losses.indices { losses[index].noteKnownLoss(keeping: 0) }
+        noteLoss()
+    }
+
+    private func noteLoss() {
         mayHaveLost = true
         for name in Array(entries.keys) { entries[name]?.mayBeTorn = true }
     }
@@ -63,6 +81,16 @@ final class TransactionLedger {
     }
 
     // MARK: What readers find
+
+    /// Whether a reader may be told that this position is out of range.
+    func excuses(outOfRange position: Int64, in partition: Int) -> Bool {
+        judge.excuse(.beyondEnd, if: losses[partition].mayEnd(before: Int(position)))
+    }
+
+    /// Whether a reader may have passed this offset while it had another record.
+    func excuses(skipping offset: Int64, in partition: Int) -> Bool {
+        judge.excuse(.skippedRecord, if: losses[partition].mayBeUsedAgain(Int(offset)))
+    }
 
     /// A reader of committed records got this one.
     func read(_ found: Found, in partition: Int) {
@@ -75,8 +103,10 @@ final class TransactionLedger {
             judge.accuse("\(place): \(mark) is read, and nobody has asked to commit it")
         }
         let before = seen.updateValue(mark, forKey: Place(partition: partition, offset: offset))
+        let mayDiffer = losses[partition].mayBeUsedAgain(Int(offset))
         judge.require(
-            before ?? mark == mark, "\(place): it was \(before ?? mark), now it is \(mark)")
+            before ?? mark == mark || judge.excuse(.offsetUsedAgain, if: mayDiffer),
+            "\(place): it was \(before ?? mark), now it is \(mark)")
     }
 
     /// - Parameter partitions: all committed records of each.
@@ -113,6 +143,7 @@ final class TransactionLedger {
         if judge.excuse(.lostResults, if: mayHaveLost) {
             let later = partitions[source].filter {
                 entries[$0.mark.transaction]?.mayBeTorn == false
+                    && !losses[source].mayBeUsedAgain(Int($0.offset))
             }
             let offsets = Set(later.map(\.offset))
             expected = expected.filter(offsets.contains)

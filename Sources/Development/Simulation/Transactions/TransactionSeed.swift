@@ -58,7 +58,7 @@ package final class TransactionSeed: NodesSeed {
             trace: trace)
         let count = Self.sources + 1 + random.below(3)
         let topic = ReplicatedTopic("topic", partitions: count, judge: scene.judge)
-        let ledger = TransactionLedger(judge: scene.judge)
+        let ledger = TransactionLedger(partitions: count, judge: scene.judge)
         workers = []
         for index in 0..<Self.sources + 1 + random.below(3) {
             let source = index < Self.sources ? index : nil
@@ -121,7 +121,7 @@ package final class TransactionSeed: NodesSeed {
             asker.start()
             Self.makeTopic(request, by: asker, isMade)
         }
-        if durability.isUnclean { ledger.noteLoss() }
+        if durability.isUnclean { ledger.noteKnownLoss() }
         try scene.within(Self.healing, "the topic is made") { isMade.isSet }
         scene.pauses?.isGentle = false
         scene.onLoop { [workers, readers, churn] in
@@ -148,7 +148,7 @@ package final class TransactionSeed: NodesSeed {
         if durability.isUnclean {
             // Any fault may have led to such an election.
             try scene.waitUntilInSync(within: Self.healing)
-            ledger.noteLoss()
+            ledger.noteKnownLoss()
         }
         try requireCommits("")
     }
@@ -206,6 +206,12 @@ package final class TransactionSeed: NodesSeed {
             ledger.audit(records, workedOff: source, upTo: worker.end.position ?? 0)
         }
         try scene.requireLegal()
+        try scene.requireLegalGaps { name in
+            switch durability {
+            case .unclean(let withCoordinators): withCoordinators || name == topic.name
+            case .synced, .unsynced: false
+            }
+        }
     }
 }
 
@@ -226,33 +232,14 @@ extension TransactionSeed {
         case .pause:
             node.pause(milliseconds: Int64(random.below([300, 3000, 15_000][random.below(3)])))
         case .isolate where scene.nodes.count == 1, .blackout:
-            scene.blackOut(seed: random.next())
-            if !durability.isSynced { ledger.noteLoss() }
+            let taken = scene.blackOut(seed: random.next(), watching: topic.name)
+            if !durability.isSynced { ledger.notePowerCut(taking: taken) }
             for node in scene.nodes { startLater(node) }
-        case .uncleanElection: if durability.isUnclean { electUncleanly(node) }
+        case .uncleanElection: if durability.isUnclean { provokeUncleanElection(node) }
         case .isolate:
             scene.isolate(
                 node, milliseconds: Int64(random.below([300, 3000, 15_000][random.below(3)])))
         case .disconnect: scene.fabric.cutOne(notices: .both)
-        }
-    }
-
-    /// Kills a node, and starts it again as the leader of one of its partitions dies.
-    private func electUncleanly(_ node: SimulatedNode) {
-        node.kill()
-        later(Int64(1200 + random.below(1500))) { seed in
-            if seed.isHealed { return }
-            let partitions = seed.scene.nodes.image?.topicsByName.flatMap(\.partitions) ?? []
-            let shared = partitions.filter {
-                $0.replicas.count == 2 && $0.replicas.contains(BrokerID(Int32(node.id)))
-            }
-            let id = shared.randomElement(using: &seed.random)?.leader.rawValue
-            for leader in seed.scene.nodes where Int32(leader.id) == id {
-                leader.kill()
-                seed.later(2500) { $0.startLater(leader) }
-            }
-            node.start()
-            seed.startLater(node)
         }
     }
 

@@ -156,7 +156,13 @@ final class TransactionWorker: @unchecked Sendable {
             $0.partition?.errorCode
         } done: {
             [weak self] answer in
-            guard let self, let data = answer.partition, proceeds(data.errorCode, "Fetch"),
+            guard let self else { return }
+            if answer.isOutOfRange, ledger.excuses(outOfRange: position, in: source) {
+                // It goes back over offsets that are used again, and waits for a gap to cover the others.
+                self.position = min(position, Int64(ledger.losses[source].firstUsedAgain))
+                return rest()
+            }
+            guard let data = answer.partition, proceeds(data.errorCode, "Fetch"),
                 let found = try? CommittedRecords(data, from: position)
             else { return }
             if found.records.isEmpty {
