@@ -4,11 +4,13 @@ import signal
 import socket
 import subprocess
 import time
+from functools import partial
+from pathlib import Path
 
 import corpus
 from broker import BrokerError
 from clients.confluent import Confluent
-from harness import Context, case
+from harness import Context, case, require
 from record import Record, require_same
 
 RECORDS = [Record(b"%d" % i, b"value", (), corpus.EPOCH + i) for i in range(500)]
@@ -61,6 +63,37 @@ def interrupt(context: Context):
         broker.process.send_signal(signal.SIGINT)
         if broker.process.wait(20) != 0:
             raise AssertionError(f"ended with {broker.process.returncode}{broker.tail()}")
+
+
+@case("SIGTERM while a node waits for its quorum is a clean stop", own_process=True)
+def stop_while_waiting(context: Context) -> None:
+    log = context.folder / "waiting.log"
+    # This port is taken and does not listen, so the other controller never responds.
+    with socket.socket() as absent:
+        absent.bind(("127.0.0.1", 0))
+        command = [context.brokerd]
+        for setting in (
+            "process.roles=broker",
+            "listeners=PLAINTEXT://127.0.0.1:0",
+            "controller.listener.names=CONTROLLER",
+            f"controller.quorum.bootstrap.servers=127.0.0.1:{absent.getsockname()[1]}",
+            f"log.dirs={context.folder / 'waiting'}",
+        ):
+            command += ["--override", setting]
+        subprocess.run([*command, "--format", "AAAAAAAAQACAAAAAAAAAAg"], check=True, capture_output=True)
+        for line in (" logs, ", " logs, as a clean stop left them"):
+            with log.open("w") as output, subprocess.Popen(command, stdout=output, stderr=output) as node:
+                try:
+                    require(f"the line {line!r}", True, partial(has_line, log, line))
+                    node.terminate()
+                    if node.wait(20) != 0:
+                        raise AssertionError(f"ended with {node.returncode}: {log.read_text()}")
+                finally:
+                    node.kill()
+
+
+def has_line(log: Path, line: str) -> bool:
+    return line in log.read_text()
 
 
 @case("the ready line tells address, node and cluster", own_process=True)

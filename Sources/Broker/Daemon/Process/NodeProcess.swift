@@ -6,6 +6,11 @@ internal import Synchronization
 
 /// The processes `brokerd` and `controllerd`: a node from the command line until a signal.
 package enum NodeProcess {
+    /// Milliseconds that a start gets, after a signal, to reach a point at which it can stop cleanly.
+    private static let startPatience: Int64 = 5000
+    private static let cleanStop = "stopped cleanly"
+    private static let uncleanStop = "stopped; the next start checks the logs"
+
     /// Serves until SIGTERM, SIGINT or SIGHUP. Called once, on the main thread, before there are others.
     ///
     /// - Parameter arguments: with the program's own name first.
@@ -74,22 +79,24 @@ package enum NodeProcess {
         let failure = Guarded<String?>(nil)
         let isStarted = Atomic<Bool>(false)
         let stop = WakeUp()
+        let interruption = StartInterruption()
         PosixProcess.raiseDescriptorLimit()
         do {
-            // A start may take long, for a recovery or for other nodes. It can be stopped meanwhile: the node has
-            // served nobody, so it just ends.
             try PosixThread(name: "signals") {
                 signals.wait()
-                if !isStarted.load(ordering: .acquiring) {
-                    log.flush()
-                    PosixProcess.exitImmediately(1)
-                }
+                interruption.interrupt(with: .cutShort)
                 stop.wake()
+                world.clock.pause(milliseconds: startPatience)
+                if isStarted.load(ordering: .acquiring) || interruption.hasEndedWait { return }
+                // Only a recovery takes this long. The node has served nobody, so it can just end.
+                world.log(.info, uncleanStop)
+                log.flush()
+                PosixProcess.exitImmediately(1)
             }.detach()
             let configuration = try container?.prepare(configuration, world) ?? configuration
             let launcher = NodeLauncher(configuration)
             if let bytes = launcher.memoryBytes { PosixProcess.keepHeapSmall(within: bytes) }
-            let node = try launcher.start(in: world) { reason in
+            let node = try launcher.start(in: world, interruption: interruption) { reason in
                 if !isStarted.load(ordering: .acquiring) {
                     log.flush()
                     report(reason, daemon)
@@ -120,9 +127,11 @@ package enum NodeProcess {
                 world.log(.error, "stopped: \(reason)")
                 return 1
             }
-            world.log(
-                .info, isClean ? "stopped cleanly" : "stopped; the next start checks the logs")
+            world.log(.info, isClean ? cleanStop : uncleanStop)
             return isClean ? 0 : 1
+        } catch StartError.cutShort {
+            world.log(.info, cleanStop)
+            return 0
         } catch {
             log.flush()
             report("\(error)", daemon)

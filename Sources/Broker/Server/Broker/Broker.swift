@@ -105,7 +105,8 @@ package final class Broker: Sendable {
             }
         } catch {
             // What was closed cleanly stays so, though nothing could be made of it.
-            _ = storage.close(brokerEpoch: storage.lastBrokerEpoch)
+            let isClean = storage.close(brokerEpoch: storage.lastBrokerEpoch)
+            if case .cutShort = error, !isClean { throw .log("the next start checks the logs") }
             throw error
         }
     }

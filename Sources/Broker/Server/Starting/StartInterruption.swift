@@ -8,6 +8,7 @@ internal import ApusPrimitives
 package final class StartInterruption: Sendable {
     private struct State {
         var error: StartError?
+        var hasEndedWait = false
         /// Ends the wait that is under way.
         var wake: (@Sendable () -> Void)?
     }
@@ -16,8 +17,11 @@ package final class StartInterruption: Sendable {
 
     package init() {}
 
+    /// Whether a wait has thrown, so that the start is cleaning up.
+    package var hasEndedWait: Bool { state.withLock { $0.hasEndedWait } }
+
     /// Makes the current wait, and every later one, throw. The first error counts. From any thread.
-    func interrupt(with error: StartError) {
+    package func interrupt(with error: StartError) {
         state.withLock { $0.error = $0.error ?? error }
         wake()
     }
@@ -33,7 +37,11 @@ package final class StartInterruption: Sendable {
             }
             if isInterrupted { done() } else { begin { [self] in wake() } }
         }
-        if let error = state.withLock({ $0.error }) { throw error }
+        let error = state.withLock { state in
+            state.hasEndedWait = state.error != nil
+            return state.error
+        }
+        if let error { throw error }
         if !isOver { throw .cutShort }
     }
 
