@@ -45,15 +45,18 @@ extension MetadataLog {
         let kept = try extent().start
         var found = try outline(
             usable.filter { $0.id <= newest.id && $0.id.endOffset >= kept }, newest, configured)
+        if kept == .zero { found.history = firstTimestamp }
         _ = try survey(from: newest.id.endOffset, into: &found)
         return FoundMetadata(log: found, snapshot: newest, isNew: false)
     }
 
     /// The voters with which the cluster began, if this node was there.
-    package var founders: VoterSet {
-        let founding = try? snapshots.loadFounding(clusterID: clusterID)
-        for case .voters(let voters) in founding?.controls ?? [] { return VoterSet(voters) }
-        return VoterSet([])
+    package var founders: VoterSet { snapshots.founders(of: clusterID) }
+
+    /// That of the batch at offset 0; nil if it cannot be read, which a snapshot makes harmless.
+    private var firstTimestamp: Timestamp? {
+        var batches = LogBatches(of: log, in: Offset.zero..<Offset(1), pieceBytes: 4096)
+        return (try? batches.nextBatch())?.header.maxTimestamp
     }
 
     /// A log that holds everything since the cluster began.
@@ -145,5 +148,14 @@ extension MetadataLog {
         _ body: (Log) throws(LogError) -> Result
     ) throws(MetadataLogError) -> Result {
         do throws(LogError) { return try body(log) } catch { throw .log(error) }
+    }
+}
+
+extension SnapshotFiles {
+    /// The voters that the snapshot of a new cluster names; none if it is missing or damaged.
+    package func founders(of clusterID: String) -> VoterSet {
+        let founding = try? loadFounding(clusterID: clusterID)
+        for case .voters(let voters) in founding?.controls ?? [] { return VoterSet(voters) }
+        return VoterSet([])
     }
 }

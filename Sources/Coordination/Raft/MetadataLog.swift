@@ -185,6 +185,7 @@ extension MetadataLog {
             found.append(
                 recordCount: Int32(clamping: header.nextOffset.distance(from: header.baseOffset)),
                 epoch: header.partitionLeaderEpoch, controls: controls)
+            if header.baseOffset == .zero { found.history = header.maxTimestamp }
             hasRecords = hasRecords || !header.attributes.isControl
         }
         return hasRecords
@@ -267,9 +268,9 @@ extension MetadataLog {
 
     /// Appends the quorum's own records as one batch.
     package func append(
-        _ controls: [ControlRecord], epoch: LeaderEpoch
+        _ controls: [ControlRecord], epoch: LeaderEpoch, timestamp: Timestamp? = nil
     ) throws(MetadataLogError) {
-        let now = world.clock.wall()
+        let now = timestamp ?? world.clock.wall()
         var builder = RecordBatchBuilder(leaderEpoch: epoch, isControl: true)
         for control in controls { builder.append(control, timestamp: now) }
         try append(builder, epoch: epoch)

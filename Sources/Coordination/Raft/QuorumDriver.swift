@@ -343,6 +343,7 @@ package final class QuorumDriver: Sendable {
         case .leadershipEnded(let epoch): state.notices.append(.ended(epoch))
         case .stopped: finishStopping()
         case .reportViolation(let text): log.world.log(.error, "metadata quorum: \(text)")
+        case .halt(let reason): failed(reason)
         }
     }
 
@@ -392,7 +393,7 @@ package final class QuorumDriver: Sendable {
             case .append(let batch):
                 // The controller's records are there already.
                 guard case .controls(let controls) = batch.content else { return }
-                try log.append(controls, epoch: batch.epoch)
+                try log.append(controls, epoch: batch.epoch, timestamp: batch.timestamp)
             case .copy(let batches): try log.copy(batches.bytes)
             case .truncate(let end):
                 state.isPaused = true

@@ -105,11 +105,15 @@ package final class QuorumPeers: Sendable {
         }
     }
 
-    private func warnOfOtherCluster(_ link: PeerLink) {
-        peerLog.write(
-            .error, at: world.clock.monotonic(),
-            "controller \(link.endpoint) is of another cluster than this node, which is of \(clusterID): "
-                + "was one of them formatted with the wrong id, or is the address wrong?")
+    /// - Parameter history: that of the controller, if its cluster id is the same.
+    private func warnOfOtherCluster(_ link: PeerLink, history: Timestamp?) {
+        let finding =
+            history.map {
+                "has other metadata than this node, begun at \(UTCTime.text($0)): see \"The cluster has "
+                    + "two histories\" in the runbook"
+            } ?? "is of another cluster than this node, which is of \(clusterID): "
+            + "was one of them formatted with the wrong id, or is the address wrong?"
+        peerLog.write(.error, at: world.clock.monotonic(), "controller \(link.endpoint) \(finding)")
     }
 
     private func link(to place: Place) -> PeerLink {
@@ -221,7 +225,9 @@ package final class QuorumPeers: Sendable {
                     if !state.avoided.isEmpty { state.avoided[link.endpoint] = nil }
                     do {
                         let translated = try translate(response)
-                        if translated.error == .inconsistentClusterId { warnOfOtherCluster(link) }
+                        if translated.error == .inconsistentClusterId {
+                            warnOfOtherCluster(link, history: translated.history)
+                        }
                         answer(.success(translated))
                     } catch {
                         world.log(.warn, "invalid response from \(link.endpoint): \(error)")

@@ -245,7 +245,9 @@ struct QuorumMessageTests {
                 _ = leader.step(.snapshotTaken(.init(id: id, size: 840)))
             }
             let exchange = try RecordedExchange.at(moment.time, node: BrokerID(2))
-            let answer = try #require(leader.answer(try exchange.quorumRequest()))
+            var answer = try #require(leader.answer(try exchange.quorumRequest()))
+            // This tagged field is Apus's own.
+            answer.history = nil
             #expect(
                 try exchange.encoded(answer) == exchange.response, "\(exchange.testDescription)")
         }

@@ -37,6 +37,12 @@ struct ElectionStateTests {
         #expect(!ElectionState.canHold("catchUp"))
     }
 
+    @Test("names the history of the log")
+    func history() throws {
+        let state = ElectionState(epoch: LeaderEpoch(4), history: Timestamp(1_700_000_000_000))
+        #expect(try ElectionState(text: state.text) == state)
+    }
+
     @Test("is read from a node with kraft.version 0, too")
     func versionZero() throws {
         let text = """

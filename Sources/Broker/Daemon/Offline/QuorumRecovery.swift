@@ -55,7 +55,7 @@ package struct QuorumRecovery: Sendable {
             // The epoch is stored last, so a lower one shows that a recovery was interrupted.
             let last = found.lastEpoch
             guard executes, last > .zero, ForcedQuorum.elections(before: last) == 0,
-                storedEpoch(beside: log) ?? .zero < last
+                stored(beside: log)?.epoch ?? .zero < last
             else { return ["Nothing was changed: node \(node) is the only voter already."] }
         }
         let warning = [
@@ -71,7 +71,7 @@ package struct QuorumRecovery: Sendable {
         let survivor = QuorumVoter(
             id: node, directoryID: log.replica.directoryID,
             endpoints: configuration.controllerEndpoints(at: ports), kraftVersions: 0...1)
-        let latest = max(found.lastEpoch, storedEpoch(beside: log) ?? .zero)
+        let latest = max(found.lastEpoch, stored(beside: log)?.epoch ?? .zero)
         guard let forced = ForcedQuorum(of: survivor, after: latest) else {
             throw MetadataLogError.epochsExhausted(path: log.directory)
         }
@@ -82,18 +82,18 @@ package struct QuorumRecovery: Sendable {
             try log.append(batch, epoch: forced.epoch)
         }
         try log.log.flush()
-        try log.persist(ElectionState(epoch: forced.epoch))
+        try log.persist(ElectionState(epoch: forced.epoch, history: stored(beside: log)?.history))
         return warning + [
             "Node \(node) is now the only voter, from epoch \(forced.epoch) on. Start it, then add "
                 + "controllers with apus quorum add."
         ]
     }
 
-    /// The epoch in `quorum-state`. The survivor's votes do not matter any more, so it may be damaged.
-    private func storedEpoch(beside log: MetadataLog) -> LeaderEpoch? {
+    /// What `quorum-state` says. The survivor's votes do not matter any more, so it may be damaged.
+    private func stored(beside log: MetadataLog) -> ElectionState? {
         let path = "\(log.directory)/\(MetadataLog.electionFile)"
         let text = (try? log.world.files.readAll(path, limit: 64 << 10))?.text
-        return (try? ElectionState(text: text ?? ""))?.epoch
+        return try? ElectionState(text: text ?? "")
     }
 
     private func describe(

@@ -23,7 +23,7 @@ struct ClusterSearch {
     /// Takes the place of the other controllers in the settings.
     var zooKeeper: ZooKeeperNode?
 
-    private var home: String { configuration.metadataLogDirectory }
+    var home: String { configuration.metadataLogDirectory }
     private var isController: Bool { configuration.roles.contains(.controller) }
     /// Whether the quorum may be static, with other voters to catch up with.
     private var hasNamedVoters: Bool { configuration.quorum.namedVoters.count > 1 }
@@ -45,6 +45,7 @@ struct ClusterSearch {
             return nil
         case .member: return nil
         case .formatted:
+            try refuseSecondBeginning()
             if hasPartitions, hasNamedVoters {
                 try requireCatchUp(.needed, directories)
             } else if !hasPartitions, MetadataLog.election(besideLogIn: home, world.files) == nil {

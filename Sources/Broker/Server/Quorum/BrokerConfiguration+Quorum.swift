@@ -8,7 +8,7 @@ package import ApusSettings
 // What the quorum and the controller are given of a node's settings.
 extension BrokerConfiguration {
     func quorumSettings(
-        _ replica: QuorumReplica, _ endpoints: [QuorumVoter.Endpoint]
+        _ replica: QuorumReplica, _ endpoints: [QuorumVoter.Endpoint], startTime: Timestamp
     ) -> QuorumSettings {
         let values = layers.values
         var settings = QuorumSettings(
@@ -17,6 +17,7 @@ extension BrokerConfiguration {
         if zooKeeper != nil, !isSet("controller.quorum.auto.join.enable") {
             (settings.joinsByItself, settings.joinLimit) = (true, ZooKeeperConfiguration.voterLimit)
         }
+        settings.startTime = startTime
         settings.sendsKeepAlives = sendsKeepAlives
         settings.electionTimeout = values.int64("controller.quorum.election.timeout.ms")
         settings.fetchTimeout = values.int64("controller.quorum.fetch.timeout.ms")

@@ -82,7 +82,9 @@ final class MetadataMember: Sendable {
                 throw .votersUnknown(path: log.directory)
             }
             quorum = QuorumDriver(
-                settings: configuration.quorumSettings(replica, endpoints), log: log,
+                settings: configuration.quorumSettings(
+                    replica, endpoints, startTime: world.clock.wall()),
+                log: log,
                 found: found.log,
                 election: try log.election(among: known.current), peers: peers,
                 loop: companion.loops[0], failed: failed)

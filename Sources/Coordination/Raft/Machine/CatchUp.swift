@@ -64,7 +64,7 @@ package struct CatchUp: Sendable {
 
 extension QuorumRequest.Fetch {
     /// A Fetch of epoch 0. Every node rejects it at once, and names its epoch and its leader.
-    static func probe(by replica: QuorumReplica) -> Self {
+    package static func probe(by replica: QuorumReplica?) -> Self {
         Self(
             replica: replica, epoch: .zero, offset: .zero, lastEpoch: .zero,
             maxWaitMilliseconds: 0, highWatermark: nil)

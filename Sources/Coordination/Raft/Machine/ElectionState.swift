@@ -12,11 +12,14 @@ package struct ElectionState: Sendable, Equatable {
     package var vote: QuorumReplica?
     /// Not in Kafka, which ignores it. The file leaves out `done`.
     package var catchUp: CatchUp.Stage
+    /// `QuorumLog.history`, once a snapshot may take the place of the first batch. Kafka ignores it.
+    package var history: Timestamp?
 
     package init(
         epoch: LeaderEpoch, leader: BrokerID? = nil, vote: QuorumReplica? = nil,
-        catchUp: CatchUp.Stage = .done
+        catchUp: CatchUp.Stage = .done, history: Timestamp? = nil
     ) {
+        self.history = history
         self.catchUp = catchUp
         self.epoch = epoch
         self.leader = leader
@@ -38,8 +41,9 @@ extension ElectionState {
     package var text: String {
         // It comes first, so that a file that is cut short cannot lose it and still be read.
         let stage = catchUp == .done ? "" : #""catchUp":"\#(catchUp.rawValue)","#
+        let origin = history.map { #""history":\#($0.rawValue),"# } ?? ""
         return """
-            {\(stage)"leaderId":\(leader ?? BrokerID.none),"leaderEpoch":\(epoch),"votedId":\(vote?.id ?? BrokerID.none),\
+            {\(stage)\(origin)"leaderId":\(leader ?? BrokerID.none),"leaderEpoch":\(epoch),"votedId":\(vote?.id ?? BrokerID.none),\
             "votedDirectoryId":"\(vote?.directoryID ?? .zero)","data_version":1}
             """
     }
@@ -73,10 +77,11 @@ extension ElectionState {
         let stage = (try? Self.value("catchUp", in: words)).map {
             CatchUp.Stage(rawValue: String($0)) ?? .needed
         }
+        let history = (try? Self.value("history", in: words)).flatMap { Int64($0) }
         self.init(
             epoch: LeaderEpoch(epoch), leader: leader >= 0 ? BrokerID(leader) : nil,
             vote: vote >= 0 ? QuorumReplica(id: BrokerID(vote), directoryID: directory) : nil,
-            catchUp: stage ?? .done)
+            catchUp: stage ?? .done, history: history.map { Timestamp($0) })
     }
 
     /// The cluster's id, which versions up to 0 have, and Apus' own files; nil where there is none.
@@ -88,7 +93,7 @@ extension ElectionState {
 
     /// Whether a cluster's id can stand in the file without being misread. An id may be any text.
     package static func canHold(_ clusterID: String) -> Bool {
-        let names = words(of: initial.text) + ["clusterId", "replica", "catchUp"]
+        let names = words(of: initial.text) + ["clusterId", "replica", "catchUp", "history"]
         return words(of: clusterID) == [clusterID[...]] && !names.contains(clusterID[...])
             && clusterID.utf8.allSatisfy { (0x21...0x7e).contains($0) && $0 != 0x5c }
     }

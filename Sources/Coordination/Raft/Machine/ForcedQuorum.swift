@@ -14,7 +14,7 @@ package struct ForcedQuorum: Sendable {
     /// A forced quorum begins at a multiple of this epoch.
     private static let epochStep: Int64 = 1 << 24
     /// Elections alone do not take an epoch this far ahead of a log.
-    fileprivate static let epochGap = epochStep / 2
+    static let epochGap = epochStep / 2
 
     package let epoch: LeaderEpoch
     package let records: [ControlRecord]

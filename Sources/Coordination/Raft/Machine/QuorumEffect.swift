@@ -41,6 +41,8 @@ package enum QuorumEffect: Sendable {
     /// Another node broke a rule that the quorum's safety rests on. Its message was not followed.
     /// Kafka ends the process here.
     case reportViolation(String)
+    /// This node's metadata is of another history than the quorum's, so it must not go on. Nothing follows.
+    case halt(String)
 
     package enum Destination: Sendable, Equatable {
         case peer(QuorumPeer)
@@ -55,6 +57,8 @@ package struct LogBatch: Sendable {
     package let baseOffset: Offset
     package let epoch: LeaderEpoch
     package let content: Content
+    /// The timestamp that the batch must have; nil for the present time.
+    package var timestamp: Timestamp?
 
     package enum Content: Sendable {
         /// The quorum's own records. The driver builds the batch.

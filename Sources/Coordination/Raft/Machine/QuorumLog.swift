@@ -43,6 +43,11 @@ package struct QuorumLog: Sendable {
     /// Those that can be served, the oldest first.
     package private(set) var snapshots: [StoredSnapshot] = []
     package private(set) var voters: VoterHistory
+    /// The timestamp of the first batch, which tells this log from one that began separately. It is nil if
+    /// the log is empty, or if that batch is gone and nobody remembers it.
+    package var history: Timestamp?
+    /// Whether a controller has written to this log. It does so only after the first batch is committed.
+    private(set) var hasMetadata: Bool
     private var epochs: [(epoch: LeaderEpoch, start: Offset)] = []
 
     /// - Parameters:
@@ -56,6 +61,7 @@ package struct QuorumLog: Sendable {
         start = snapshot
         end = snapshot.endOffset
         flushedEnd = end
+        hasMetadata = end > .zero
         voters = VoterHistory(configured: configured)
         for control in controls { voters.replay(control, at: end.advanced(by: -1)) }
     }
@@ -108,6 +114,7 @@ extension QuorumLog {
         for (index, control) in controls.enumerated() {
             voters.replay(control, at: end.advanced(by: Int64(index)))
         }
+        hasMetadata = hasMetadata || controls.isEmpty
         end = newEnd
     }
 
@@ -123,6 +130,7 @@ extension QuorumLog {
         flushedEnd = min(flushedEnd, end)
         epochs.removeAll { $0.start >= end }
         voters.truncate(to: end)
+        if end == .zero { (history, hasMetadata) = (nil, false) }
     }
 
     /// A snapshot of a part of this log is on disk.
@@ -136,6 +144,7 @@ extension QuorumLog {
             voters.replay(control, at: snapshot.id.endOffset.advanced(by: -1))
         }
         snapshots.append(snapshot)
+        hasMetadata = true
         voters.trim(to: snapshot.id.endOffset)
     }
 
@@ -151,16 +160,15 @@ extension QuorumLog {
 
     /// A snapshot from the leader has taken the place of the whole log.
     mutating func restart(after snapshot: StoredSnapshot, controls: [ControlRecord]) {
-        var history = voters
-        history.truncate(to: Offset(Int64.min))
+        voters.truncate(to: Offset(Int64.min))
         for control in controls {
-            history.replay(control, at: snapshot.id.endOffset.advanced(by: -1))
+            voters.replay(control, at: snapshot.id.endOffset.advanced(by: -1))
         }
         start = snapshot.id
         end = start.endOffset
         flushedEnd = end
         epochs = []
-        voters = history
+        hasMetadata = true
         snapshots = [snapshot]
     }
 }

@@ -100,7 +100,8 @@ extension QuorumMachine {
             guard isOpen else { continue }
             let request = QuorumRequest.Vote(
                 candidate: settings.replica, epoch: epoch, voter: voter.replica,
-                lastEpoch: log.lastEpoch, logEnd: log.end, isPreVote: isPreVote)
+                lastEpoch: log.lastEpoch, logEnd: log.end, isPreVote: isPreVote,
+                history: committedHistory)
             send(.vote(request), to: voter.peer, at: now)
         }
     }

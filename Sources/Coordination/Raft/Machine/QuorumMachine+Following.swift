@@ -59,7 +59,7 @@ extension QuorumMachine {
         return QuorumRequest.Fetch(
             replica: mayAcknowledge ? settings.replica : nil, epoch: epoch, offset: log.end,
             lastEpoch: log.lastEpoch, maxWaitMilliseconds: wait,
-            highWatermark: highWatermark ?? Offset.none)
+            highWatermark: highWatermark ?? Offset.none, history: committedHistory)
     }
 
     /// Any controller names the leader, and the leader answers with records at once.
@@ -101,6 +101,10 @@ extension QuorumMachine {
         if case .kraftVersions(let versions) = answer.result {
             return finishCheck(of: sent?.peer, versions, at: now)
         }
+        if noteOtherHistory(in: answer, of: sent?.peer) {
+            if let sent { refused(sent, .inconsistentClusterId, at: now) }
+            return
+        }
         // An answer from an older epoch is out of date.
         let isOld = answer.epoch < epoch || answer.error == .unknownLeaderEpoch
         if !isOld { adopt(answer.epoch, leader: answer.leader, at: now) }
@@ -127,6 +131,7 @@ extension QuorumMachine {
                 request.offset == log.end, request.lastEpoch == log.lastEpoch, !isInstalling
             else { return }
             noteSuccess(at: now, download: nil)
+            guard followHistory(in: answer) else { return }
             noteTarget(in: result, of: request)
             apply(result, from: sent.peer, at: now)
         case (.fetchSnapshot(let request), .snapshot(let piece)):
@@ -231,6 +236,7 @@ extension QuorumMachine {
             if !batches.outlines.isEmpty {
                 emit(.copy(batches))
                 for batch in batches.outlines {
+                    if batch.baseOffset == .zero { log.history = batch.timestamp }
                     log.append(
                         recordCount: Int32(batch.end.distance(from: batch.baseOffset)),
                         epoch: batch.epoch, controls: batch.controls)
@@ -245,6 +251,9 @@ extension QuorumMachine {
                 snapshot.endOffset > .zero, case .follower(var current) = role
             else {
                 if hasMissedRecovery { return reportRecordsLostInRecovery(leader: peer, at: now) }
+                if snapshot.endOffset < log.committedFloor {
+                    return haltForMissingRecords(leader: peer)
+                }
                 rest(peer, at: now)
                 return emit(
                     .reportViolation(
@@ -291,14 +300,20 @@ extension QuorumMachine {
         let own = log.end(of: leaders.epoch)
         // The end of another epoch says nothing of this log, and may lie within one of its batches.
         let end = own.epoch == leaders.epoch ? min(own.offset, leaders.offset) : own.offset
-        guard end >= highWatermark ?? .zero, end >= log.committedFloor, end < log.end else {
+        let isBelowFloor = end < log.committedFloor || end == .zero && committedHistory != nil
+        guard end >= highWatermark ?? .zero, !isBelowFloor, end < log.end else {
             if hasMissedRecovery { return reportRecordsLostInRecovery(leader: peer, at: now) }
+            if isBelowFloor { return haltForMissingRecords(leader: peer) }
             rest(peer, at: now)
             return emit(
                 .reportViolation(
                     "Node \(peer) wants this one to cut its log at \(end). It ends at \(log.end), and "
                         + "is committed up to \(highWatermark ?? log.committedFloor)."))
         }
+        truncate(to: end)
+    }
+
+    mutating func truncate(to end: Offset) {
         emit(.truncate(to: end))
         log.truncate(to: end)
         abandonFlush()
@@ -332,6 +347,7 @@ extension QuorumMachine {
 
     mutating func finishInstallation(of snapshot: StoredSnapshot, _ controls: [ControlRecord]) {
         isInstalling = false
+        log.history = committedHistory
         log.restart(after: snapshot, controls: controls)
         highWatermark = max(snapshot.id.endOffset, highWatermark ?? .zero)
         emit(.committed(snapshot.id.endOffset))

@@ -41,7 +41,12 @@ extension QuorumMachine {
 
     /// Appends the quorum's own records as one batch.
     package mutating func append(_ controls: [ControlRecord]) {
-        emit(.append(LogBatch(baseOffset: log.end, epoch: epoch, content: .controls(controls))))
+        var batch = LogBatch(baseOffset: log.end, epoch: epoch, content: .controls(controls))
+        if log.end == .zero {
+            batch.timestamp = settings.startTime
+            log.history = settings.startTime
+        }
+        emit(.append(batch))
         log.append(recordCount: Int32(controls.count), epoch: epoch, controls: controls)
     }
 
@@ -114,7 +119,8 @@ extension QuorumMachine {
         appendConfirmedRemoval(at: now)
         for voter in votersToInform(at: now) {
             let request = QuorumRequest.BeginEpoch(
-                leader: settings.peer, epoch: epoch, voter: voter.replica)
+                leader: settings.peer, epoch: epoch, voter: voter.replica,
+                history: committedHistory)
             send(.beginEpoch(request), to: voter.peer, at: now)
             updateLeader { $0.announcements[voter.id] = now }
         }

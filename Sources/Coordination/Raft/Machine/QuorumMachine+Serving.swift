@@ -8,6 +8,7 @@ extension QuorumMachine {
     package mutating func serve(
         _ ticket: QuorumTicket, _ request: QuorumRequest, at now: MonotonicTime
     ) {
+        if refuseOtherHistory(ticket, request, at: now) { return }
         if let sender = request.sender { links.noteLife(of: sender) }
         switch request {
         case .vote(let request): answerVote(ticket, request, at: now)

@@ -19,6 +19,7 @@ package import ApusWireProtocol
 /// - A leader commits what a majority of the voters has synced, once a record of its own epoch is
 ///   among it. A record of an older epoch could still be replaced, however many have it.
 /// - A voter that may have lost its disk does not decide against the others (`CatchUp`).
+/// - Logs that began separately never merge (`committedHistory`).
 package struct QuorumMachine: Sendable {
     package let settings: QuorumSettings
     private let random: any RandomSource
@@ -50,7 +51,9 @@ package struct QuorumMachine: Sendable {
     private(set) var stopDeadline: MonotonicTime?
     /// Voters whose process was found gone while this node is stopping.
     private var gone: Set<BrokerID> = []
-    private var isStopped = false
+    var isStopped = false
+    /// Voters that have responded with another history since this node took up its role.
+    var strangers: Set<BrokerID> = []
     /// The newest state that was given to the outbox.
     private var recordedElection: ElectionState
     private var outbox = QuorumOutbox()
@@ -72,6 +75,7 @@ package struct QuorumMachine: Sendable {
         vote = state.vote
         role = .unattached(.init(electionDeadline: now))
         searchStart = now
+        if log.history == nil, log.committedFloor > .zero { self.log.history = state.history }
         restoreRole(from: state, at: now)
     }
 
@@ -95,8 +99,8 @@ package struct QuorumMachine: Sendable {
     ) {
         let (epochBefore, committedBefore) = (epoch, highWatermark ?? Offset.none)
         if case .electionPersisted = event { outbox.electionPersisted() }
+        if !isStopped { handle(event, at: now) }
         if !isStopped {
-            handle(event, at: now)
             pursue(at: now)
             recordElection()
         }
@@ -233,7 +237,7 @@ extension QuorumMachine {
     private mutating func recordElection() {
         let state = ElectionState(
             epoch: epoch, leader: role.leader(self: settings.replica.id), vote: vote,
-            catchUp: catchUp.stage)
+            catchUp: catchUp.stage, history: log.committedFloor > .zero ? log.history : nil)
         guard state != recordedElection else { return }
         recordedElection = state
         outbox.append(state)
@@ -259,6 +263,7 @@ extension QuorumMachine {
             }
         }
         role = next
+        strangers = []
         adjustCatchUpToRole()
         links.abandonRequests()
         if case .leader(let leader) = previous { endLeadership(leader, of: previousEpoch) }
@@ -274,10 +279,10 @@ extension QuorumMachine {
     package mutating func answer(
         _ ticket: QuorumTicket, _ error: ErrorCode = .noError, _ result: QuorumAnswer.Result = .done
     ) {
-        emit(
-            .answer(
-                ticket,
-                QuorumAnswer(error: error, epoch: epoch, leader: knownLeader, result: result)))
+        let answer = QuorumAnswer(
+            error: error, epoch: epoch, leader: knownLeader, result: result,
+            history: history(inResponseWith: error))
+        emit(.answer(ticket, answer))
     }
 
     /// The leader, with its addresses if they are known.

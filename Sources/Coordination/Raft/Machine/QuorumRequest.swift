@@ -41,6 +41,8 @@ package enum QuorumRequest: Sendable {
         package var logEnd: Offset
         /// Asks whether an election would be won. Changes no vote.
         package var isPreVote: Bool
+        /// See `QuorumMachine.committedHistory`.
+        package var history: Timestamp?
     }
 
     /// A new leader makes itself known.
@@ -48,6 +50,8 @@ package enum QuorumRequest: Sendable {
         package var leader: QuorumPeer
         package var epoch: LeaderEpoch
         package var voter: QuorumReplica?
+        /// See `QuorumMachine.committedHistory`.
+        package var history: Timestamp?
     }
 
     /// A leader resigns.
@@ -70,6 +74,8 @@ package enum QuorumRequest: Sendable {
         /// The high watermark that the replica knows: `.none` for none. Nil where the request's
         /// version cannot say it.
         package var highWatermark: Offset?
+        /// See `QuorumMachine.committedHistory`.
+        package var history: Timestamp?
     }
 
     package struct FetchSnapshot: Sendable {
@@ -110,6 +116,8 @@ package struct QuorumAnswer: Sendable {
     /// The leader of `epoch`, where it is known.
     package var leader: QuorumPeer?
     package var result = Result.done
+    /// See `QuorumMachine.history(inResponseWith:)`.
+    package var history: Timestamp?
 
     package enum Result: Sendable {
         /// There is nothing more to say, or the request was refused.
@@ -159,14 +167,17 @@ package struct ReceivedBatches: Sendable {
         package var epoch: LeaderEpoch
         /// The records, where it is a control batch.
         package var controls: [ControlRecord]
+        package var timestamp: Timestamp
 
         package init(
-            baseOffset: Offset, end: Offset, epoch: LeaderEpoch, controls: [ControlRecord]
+            baseOffset: Offset, end: Offset, epoch: LeaderEpoch, controls: [ControlRecord],
+            timestamp: Timestamp = .none
         ) {
             self.baseOffset = baseOffset
             self.end = end
             self.epoch = epoch
             self.controls = controls
+            self.timestamp = timestamp
         }
     }
 

@@ -1,4 +1,5 @@
 package import ApusMetadata
+package import ApusPrimitives
 package import ApusRecordFormat
 
 /// What a node of the quorum is told at start.
@@ -16,6 +17,8 @@ package struct QuorumSettings: Sendable {
     package var joinLimit = Int.max
     /// See `KeepAlive`.
     package var sendsKeepAlives = false
+    /// The wall time at which this node started. If it begins the log, this is the `QuorumLog.history`.
+    package var startTime = Timestamp(0)
 
     /// `controller.quorum.election.timeout.ms`: an election takes at least so long, at most twice.
     package var electionTimeout: Int64 = 1000

@@ -82,6 +82,10 @@ extension QuorumCluster {
             crash(id, losingPower: false)
             if restartsStoppedNodes { after(milliseconds: 50) { $0.start(id) } }
         case .reportViolation(let text): rules.fail("\(id) reports: \(text)")
+        case .halt(let reason):
+            halts[id] = reason
+            rules.fail("\(id) halts: \(reason)")
+            crash(id, losingPower: false)
         }
     }
 
@@ -159,7 +163,9 @@ extension QuorumCluster {
         if failsWithoutRoom(node) { return }
         var (controls, count, value) = ([ControlRecord](), Int32(0), UInt64(0))
         switch batch.content {
-        case .controls(let records): (controls, count) = (records, Int32(records.count))
+        case .controls(let records):
+            (controls, count) = (records, Int32(records.count))
+            value = UInt64(batch.timestamp?.rawValue ?? 0)
         case .proposal(let proposal):
             (count, value) = (proposal.recordCount, proposal.content.load(at: 0, as: UInt64.self))
         }

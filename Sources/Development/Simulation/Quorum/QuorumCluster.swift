@@ -41,6 +41,8 @@ final class QuorumCluster: Scene, @unchecked Sendable {
     var outcomes: [QuorumTicket: ErrorCode] = [:]
     /// The voters that requests from outside the quorum asked to remove.
     var removals: [QuorumTicket: BrokerID] = [:]
+    /// Why nodes have halted.
+    var halts: [BrokerID: String] = [:]
     /// The voters by configuration; empty where they are in the log.
     let configured: VoterSet
     private var lastTicket: UInt64 = 1 << 32
@@ -186,6 +188,7 @@ extension QuorumCluster {
             isController: node.isController)
         settings.snapshotPieceBytes = 8
         settings.joinsByItself = joinsByItself
+        settings.startTime = Timestamp(now.nanoseconds / 1_000_000 + Int64(id.rawValue))
         node.machine = QuorumMachine(
             settings: settings, log: node.disk.log(configured: configured),
             election: node.disk.election, random: random, at: node.time(at: now))

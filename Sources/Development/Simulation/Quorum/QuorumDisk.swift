@@ -10,6 +10,9 @@ struct StoredBatch: Equatable, Sendable {
     let epoch: LeaderEpoch
     let controls: [ControlRecord]
     var value: UInt64
+
+    /// The value of a log's first batch stands for its timestamp, too.
+    var timestamp: Timestamp { Timestamp(Int64(truncatingIfNeeded: value)) }
 }
 
 /// The directory of one replica: what survives its process, and what a loss of power takes.
@@ -55,6 +58,7 @@ struct QuorumDisk: Sendable {
                 recordCount: Int32(batch.end.distance(from: batch.baseOffset)), epoch: batch.epoch,
                 controls: batch.controls)
         }
+        if start == .founding { log.history = batches.first?.timestamp }
         for snapshot in snapshots { log.add(snapshot.stored) }
         return log
     }
@@ -179,7 +183,7 @@ extension ReceivedBatches {
             outlines.append(
                 Outline(
                     baseOffset: batch.baseOffset, end: batch.end, epoch: batch.epoch,
-                    controls: batch.controls))
+                    controls: batch.controls, timestamp: batch.timestamp))
         }
         self.init(outlines: outlines, bytes: writer.finish())
     }

@@ -144,7 +144,7 @@ struct EmptyVoterTests {
 }
 
 extension QuorumCluster {
-    fileprivate func commit() throws {
+    func commit() throws {
         let before = rules.committedEnd
         propose()
         try #require(run(milliseconds: 1000) { $0.rules.committedEnd > before })
@@ -157,7 +157,7 @@ extension QuorumCluster {
     }
 
     /// Gives the node a new disk, as `--format` leaves it. In a dynamic quorum it has the old directory id.
-    fileprivate func format(_ id: BrokerID) {
+    func format(_ id: BrokerID) {
         crash(id, losingPower: true)
         if configured.count > 0 {
             loseDisk(of: id)

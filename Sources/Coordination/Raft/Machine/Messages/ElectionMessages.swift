@@ -21,6 +21,7 @@ extension VoteRequest {
         partition.lastOffset = request.logEnd.rawValue
         partition.preVote = request.isPreVote
         topics = [TopicData(partition)]
+        unknownTaggedFields.metadataHistory = request.history
     }
 
     package func quorumRequest(clusterID: String) throws(QuorumMessageError) -> QuorumRequest {
@@ -33,7 +34,8 @@ extension VoteRequest {
                 epoch: LeaderEpoch(partition.candidateEpoch),
                 voter: QuorumReplica(id: voterId, directoryID: partition.voterDirectoryId),
                 lastEpoch: LeaderEpoch(partition.lastOffsetEpoch),
-                logEnd: Offset(partition.lastOffset), isPreVote: partition.preVote))
+                logEnd: Offset(partition.lastOffset), isPreVote: partition.preVote,
+                history: unknownTaggedFields.metadataHistory))
     }
 }
 
@@ -48,6 +50,7 @@ extension BeginQuorumEpochRequest {
         partition.leaderEpoch = request.epoch.rawValue
         topics = [TopicData(partition)]
         leaderEndpoints = request.leader.endpoints.map(LeaderEndpoint.init)
+        unknownTaggedFields.metadataHistory = request.history
     }
 
     package func quorumRequest(clusterID: String) throws(QuorumMessageError) -> QuorumRequest {
@@ -57,7 +60,8 @@ extension BeginQuorumEpochRequest {
                 leader: QuorumPeer(
                     id: BrokerID(partition.leaderId), endpoints: leaderEndpoints.map(\.endpoint)),
                 epoch: LeaderEpoch(partition.leaderEpoch),
-                voter: QuorumReplica(id: voterId, directoryID: partition.voterDirectoryId)))
+                voter: QuorumReplica(id: voterId, directoryID: partition.voterDirectoryId),
+                history: unknownTaggedFields.metadataHistory))
     }
 }
 
@@ -101,6 +105,7 @@ package protocol ElectionResponse: ResponseMessage {
     var errorCode: Int16 { get set }
     var topics: [Topic] { get set }
     var nodeEndpoints: [Node] { get set }
+    var unknownTaggedFields: [TaggedField] { get set }
 }
 
 extension BeginQuorumEpochResponse: ElectionResponse {}
@@ -116,6 +121,7 @@ extension ElectionResponse {
         partition.leaderEpoch = answer.epoch.rawValue
         topics = [Topic(partition)]
         nodeEndpoints = Node(answer.leader, listener: listener).map { [$0] } ?? []
+        unknownTaggedFields.metadataHistory = answer.history
     }
 
     /// To a request that is not for this quorum.
@@ -127,9 +133,11 @@ extension ElectionResponse {
     package func quorumAnswer(listener: String) throws(QuorumMessageError) -> QuorumAnswer {
         if errorCode != 0 { return QuorumAnswer(withoutEpoch: errorCode) }
         guard let partition = topics.first?.partitions.first else { throw .emptyAnswer }
-        return QuorumAnswer(
+        var answer = QuorumAnswer(
             partition.errorCode, leader: partition.leaderId, of: partition.leaderEpoch,
             among: nodeEndpoints, listener: listener)
+        answer.history = unknownTaggedFields.metadataHistory
+        return answer
     }
 }
 

@@ -25,6 +25,7 @@ extension FetchRequest {
         topic.topicId = .clusterMetadata
         topic.partitions = [partition]
         topics = [topic]
+        unknownTaggedFields.metadataHistory = request.history
     }
 
     package func quorumRequest(clusterID: String) throws(QuorumMessageError) -> QuorumRequest {
@@ -46,7 +47,8 @@ extension FetchRequest {
                 lastEpoch: LeaderEpoch(partition.lastFetchedEpoch),
                 maxWaitMilliseconds: maxWaitMs,
                 highWatermark: partition.highWatermark == Int64.max
-                    ? nil : Offset(partition.highWatermark)))
+                    ? nil : Offset(partition.highWatermark),
+                history: unknownTaggedFields.metadataHistory))
     }
 }
 
@@ -86,6 +88,7 @@ extension FetchResponse {
         topic.partitions = [partition]
         responses = [topic]
         nodeEndpoints = NodeEndpoint(answer.leader, listener: listener).map { [$0] } ?? []
+        unknownTaggedFields.metadataHistory = answer.history
     }
 
     /// Throws for records that are damaged, too.
@@ -96,6 +99,7 @@ extension FetchResponse {
         var answer = QuorumAnswer(
             partition.errorCode, leader: leader.leaderId, of: leader.leaderEpoch,
             among: nodeEndpoints, listener: listener)
+        answer.history = unknownTaggedFields.metadataHistory
         if answer.error != .noError { return answer }
         let committed = partition.highWatermark < 0 ? nil : Offset(partition.highWatermark)
         let (diverging, snapshot) = (partition.divergingEpoch, partition.snapshotId)
@@ -132,7 +136,7 @@ extension ReceivedBatches {
                     Outline(
                         baseOffset: batch.header.baseOffset, end: batch.header.nextOffset,
                         epoch: batch.header.partitionLeaderEpoch,
-                        controls: try batch.controlRecords()
+                        controls: try batch.controlRecords(), timestamp: batch.header.maxTimestamp
                     ))
             }
         } catch {
