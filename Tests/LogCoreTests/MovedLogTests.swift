@@ -60,6 +60,41 @@ import Testing
         #expect(try log.values() == ["c"] && log.gaps == [Offset(1)..<Offset(2)])
     }
 
+    /// Moves the log, and opens it twice with a kill between, in a new directory that does not know the old one.
+    private func requireAfterMove(_ values: [String]) throws {
+        try files.rename(scene.partitionPath, to: "\(other.path)/\(scene.partition)")
+        for _ in 0..<2 {
+            let target = try LogDirectory.open(other.path, world: scene.world, keepsInventory: true)
+            #expect(try target.log(scene.partition)?.values() == values && target.losses.isEmpty)
+            target.abandon()
+        }
+    }
+
+    @Test("takes its start offset with it", arguments: [false, true])
+    func deletedRecords(isClean: Bool) throws {
+        let source = try open(scene.path)
+        let log = try createLog(in: source)
+        for start: Int64 in [1, 2] {
+            try log.advanceLogStart(to: Offset(start))
+            try source.writeCheckpoints()
+        }
+        if isClean { try source.close() } else { source.abandon() }
+        try requireAfterMove(["c"])
+    }
+
+    @Test("does not take a start offset that a truncation has lowered since")
+    func loweredStart() throws {
+        let source = try open(scene.path)
+        let log = try createLog(in: source)
+        try log.advanceLogStart(to: Offset(2))
+        try source.writeCheckpoints()
+        try log.truncateFully(startingAt: .zero)
+        for value in ["x", "y", "z"] { try log.append(value) }
+        try log.flush()
+        source.abandon()
+        try requireAfterMove(["x", "y", "z"])
+    }
+
     @Test(
         "leaves the stop clean only if all of it has arrived",
         arguments: [nil, 0, 1, 2] as [Int64?])

@@ -43,6 +43,7 @@ extension LogDirectory {
             contents.epochs.replace(with: epochs)
         }
         if let archive { try copy.restructure { () throws(LogError) in try copy.store(archive) } }
+        if let directory = try copy.markStart() { try context.synchronizeNames(in: directory) }
         copy.endAppends()
         try copy.prepareToClose()
         if let failure = Log.flush([copy]).first { throw failure.error }

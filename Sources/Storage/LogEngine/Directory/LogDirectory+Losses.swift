@@ -6,7 +6,7 @@ extension LogDirectory {
         context.inventory?.losses.filter { log($0.key) != nil } ?? [:]
     }
 
-    /// Writes the log start offsets. With an inventory, every log that it describes has one.
+    /// Writes the log start offsets. With an inventory, every log that it describes has one, and `StartMark`s follow.
     func checkpointStarts() throws(LogError) {
         guard let inventory = context.inventory else {
             return try checkpoints.logStart.replace(context) { gather { $0.start } }
@@ -24,6 +24,10 @@ extension LogDirectory {
             }
             return all.map(\.topicPartition)
         }
+        // The syncs come last, so that the file system can commit all the names at once.
+        var changed: [String] = []
+        for log in logs { if let directory = try log.markStart() { changed.append(directory) } }
+        for directory in changed { try context.synchronizeNames(in: directory) }
     }
 
     // MARK: Files that are changed by hand

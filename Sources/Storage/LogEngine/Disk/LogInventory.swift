@@ -57,6 +57,8 @@ final class LogInventory: Sendable {
         var undescribed: Set<TopicPartition> = []
         /// The file was read, so a log that it does not name was created here since.
         var namesAll = false
+        /// The `StartMark`s of the logs that had no checkpointed start when the file was read.
+        var marks: [TopicPartition: Offset] = [:]
         var losses: [TopicPartition: LogLoss] = [:]
     }
 
@@ -99,6 +101,10 @@ final class LogInventory: Sendable {
         } catch .corrupt {
             context.world.log(.warn, "\(path) is damaged: the logs are taken as they are")
         }
+        for id in found where Self.covers(id) && starts[id] == nil {
+            // Opening the log reports a directory that cannot be read.
+            read.marks[id] = try? StartMark.all(in: "\(context.path)/\(id)", context.files).last
+        }
         state.withLock { [read] in $0 = read }
         stored.withLock { [file] in $0 = file }
     }
@@ -109,11 +115,12 @@ final class LogInventory: Sendable {
     /// another log directory's files may describe them. After a crash, such a log may be new, so another directory's
     /// checkpoint has to list it. One without a description is taken as it is, because retention may have trimmed it.
     ///
-    /// - Returns: where each log that is described began, and up to where it was on disk.
+    /// - Returns: where each log that is described or has a `StartMark` began, and up to where it was on disk.
     func noteArrivals(
         among found: [TopicPartition], isSettled: Bool, neighbors: [String], _ files: any FileSystem
     ) -> [TopicPartition: (start: Offset?, flushedUpTo: Offset?)] {
-        var described: [TopicPartition: (start: Offset?, flushedUpTo: Offset?)] = [:]
+        var described: [TopicPartition: (start: Offset?, flushedUpTo: Offset?)] =
+            state.withLock { exchange(&$0.marks, with: [:]) }.mapValues { ($0, nil) }
         var arrivals = state.withLock { state in Set(found.filter { state.entries[$0] == nil }) }
         // Not through the context, because a neighbor's failure says nothing about this directory.
         func offsets(_ kind: OffsetCheckpoint, in neighbor: String) -> [TopicPartition: Offset] {
@@ -133,7 +140,7 @@ final class LogInventory: Sendable {
             else { continue }
             let ends = offsets(.recoveryPoint, in: neighbor)
             for id in arrivals where former.entries[id] != nil {
-                described[id] = (starts[id], ends[id])
+                described[id] = (max(starts[id] ?? .zero, described[id]?.start ?? .zero), ends[id])
                 state.withLock { state in
                     state.entries[id] = former.entries[id]
                     state.transactionIndexes[id] = former.transactionIndexes[id]

@@ -112,6 +112,7 @@ extension Log {
     func lowerCheckpoints(
         flushedUpTo point: Offset, end: Offset, before cut: () throws(LogError) -> Void
     ) throws(LogError) {
+        if try end < logStartOffset { try removeStartMark() }
         try withContents { (contents, _) throws(LogError) in
             contents.recoveryCeiling = point
             contents.recoveryPoint = min(contents.recoveryPoint, point)

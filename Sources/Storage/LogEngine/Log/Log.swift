@@ -65,6 +65,7 @@ package final class Log: Sendable {
         /// The log end offset, if opening or a truncation has left it below a checkpoint. The next append lowers those.
         var shortenedEnd: Offset?
         var archiveNote = ArchiveNote.unknown
+        var startMark = StartMark.Knowledge.unknown
         /// Housekeeping has closed the log, so it has been compared with the checkpoints before.
         var wasClosed = false
         /// The sizes of files that have appeared in a gap without fitting it.

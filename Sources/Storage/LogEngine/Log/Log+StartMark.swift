@@ -1,0 +1,99 @@
+internal import ApusPrimitives
+
+/// An empty file in a log's own directory, whose name has the log start offset.
+///
+/// The log directory's checkpoint stays behind when a log is moved by hand, and this file goes with the log. It counts only
+/// while the checkpoint has no entry for the log. A log that starts with its first segment needs none.
+///
+/// Invariant: no mark is above the log start offset.
+enum StartMark {
+    /// What a log knows of its mark.
+    enum Knowledge: Sendable, Equatable {
+        case unknown, absent
+        case at(Offset)
+    }
+
+    private static let prefix = "apus-log-start-"
+
+    static func path(_ start: Offset, in directory: String) -> String {
+        "\(directory)/\(prefix)\(start)"
+    }
+
+    /// Ascending. A power cut can leave more than one.
+    static func all(in directory: String, _ files: any FileSystem) throws(FileError) -> [Offset] {
+        try files.list(directory).filter { $0.hasPrefix(prefix) }.compactMap { name in
+            let digits = name.dropFirst(prefix.count)
+            return Int64(digits).flatMap { $0 > 0 && "\($0)" == digits ? Offset($0) : nil }
+        }.sorted()
+    }
+}
+
+extension Log {
+    /// Brings the `StartMark` of a broker's open log up to date. Blocks.
+    ///
+    /// - Returns: the log's directory, if its names have changed and need a sync.
+    func markStart() throws(LogError) -> String? {
+        guard hasStartMark, dueStartMark != nil else { return nil }
+        return try restructure { () throws(LogError) -> String? in
+            let (files, directory) = (context.files, state.withLock { $0.directory })
+            // Whoever uses the log next reports a directory that cannot be read.
+            guard let due = dueStartMark, let found = try? StartMark.all(in: directory, files)
+            else { return nil }
+            var wanted: [Offset] = []
+            if case .at(let start) = due { wanted = [start] }
+            try context.writingIfRoom("the start of log \(topicPartition)") {
+                () throws(FileError) in
+                var old = found.filter { !wanted.contains($0) }.map {
+                    StartMark.path($0, in: directory)
+                }
+                for start in wanted where !found.contains(start) {
+                    let path = StartMark.path(start, in: directory)
+                    if let last = old.popLast() {
+                        try files.rename(last, to: path)
+                    } else {
+                        _ = try files.open(path, .create)
+                    }
+                }
+                try files.removeIfPresent(old)
+                state.withLock { $0.startMark = due }
+            }
+            return found == wanted ? nil : directory
+        }
+    }
+
+    /// Call it before the log start offset is lowered.
+    ///
+    /// - Precondition: `restructuring` is held.
+    func removeStartMark() throws(LogError) {
+        guard hasStartMark else { return }
+        let directory = state.withLock { $0.directory }
+        let found = try context.reading { () throws(FileError) -> [Offset] in
+            do throws(FileError) { return try StartMark.all(in: directory, context.files) } catch {
+                // The truncation itself deals with a directory that was removed by hand.
+                if error.isMissing { return [] }
+                throw error
+            }
+        }
+        if found.isEmpty { return }
+        state.withLock { $0.startMark = .absent }
+        try context.committing { () throws(FileError) in
+            try context.files.removeIfPresent(found.map { StartMark.path($0, in: directory) })
+        }
+        try context.synchronizeNames(in: directory)
+    }
+
+    private var hasStartMark: Bool {
+        context.inventory != nil && LogInventory.covers(topicPartition)
+    }
+
+    /// nil if the mark is up to date, or the log is not open.
+    private var dueStartMark: StartMark.Knowledge? {
+        state.withLock { state in
+            guard let start = state.contents?.startOffset,
+                let first = state.contents?.segments.first?.baseOffset
+            else { return nil }
+            let due: StartMark.Knowledge = start > first ? .at(start) : .absent
+            return due == state.startMark ? nil : due
+        }
+    }
+}
