@@ -55,6 +55,8 @@ package struct Fitness: Sendable {
     private var doubtCount: Int?
     /// By the last survey, the quorum can do without this node.
     private var isVoteSpare = false
+    /// Ticks for which `shedsClients` has held.
+    private var sheddingTicks = 0
     var standing = (isFenced: false, hasLeft: false, isReplaceable: false)
 
     // MARK: Inputs
@@ -85,6 +87,7 @@ package struct Fitness: Sendable {
                 waiting: max(min(second * 1000, late), pauses.isSlow ? slowDiskWait : 0))
         }
         link.tick(seen)
+        sheddingTicks = shedsClients ? sheddingTicks + 1 : 0
         if longestTicks < HealingLimits.hangTicks { othersWork = false }
         if !needsSurvey { doubtCount = nil }
     }
@@ -174,9 +177,14 @@ package struct Fitness: Sendable {
     /// The broker cannot follow the metadata, or cannot serve some of its clients.
     package var wantsFence: Bool { givesWay && stoppedTicks >= HealingLimits.fenceTicks }
 
-    /// Others have taken over from a broker with a narrow link. It disconnects its clients once, because their requests would
+    /// Others have taken over from a broker with a narrow link. It disconnects its clients, because their requests would
     /// take long to arrive, only to be refused.
     package var shedsClients: Bool { hasNarrowLink && standing.hasLeft }
+
+    /// A producer may send its batch here again before it learns of the new leader, and then waits for the response.
+    package var shedsClientsAgain: Bool {
+        shedsClients && sheddingTicks >= HealingLimits.sheddingTicks
+    }
 
     /// Why the node should not be the active controller; nil if it may.
     package var reasonToResign: String? {

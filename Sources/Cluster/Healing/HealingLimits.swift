@@ -23,9 +23,13 @@ package enum HealingLimits {
     /// After so many surveys without a quorum, the broker takes its work back. An election takes fewer.
     static let surveysWithoutQuorum = 5
     /// While a wait of 2 s or more has lasted for these ticks, it may yet turn out to be a stall.
-    static let (undecidedSeconds, undecidedTicks) = (2, 1...4)
+    package static let (undecidedSeconds, undecidedTicks) = (2, 1...4)
     /// A link is suspect if so many bytes take `hangTicks` to a peer and back. That is about 1 Mbit/s.
     package static let echoBytes = 256 << 10
+    /// A pulse is sent after so many ticks. Its bytes fill a jumbo frame.
+    package static let (pulseTicks, pulseBytes) = (3, 9000)
+    /// A broker with a narrow link disconnects its clients a second time after so many ticks.
+    static let sheddingTicks = 3
     /// If the first bytes return within these milliseconds, the others are spared.
     package static let (echoSampleBytes, echoSampleMilliseconds): (Int, Int64) = (32 << 10, 300)
     /// TCP starts slowly, so an echo takes so many round trips even on a wide link.

@@ -56,7 +56,7 @@ package struct WorkWaits: Sendable {
     package var echo = ProbeWait()
     /// How long one byte of that echo took; nil if the echo has failed.
     package var roundTripMilliseconds: Int64?
-    /// Since the last tick, a client loop has received a part of a frame that takes long.
+    /// Since the last tick, a client loop has received a part of a frame that takes long, or the link's pulse is late.
     package var hasSlowFrames = false
     /// Ticks for which a lane has finished no job, or the metadata log has had no room.
     package var stalledTicks = 0

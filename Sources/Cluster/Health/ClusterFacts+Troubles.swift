@@ -105,7 +105,7 @@ extension BrokerTrouble {
         case .slow where name == Self.linkName:
             finding(
                 .problem, "slow",
-                "\(place) is much slower than those of the other brokers, so replicas stay out of sync where they can; check its bandwidth and its packet loss"
+                "\(place) is much slower than those of the other brokers, so replicas stay out of sync where they can; check its bandwidth, its packet loss and its MTU"
             )
         case .slow:
             finding(

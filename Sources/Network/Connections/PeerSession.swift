@@ -13,7 +13,7 @@ internal import ApusWireProtocol
 /// until it is open.
 /// Inputs: a request, an answer, a request's time is up, the connection ends. Effects: each request is
 /// answered or failed once. A request without an answer in its time ends the connection: answers
-/// come in order, so later ones would wait, too. But no time is up while a large response keeps arriving.
+/// come in order, so later ones would wait, too. But no time is up while a large response makes progress (`FramePace`).
 ///
 /// A stream lasts as long as its connection. Its responses also arrive during a new login, while its requests wait.
 final class PeerSession: ConnectionHandler {
@@ -47,8 +47,6 @@ final class PeerSession: ConnectionHandler {
     private static let handshakeMilliseconds: Int64 = 60_000
     /// A probe that comes later than this after the last one starts without knowledge.
     private static let probeMilliseconds: Int64 = 500
-    /// A large response that pauses for longer is given up, if its time is over. Retransmissions can take seconds.
-    private static let pauseMilliseconds: Int64 = 5000
     /// Every node that can be a peer knows this version of ApiVersions.
     private static let versionsVersion: Int16 = 3
     /// Other requests never have a negative one.
@@ -89,7 +87,7 @@ final class PeerSession: ConnectionHandler {
         if case .asking = state { waiting.isEmpty } else { waiting.isEmpty && sent.isEmpty }
     }
 
-    var isReceiving: Bool { hasReceivedPart(within: Self.pauseMilliseconds) }
+    var isReceiving: Bool { hasReceivedPart(within: FramePace.pauseMilliseconds) }
 
     func hasReceivedPart(within milliseconds: Int64) -> Bool {
         switch state {

@@ -196,6 +196,7 @@ struct HealingScenario {
             (work.link.wantsEchoes, "asks its peers for echoes"),
             (work.wantsFence, "asks to be fenced"),
             (work.shedsClients, "has disconnected its clients once"),
+            (work.shedsClientsAgain, "has disconnected them again"),
             (verdict.isSelfFenced, "sends writers elsewhere"),
             (verdict.movesReaders, "sends waiting readers elsewhere"),
         ]

@@ -106,6 +106,13 @@ struct BreakageTests {
         arguments: ["narrow, both ways", "narrow, the links of all brokers"])
     func narrowLink(name: String) throws { try run(name, of: NarrowBreakage.self, on: .leader) }
 
+    @Test(
+        "a leader whose link makes no progress is replaced",
+        arguments: ["no packet above", "all responses"])
+    func stuckLink(name: String) throws {
+        try run("stuck link, \(name)", of: StuckLinkBreakage.self, on: .leader)
+    }
+
     @Test("writes that need a follower go on after a firewall has forgotten its connections")
     func forgottenConnections() throws {
         let name = "forgotten with a minimum of 3, broker connections with all nodes"

@@ -21,7 +21,9 @@ struct Healer: Sendable {
             disconnect(
                 "this broker is \(new.hasLostToStall ? "stalled" : "cut off from its cluster")")
         }
-        if new.work.shedsClients, !old.work.shedsClients {
+        if new.work.shedsClients && !old.work.shedsClients
+            || new.work.shedsClientsAgain && !old.work.shedsClientsAgain
+        {
             disconnect("this broker's network link is narrow")
         }
         return new

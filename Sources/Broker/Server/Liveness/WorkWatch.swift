@@ -13,8 +13,8 @@ internal import ApusWireProtocol
 /// Reports to the `HealingMachine` on the broker's own work, and carries out its `Fitness`. In a cluster of one broker, it
 /// only tells the health check of slow disks.
 ///
-/// Inputs: failed writes, and each second a probe of every log directory and of the threads (`ThreadProbes`), and a `LinkEcho`
-/// when the machine asks for one. Effects:
+/// Inputs: failed writes, and each second a probe of every log directory and of the threads (`ThreadProbes`), a `LinkPulse`,
+/// and a `LinkEcho` when the machine asks for one. Effects:
 /// - Replicas leave the in-sync sets (`Withdrawals`), and the health check is told why.
 /// - The node resigns as the active controller, or asks to be fenced.
 /// - A heartbeat reports a failed directory at once. If it is the metadata log's, the node stops.
@@ -29,6 +29,7 @@ final class WorkWatch: Sendable {
         let survey: PeerSurvey
         let threads: ThreadProbes
         let echo: LinkEcho
+        let pulse: LinkPulse
         /// What was carried out last.
         var withdrawal = Withdrawal()
         var offlineCount = 0
@@ -36,13 +37,17 @@ final class WorkWatch: Sendable {
         var stalledTicks = 0
         var isStopping = false
 
-        init(directoryCount: Int, _ survey: PeerSurvey, _ threads: ThreadProbes, _ echo: LinkEcho) {
+        init(
+            directoryCount: Int, _ survey: PeerSurvey, _ threads: ThreadProbes, _ echo: LinkEcho,
+            _ pulse: LinkPulse
+        ) {
             probes = Array(repeating: ProbeWait(), count: directoryCount)
             paces = Array(repeating: SyncPace(), count: directoryCount)
             lacksDescriptors = Array(repeating: false, count: directoryCount)
             self.survey = survey
             self.threads = threads
             self.echo = echo
+            self.pulse = pulse
         }
     }
 
@@ -75,6 +80,7 @@ final class WorkWatch: Sendable {
         let network = member.security.brokers(over: member.peers.network.sockets)
         let survey = PeerSurvey(view: partitions.view, network: network)
         let echo = LinkEcho(view: partitions.view, network: network, loops: healer.network.loops)
+        let pulse = LinkPulse(view: partitions.view, network: network)
         self.storage = storage
         self.member = member
         self.heartbeats = heartbeats
@@ -85,7 +91,8 @@ final class WorkWatch: Sendable {
                 partitions: partitions), on: scope.loop)
         home = storage.directories.firstIndex { $0.log(MetadataLog.partition) != nil } ?? 0
         bound = LoopBound(
-            State(directoryCount: storage.directories.count, survey, threads, echo), on: scope.loop)
+            State(directoryCount: storage.directories.count, survey, threads, echo, pulse),
+            on: scope.loop)
     }
 
     func start() {
@@ -111,6 +118,7 @@ final class WorkWatch: Sendable {
             scope.end()
             state.survey.close()
             state.echo.close()
+            state.pulse.close()
         }
     }
 
@@ -128,13 +136,15 @@ final class WorkWatch: Sendable {
         state.stalledTicks = member.quorum.isWaitingForRoom ? state.stalledTicks + 1 : 0
         state.threads.tick()
         state.echo.wait.tick()
+        // The survey's connections stand ready, because a TLS handshake needs large packets.
+        if state.pulse.tick() { state.survey.connect() }
         var waits = WorkWaits()
         waits.disks = state.probes
         waits.loop = state.threads.slowestLoop
         waits.flushLane = state.threads.wait(for: .durability)
         waits.echo = state.echo.wait
         waits.roundTripMilliseconds = state.echo.roundTripMilliseconds
-        waits.hasSlowFrames = state.echo.takeSlowFrames()
+        waits.hasSlowFrames = state.echo.takeSlowFrames() || state.pulse.isLate
         waits.stalledTicks = max(state.stalledTicks, state.threads.laneTicks)
         waits.isMetadataLogHeldUp = state.stalledTicks + state.threads.wait(for: .quorum).ticks > 0
         waits.lateMilliseconds = scope.loop.now.milliseconds(since: due)

@@ -67,9 +67,6 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         var wasIdle = false
     }
 
-    /// A large response that pauses for longer is no longer arriving.
-    private static let pauseMilliseconds: Int64 = 5000
-
     let address: String
     private let clientID: String
     private let connection: any Connection
@@ -308,7 +305,8 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
 
     private func timeOut(_ key: APIKey, _ correlation: Int32, after time: Int64) {
         guard key == .fetch || key == .shareFetch,
-            let due = connection.lastSlowProgress?.adding(milliseconds: Self.pauseMilliseconds),
+            let due = connection.lastSlowProgress?.adding(
+                milliseconds: FramePace.pauseMilliseconds),
             loop.now < due
         else {
             return end(

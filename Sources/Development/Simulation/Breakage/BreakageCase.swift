@@ -9,6 +9,7 @@ package struct BreakageCase: Sendable, CustomStringConvertible {
         PowerBreakage.self, Staggered.self, Intermittent.self, BesideStoppedNode.self,
         DuringBulkWork.self, NearlyFull.self, Synced.self, LargeBatchBreakage.self,
         NarrowBreakage.self, ForgottenBreakage.self, HungSegmentBreakage.self, ReadNearby.self,
+        StuckLinkBreakage.self,
     ]
     static let families = plainFamilies + untidyFamilies
 

@@ -24,6 +24,7 @@ package final class Fabric: Sendable {
         /// What waits on ways that are closed, in the order of its sending.
         var closed: [Way: [Agenda.Job]] = [:]
         var bottlenecks: [Bottleneck] = []
+        var impairment: Impairment?
     }
     private let state = Mutex(State())
     package let agenda: Agenda
@@ -110,7 +111,16 @@ package final class Fabric: Sendable {
         state.withLock { $0.bottlenecks.append(bottleneck) }
     }
 
-    package func liftLimits() { state.withLock { $0.bottlenecks = [] } }
+    package func liftLimits() {
+        state.withLock { $0.bottlenecks = [] }
+        impairment = nil
+    }
+
+    /// It lasts until `liftLimits`.
+    var impairment: Impairment? {
+        get { state.withLock { $0.impairment } }
+        set { state.withLock { $0.impairment = newValue } }
+    }
 
     func bottlenecks(from: String, to: String) -> [Bottleneck] {
         let all = state.withLock { $0.bottlenecks }

@@ -29,7 +29,7 @@ final class Link: @unchecked Sendable {
         self.port = port
         self.client = client
         self.server = server
-        toClient = Flow(fabric: fabric, from: server.ownHost, to: client.ownHost)
+        toClient = Flow(fabric: fabric, from: server.ownHost, port: port, to: client.ownHost)
         toServer = Flow(fabric: fabric, from: client.ownHost, to: server.ownHost)
         hasSlowReader = fabric.agenda.chance(percent: fabric.weather.slowReaderPercent)
         fabric.add(self)

@@ -192,7 +192,9 @@ extension SimulatedConnection {
         guard isOpen else { return }
         lastActivity = home.now
         home.carried(piece.count)
-        if frames.reservedBytes > 0, pace.advance(at: home.now) { home.slowFrameCount += 1 }
+        if frames.reservedBytes > 0, pace.advance(by: piece.count, at: home.now) {
+            home.slowFrameCount += 1
+        }
         unread.append(piece)
         read()
     }

@@ -123,7 +123,7 @@ extension SocketConnection {
             if tls == nil, count < body.count + next.count, !peerEnded { waitForInput() }
             let ofBody = min(count, body.count)
             let chunk = count > ofBody ? home.readStorage.claim(count - ofBody) : nil
-            if ofBody > 0, pace.advance(at: home.now) { home.noteSlowFrame() }
+            if ofBody > 0, pace.advance(by: ofBody, at: home.now) { home.noteSlowFrame() }
             if ofBody > 0, let frame = frames.received(ofBody) {
                 deliver(frame)
                 frameMemory?.release(of: self)

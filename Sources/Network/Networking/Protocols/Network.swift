@@ -86,7 +86,7 @@ package protocol Connection: AnyObject, Sendable {
     /// `receivingPaused` follows before the loop does anything else.
     var hasMoreInput: Bool { get }
 
-    /// When bytes last arrived of a frame that takes long (`FramePace`). On the loop.
+    /// When a frame that takes long last made progress, which takes a least rate (`FramePace`). On the loop.
     var lastSlowProgress: MonotonicTime? { get }
 
     /// From the next frame on a longer one closes the connection; nil for what its options say. On the loop.
