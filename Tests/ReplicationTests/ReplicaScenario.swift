@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusWireProtocol
 
 @testable import ApusReplication
 
@@ -14,7 +15,7 @@ import ApusPrimitives
 /// | `minimum N` | `min.insync.replicas`, 2 at first |
 /// | `synced yes`, `synced no` | `acknowledge.after.flush`, yes at first |
 /// | `note missing`, `note taken` | the leader's own note; none is needed at first |
-/// | `gap-end N` | the next `elect` names a gap that ends at N |
+/// | `gap-end N` | the next change of the metadata names a gap that ends at N |
 /// | `start [committed\|unflushed]` | the leader starts its epoch, and may have lost such records |
 /// | `recovered`, `recovery-failed` | it has written what its recovery asks for, or could not |
 /// | `sync`, `sync-ended E` | it starts a sync for readers if one is due; the sync of epoch E ends |
@@ -159,7 +160,9 @@ struct ReplicaScenario {
 
     private mutating func publish(_ leader: BrokerID, _ epoch: LeaderEpoch, inSync: [BrokerID]) {
         let change = PartitionEpoch(machine.leadership.assignment.partitionEpoch.rawValue + 1)
-        step(.metadataChanged(Self.leadership(leader, epoch, inSync: inSync, change)))
+        var leadership = Self.leadership(leader, epoch, inSync: inSync, change)
+        leadership.recovery.gapEnd = gapEnd
+        step(.metadataChanged(leadership))
     }
 
     private static func leadership(
