@@ -56,7 +56,9 @@ import Testing
         let told = cluster.log.all
         #expect(told.contains { $0.contains("records may be lost: t-0") })
         #expect(
-            told.contains { $0.contains("t-0 is led by this broker") && $0.contains("offset 1 on") }
+            told.contains {
+                $0.contains("t-0 is led by a replica that") && $0.contains("offset 1 on")
+            }
         )
     }
 }
