@@ -217,6 +217,15 @@ class Trial:
         # Clients give no sign of having seen the log as it is now, and the next record would change it.
         time.sleep(RECONNECT)
 
+    def require_refusal(self, group: str, error: str) -> None:
+        """This stopped reader must refuse to start, as on Kafka, because its state is ahead of its changelog."""
+        for reader in [reader for reader in self.readers if reader.group == group]:
+            self.readers.remove(reader)
+            reader.start()
+            reader.process.wait(PATIENCE)
+            if error not in (reader.directory / "stderr.txt").read_text():
+                self.fail(f"{group} has ended without {error}")
+
     def go_on(self, earlier: list[str]) -> None:
         """All must read `earlier` and the new records, which outnumber any that were lost."""
         values = earlier + self.write() + self.write()
@@ -264,6 +273,7 @@ def lost_disk(trial: Trial) -> None:
     trial.apus("partition elect --unclean --execute")
     trial.log("a replica that is behind is elected")
     trial.require_log(surviving)
+    trial.require_refusal("quix-returns", "InvalidStoreChangelogOffset")
     trial.go_on([])
     trial.require_counts(len(trial.written) - 10)
 
