@@ -390,7 +390,6 @@ class Upgrade:
 
     def go_back(self, node: Node) -> None:
         node.stop()
-        (node.directory / NOTES).unlink()
         node.brokerd = str(self.old / "brokerd")
         node.start()
         self.apus(self.new, "cluster --wait-healthy")
