@@ -38,6 +38,6 @@ extension TopicImage {
 extension PartitionImage {
     /// Replicas whose broker or log directory is not there.
     package func offlineReplicas(in image: MetadataImage) -> [Int32] {
-        replicas.filter { !image.isAble($0, for: self) }.map(\.rawValue)
+        replicas.filter { !image.isOnline($0, for: self) }.map(\.rawValue)
     }
 }

@@ -102,6 +102,11 @@ package struct MetadataImage: Equatable, Sendable {
         return broker.hasOnline(directory)
     }
 
+    /// Whether the broker serves its replica of the partition. One that is stopping still does.
+    package func isOnline(_ id: BrokerID, for partition: PartitionImage) -> Bool {
+        brokers[id]?.isFenced == false && hasDirectory(id, of: partition)
+    }
+
     /// Whether the broker can lead the partition, as far as its replica is in sync.
     package func isAble(_ id: BrokerID, for partition: PartitionImage) -> Bool {
         isActive(id) && hasDirectory(id, of: partition)

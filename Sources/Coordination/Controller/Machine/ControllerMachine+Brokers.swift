@@ -78,7 +78,7 @@ extension ControllerMachine {
         _ id: BrokerID, epoch: BrokerEpoch
     ) throws(Refusal) -> Decision<Void> {
         let broker = try current(id, epoch)
-        if broker.isActive { return Decision(()) }
+        if !broker.isFenced { return Decision(()) }
         var record = BrokerRegistrationChangeRecord()
         record.brokerId = id.rawValue
         record.brokerEpoch = epoch.rawValue
@@ -86,6 +86,17 @@ extension ControllerMachine {
         return Decision(
             (), records: [.brokerRegistrationChange(record)] + leadershipRecords(with: id),
             isAtomic: false)
+    }
+
+    /// The record that says that a live broker is in controlled shutdown. It goes before the broker leaves any in-sync set,
+    /// because Kafka's leaders keep waiting for a former member unless it is marked or fenced.
+    func stopMark(of id: BrokerID) -> [MetadataRecord] {
+        guard let broker = image.broker(id), broker.isActive else { return [] }
+        var record = BrokerRegistrationChangeRecord()
+        record.brokerId = id.rawValue
+        record.brokerEpoch = broker.epoch.rawValue
+        record.inControlledShutdown = 1
+        return [.brokerRegistrationChange(record)]
     }
 
     /// Takes leadership from a broker that stops or is lost.

@@ -43,7 +43,9 @@ extension ControllerMachine {
                 change = try unfenceBroker(id, epoch: epoch)
             }
             let cordons = cordoning(request.cordonedLogDirs, of: broker)
-            return Decision(response, records: losses + cordons + change.records, isAtomic: false)
+            let mark = request.wantShutDown && !settings.isAlone ? stopMark(of: id) : []
+            return Decision(
+                response, records: losses + cordons + mark + change.records, isAtomic: false)
         } catch {
             response.errorCode = ErrorCode.staleBrokerEpoch.rawValue
             return Decision(response)

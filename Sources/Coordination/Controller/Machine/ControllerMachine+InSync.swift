@@ -54,6 +54,7 @@ extension ControllerMachine {
                 }
             }
         }
+        if request.isStopping, !records.isEmpty { records = stopMark(of: sender) + records }
         return Decision(response, records: records, isAtomic: false)
     }
 
@@ -94,7 +95,7 @@ extension ControllerMachine {
         return state
     }
 
-    /// What is asked for, if each member may be in sync.
+    /// What is asked for, if each member may be in sync. A stopping broker may stay, but not join.
     private func inSyncSet(
         _ asked: AlterPartitionRequest.PartitionData, of partition: PartitionImage
     ) throws(Refusal) -> [BrokerID] {
@@ -111,7 +112,8 @@ extension ControllerMachine {
         for (id, epoch) in members {
             // In a directory that the metadata does not know to be there, the replica could be taken for an
             // older copy at the next start.
-            guard let broker = image.broker(id), image.isAble(id, for: partition),
+            guard let broker = image.broker(id), image.isOnline(id, for: partition),
+                broker.isActive || partition.isr.contains(id),
                 epoch == .none || epoch == broker.epoch
             else {
                 throw Refusal(

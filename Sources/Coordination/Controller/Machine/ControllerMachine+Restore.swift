@@ -127,7 +127,7 @@ extension TopicImage {
 
 extension MetadataImage {
     fileprivate var placeableBrokerCount: Int {
-        brokers.values.count { !$0.isInControlledShutdown && !isCordoned($0) }
+        brokers.values.count { !isCordoned($0) }
     }
 }
 

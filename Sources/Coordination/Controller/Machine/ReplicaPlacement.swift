@@ -6,7 +6,7 @@ internal import ApusWireProtocol
 ///
 /// Brokers stand in a ring in which racks alternate. Leaders go round the ring, so that each live
 /// broker leads as many as any other; a partition's followers are the next in the ring whose rack
-/// it has not used yet, as long as there is one. Brokers that are fenced come last, after every
+/// it has not used yet, as long as there is one. Brokers that are fenced or stopping come last, after every
 /// live one. All randomness is `start`: the same arguments give the same placement.
 struct ReplicaPlacement {
     /// Live brokers in ring order, then the others.
@@ -17,9 +17,8 @@ struct ReplicaPlacement {
     init(among brokers: some Sequence<BrokerImage>, start: UInt64) {
         var live: [BrokerImage] = []
         var fenced: [BrokerImage] = []
-        // A broker that is shutting down is on its way out: it gets nothing new.
-        for broker in brokers where !broker.isInControlledShutdown {
-            if broker.isFenced { fenced.append(broker) } else { live.append(broker) }
+        for broker in brokers {
+            if broker.isActive { live.append(broker) } else { fenced.append(broker) }
         }
         self.live = Self.ring(of: live, start: start)
         self.fenced = Self.ring(of: fenced, start: start)
