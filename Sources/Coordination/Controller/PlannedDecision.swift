@@ -4,13 +4,16 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
-/// A decision that may take partitions from leaders which work, and must not lose what these have acknowledged with acks=1.
+/// A decision that may take partitions from leaders which work, and must neither lose what these have acknowledged with acks=1
+/// nor fail a write that they have stored.
 ///
-/// 1. The decision is tried. If it moves no leader, it stands.
-/// 2. Otherwise nothing is written. Each of those leaders is asked to hold its producers' writes, and responds when the
-///    successors have its whole logs, or after `HoldWritesRequest.catchUpMilliseconds`.
+/// 1. The decision is tried. If it ends no live leader's epoch, it stands.
+/// 2. Otherwise nothing is written. Each of those leaders is asked to hold its producers' writes, and responds when it
+///    has acknowledged the earlier ones and the successors have them, or after `HoldWritesRequest.catchUpMilliseconds`.
 /// 3. The decision is made again. If it has new moves and there is time, 2 follows again. Otherwise it leaves out what it can of the
-///    moves that were not held, or whose successors lag, and the operator is warned of the rest.
+///    moves that were not held, or whose followers lag.
+/// 4. If lagging followers delay the remaining moves, they leave the in-sync sets, and all begins again. That happens once.
+/// 5. The decision stands, with successors that have caught up if there are any. The operator is warned of the rest.
 ///
 /// A leader that cannot be asked, such as one of Kafka's, loses its partitions all the same. Nothing is kept in the
 /// metadata: if the controller fails, the holds end by themselves.
@@ -18,6 +21,7 @@ struct PlannedDecision<Response: Sendable>: Sendable {
     private enum Outcome: Sendable {
         case decided(Response, lossy: [TopicPartition])
         case mustHold([LeaderMove], MetadataImage)
+        case removedFollowers(before: [LeaderMove])
     }
 
     /// What the leaders have been asked, and have said.
@@ -28,6 +32,18 @@ struct PlannedDecision<Response: Sendable>: Sendable {
         fileprivate var hasTime = true
         /// Those whose leaders have failed to respond.
         fileprivate var unanswered: Set<TopicIDPartition> = []
+        fileprivate var followers = LaggingFollowers()
+        fileprivate var hasRemovedFollowers = false
+
+        /// Whether the successor may lack records that the leader has acknowledged.
+        fileprivate func mayLose(_ move: LeaderMove) -> Bool {
+            if move.successor == move.leader { return false }
+            if !followers[move].isEmpty {
+                return move.successor == .none || followers[move].contains(move.successor)
+            }
+            return !held.contains(move) || lagging.contains(move.partition)
+                || unanswered.contains(move.partition)
+        }
     }
 
     let controller: ControllerDriver
@@ -51,6 +67,9 @@ struct PlannedDecision<Response: Sendable>: Sendable {
                     answer(.success(response))
                 case .success(.mustHold(let moves, let image)):
                     network.loops[0].execute { hold(moves, image, progress) }
+                case .success(.removedFollowers(let moves)):
+                    let refused = progress.lagging.subtracting(moves.map(\.partition))
+                    submit(after: Progress(lagging: refused, hasRemovedFollowers: true))
                 }
             },
             decided: { if case .decided(let response, _) = $0 { decided(response) } })
@@ -72,29 +91,31 @@ struct PlannedDecision<Response: Sendable>: Sendable {
         if progress.hasTime, !progress.held.isSuperset(of: moves) {
             return Decision(.mustHold(moves, machine.image))
         }
-        moves.removeAll {
-            progress.held.contains($0) && !progress.lagging.contains($0.partition)
-                && !progress.unanswered.contains($0.partition)
+        let removals = moves.compactMap { machine.removal(of: progress.followers, before: $0) }
+        if !progress.hasRemovedFollowers, !removals.isEmpty {
+            return Decision(.removedFollowers(before: moves), records: removals, isAtomic: false)
         }
-        let lossy = moves.compactMap { move in
+        let records = machine.replacingSuccessors(in: decision.records, that: progress.followers)
+        let lossy = machine.leaderMoves(in: records).filter(progress.mayLose).compactMap { move in
             machine.image.topic(move.partition.topic).map {
                 TopicPartition(topic: $0.name, partition: move.partition.index)
             }
         }
         return Decision(
-            .decided(decision.response, lossy: lossy), records: decision.records,
+            .decided(decision.response, lossy: lossy), records: records,
             isAtomic: decision.isAtomic, writesVoters: decision.writesVoters)
     }
 
     private func hold(_ moves: [LeaderMove], _ image: MetadataImage, _ progress: Progress) {
         let loop = network.loops[0]
         let start = progress.start ?? loop.now
-        HoldRound(moves, in: image, network: network).run { lagging, unanswered in
+        HoldRound(moves, in: image, network: network).run { round in
             let hasTime = loop.now.milliseconds(since: start) < HoldRound.repeatMilliseconds
             submit(
                 after: Progress(
-                    start: start, held: Set(moves), lagging: progress.lagging.union(lagging),
-                    hasTime: hasTime, unanswered: unanswered))
+                    start: start, held: Set(moves), lagging: progress.lagging.union(round.lagging),
+                    hasTime: hasTime, unanswered: round.unanswered, followers: round.followers,
+                    hasRemovedFollowers: progress.hasRemovedFollowers))
         }
     }
 
@@ -118,8 +139,9 @@ private final class HoldRound {
     private let moves: [LeaderMove]
     private let image: MetadataImage
     private let network: PeerNetwork
-    private var lagging: Set<TopicIDPartition> = []
-    private var unanswered: Set<TopicIDPartition> = []
+    private(set) var lagging: Set<TopicIDPartition> = []
+    private(set) var followers = LaggingFollowers()
+    private(set) var unanswered: Set<TopicIDPartition> = []
     private var openCount = 0
 
     init(_ moves: [LeaderMove], in image: MetadataImage, network: PeerNetwork) {
@@ -127,16 +149,12 @@ private final class HoldRound {
     }
 
     /// Calls `done` when every leader has responded or failed.
-    func run(
-        _ done:
-            @escaping (_ lagging: Set<TopicIDPartition>, _ unanswered: Set<TopicIDPartition>) ->
-            Void
-    ) {
+    func run(_ done: @escaping (HoldRound) -> Void) {
         let deadline = network.loops[0].now.adding(
             milliseconds: HoldWritesRequest.catchUpMilliseconds + Self.travelMilliseconds)
         let finish = { [self] in
             openCount -= 1
-            if openCount == 0 { done(lagging, unanswered) }
+            if openCount == 0 { done(self) }
         }
         openCount = 1
         for (id, led) in Dictionary(grouping: moves, by: \.leader).sorted(by: { $0.key < $1.key }) {
@@ -173,6 +191,9 @@ private final class HoldRound {
             }
             for place in response.lagging where moves.indices.contains(Int(place)) {
                 lagging.insert(moves[Int(place)].partition)
+            }
+            for one in response.followers where moves.indices.contains(Int(one.position)) {
+                followers[moves[Int(one.position)]].insert(BrokerID(one.brokerId))
             }
             done()
         }

@@ -26,7 +26,15 @@ struct HoldWritesHandler: RequestHandler {
         let lagging = Guarded<Set<Int32>?>(Set(held.map(\.place)))
         let respond: @Sendable () -> Void = {
             guard let places = lagging.withLock({ $0.take() }) else { return }
-            call.answer(.with { $0.lagging = places.sorted() })
+            var response = HoldWritesResponse()
+            response.lagging = places.sorted()
+            for (place, _, partition) in held where places.contains(place) {
+                response.followers += partition.followersDelayingHold.messages { follower, id in
+                    follower.position = place
+                    follower.brokerId = id.rawValue
+                }
+            }
+            call.answer(response)
         }
         let ends = Gathered<Void>(held.count) { _ in respond() }
         let start = loop.now

@@ -20,7 +20,7 @@ extension ControllerMachine {
     ///
     /// - Parameters:
     ///   - limit: the most partitions that change.
-    ///   - mayHandOver: false where the preferred replica may lack records that the leader has acknowledged.
+    ///   - mayHandOver: false where a change of leader could lose records, or have them stored twice.
     package func electLeaders(
         _ request: ElectLeadersRequest, limit: Int = .max,
         mayHandOver: (TopicIDPartition) -> Bool = { _ in true }
@@ -49,7 +49,7 @@ extension ControllerMachine {
                 if !mayHandOver(TopicIDPartition(topic.id, partition.index)) {
                     throw Refusal(
                         .preferredLeaderNotAvailable,
-                        "The preferred replica has not caught up with the leader in time.")
+                        "An in-sync replica has not caught up with the leader in time.")
                 }
                 if let record = change.record(of: topic.id, in: image) { records.append(record) }
             } catch {

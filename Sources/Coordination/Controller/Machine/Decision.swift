@@ -44,7 +44,7 @@ package struct DecisionContext: Sendable {
     package let unreadyVoters: @Sendable () -> [BrokerID]
     /// See `BalanceDriver.status`.
     package let balancerStatus: [String]
-    /// False for a partition whose successor may lack acknowledged records (`PlannedDecision`).
+    /// False for a partition whose followers have not caught up (`PlannedDecision`).
     package var mayHandOver: @Sendable (TopicIDPartition) -> Bool = { _ in true }
 
     package init(

@@ -143,6 +143,8 @@ package enum Sabotage: String, CaseIterable, Sendable {
     case shownBeforeSync
     /// A leader takes writes until the moment of a planned change.
     case handoverWithoutHold
+    /// A leader hands over once its successor has the log, though writes still wait for another follower.
+    case holdForSuccessorOnly
 
     // Races that the server once had, see `isRace`. It asks for them with `isSabotaged`.
     /// A follower's session reads twice, and goes quiet on a partition that became led in between.
@@ -228,6 +230,7 @@ package enum Sabotage: String, CaseIterable, Sendable {
             .unfencedAfterLoss, .hangingTransactionsStay, .unsyncedCoordinators, .offsetsUsedAgain,
             .rankWithoutNote,
             .shownBeforeSync, .handoverWithoutHold,
+            .holdForSuccessorOnly,
         ]
         .contains(self)
     }

@@ -9,7 +9,8 @@ internal import ApusWireProtocol
 /// With acks=all it is idempotent, has one batch under way, and sends it until it is acknowledged: each
 /// record is there once, in order. No answer says so while fewer replicas are in sync than have to
 /// be. With acks=1 it sends each batch once, and expects nothing: what a deposed leader has of these is what others
-/// have to cut off. Only beside a planned change of leader does it expect every acknowledged record to stay.
+/// have to cut off. Only beside a planned change of leader does it expect every acknowledged record to stay. There it may
+/// also use acks=all without idempotence, and repeat a batch that a former leader has refused.
 ///
 /// States: *without an id*; *idle*; *sending* a batch; *resting* after an error.
 ///
@@ -20,8 +21,9 @@ final class ClusterProducer: @unchecked Sendable {
     let number: Int32
     private let partition: Int
     private let isIdempotent: Bool
-    /// It writes with acks=1 and without a pause, and nothing of that may be lost.
+    /// It writes without a pause, and nothing of that may be lost or stored twice.
     private let checksHandover: Bool
+    private let acks: Int16
     private let link: ClusterLink
     private let scene: (judge: Judge, clock: any Clock, trace: (any LogSink)?)
     private let nodes: [SimulatedNode]
@@ -42,12 +44,13 @@ final class ClusterProducer: @unchecked Sendable {
 
     init(
         _ number: Int32, of topic: ReplicatedTopic, partition: Int, isIdempotent: Bool,
-        checksHandover: Bool = false, in scene: ClusterScene, seed: UInt64
+        handoverAcks: Int16? = nil, in scene: ClusterScene, seed: UInt64
     ) {
         self.number = number
         self.partition = partition
         self.isIdempotent = isIdempotent
-        self.checksHandover = checksHandover
+        checksHandover = handoverAcks != nil
+        acks = handoverAcks ?? (isIdempotent ? -1 : 1)
         self.scene = (scene.judge, scene.agenda.clock, scene.trace)
         nodes = scene.nodes
         random = SeededRandom(seed: seed)
@@ -105,7 +108,7 @@ final class ClusterProducer: @unchecked Sendable {
         }
         let index = Int32(partition)
         var request = ProduceRequest(records, to: link.topic.name, partitions: index..<index + 1)
-        request.acks = isIdempotent ? -1 : 1
+        request.acks = acks
         request.timeoutMs = [300, 2000, 10_000][random.below(3)]
         let (era, standing) = (history.era, standing)
         let leader = link.known[partition]?.leader ?? -1
@@ -174,6 +177,9 @@ final class ClusterProducer: @unchecked Sendable {
         _ standing: PartitionImage?, _ holders: BatchHolders
     ) {
         guard isIdempotent else {
+            if checksHandover, answer?.errorCode == ErrorCode.notLeaderOrFollower.rawValue {
+                return repeatLater()
+            }
             // It is not sent twice.
             batch = nil
             guard let answer, answer.errorCode == 0 else { return tryAgain() }

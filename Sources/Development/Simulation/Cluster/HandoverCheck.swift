@@ -1,11 +1,12 @@
+internal import ApusHealth
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
-/// Changes a leader by plan in a healthy cluster, and requires that no acknowledged record is lost.
+/// Changes a leader by plan in a healthy cluster, and requires that no acknowledged record is lost, and none is stored twice.
 ///
-/// It has a topic of its own, with a producer that uses acks=all. A second producer writes with acks=1 and without a
-/// pause, from just before the change until just after it. The cluster's other clients go on meanwhile.
+/// It has a topic of its own, with a producer that uses acks=all. Two producers without idempotence write with acks=1 and
+/// acks=all, and without a pause, from just before the change until just after it. The cluster's other clients go on meanwhile.
 final class HandoverCheck {
     enum Change: CaseIterable {
         /// The leader's node stops, and starts again.
@@ -16,20 +17,35 @@ final class HandoverCheck {
         case replacement
     }
 
+    /// What ails one follower during the change.
+    enum Handicap: CaseIterable {
+        case nothing
+        /// That of the follower which does not succeed the leader.
+        case slowDisk
+        /// It gets nothing from the leader for longer than a hold lasts. Not for a replacement, whose topic needs each replica.
+        case lag
+    }
+
     private let change: Change
+    private let handicap: Handicap
     private let scene: ClusterScene
     private let topic: ReplicatedTopic
     private let admin: ClusterLink
     private let steady: ClusterProducer
-    private let hurried: ClusterProducer
+    private let hurried: [ClusterProducer]
     private let auditor: ClusterConsumer
     /// The ids of three nodes. The first one leads before the change.
     private let order: [Int32]
 
     private static let patience: Int64 = 30_000
 
-    /// - Parameter change: in place of the one that the seed chooses.
-    init(_ change: Change? = nil, isFlushed: Bool, in scene: ClusterScene, seed: UInt64) {
+    /// - Parameters:
+    ///   - change: in place of the one that the seed chooses.
+    ///   - handicap: likewise. A seed chooses no lag, because the cluster's other clients expect a healthy network.
+    init(
+        _ change: Change? = nil, handicap: Handicap? = nil, isFlushed: Bool, in scene: ClusterScene,
+        seed: UInt64
+    ) {
         var random = SeededRandom(seed: seed)
         self.change = change ?? Change.allCases[random.below(Change.allCases.count)]
         self.scene = scene
@@ -38,11 +54,14 @@ final class HandoverCheck {
         admin = ClusterLink("handover-admin", of: topic, in: scene, seed: random.next())
         steady = ClusterProducer(
             0, of: topic, partition: 0, isIdempotent: true, in: scene, seed: random.next())
-        hurried = ClusterProducer(
-            1, of: topic, partition: 0, isIdempotent: false, checksHandover: true, in: scene,
-            seed: random.next())
+        hurried = [(1, 1), (2, -1)].map { [topic] number, acks in
+            ClusterProducer(
+                number, of: topic, partition: 0, isIdempotent: false, handoverAcks: acks, in: scene,
+                seed: random.next())
+        }
         auditor = ClusterConsumer(
             "handover-auditor", of: topic, partition: 0, in: scene, seed: random.next())
+        self.handicap = handicap ?? (random.chance(2) ? .slowDisk : .nothing)
     }
 
     /// The cluster is healthy again when it returns.
@@ -50,18 +69,19 @@ final class HandoverCheck {
         defer {
             admin.stop()
             steady.stop()
-            hurried.stop()
+            for producer in hurried { producer.stop() }
             auditor.stop()
         }
         try prepare()
         guard let old = scene.nodes.first(where: { Int32($0.id) == leader }) else { return }
-        scene.onLoop { [hurried] in hurried.start() }
+        scene.onLoop { [hurried] in for producer in hurried { producer.start() } }
         try waitForWrites()
+        let slow = try hinderFollower()
         scene.trace?(.info, "a planned change: \(change), away from node \(old.id)")
         try changeLeader(from: old)
+        slow?.trouble(spare: nil, slowSyncs: nil)
         try waitForWrites()
-        steady.finish()
-        hurried.finish()
+        for producer in [steady] + hurried { producer.finish() }
         if change == .stop {
             try scene.within(Self.patience, "node \(old.id) stops") { old.isDown }
             try scene.heal(within: Self.patience)
@@ -99,6 +119,37 @@ final class HandoverCheck {
         try scene.waitUntilInSync(within: Self.patience)
     }
 
+    /// Returns the node whose disk is slow now.
+    private func hinderFollower() throws(Violation) -> SimulatedNode? {
+        let followers = order.filter { $0 != leader }.map { scene.nodes[Int($0) - 1] }
+        switch handicap {
+        case .nothing: return nil
+        case .slowDisk:
+            let slow = followers[change == .replacement ? 0 : 1]
+            slow.slowDisk(syncMilliseconds: 40)
+            try waitForWrites()
+            return slow
+        case .lag:
+            // The controller has to reach the leader.
+            let controller = try activeController()
+            let lagging = followers[followers[0].id == controller ? 1 : 0]
+            let fabric = scene.fabric
+            fabric.close(from: lagging.host, to: scene.nodes[Int(leader) - 1].host, port: 9092)
+            scene.agenda.after(milliseconds: 3000) { fabric.openAll() }
+            try scene.pass(milliseconds: 100)
+            return nil
+        }
+    }
+
+    private func activeController() throws(Violation) -> Int {
+        let caller = Caller(scene, to: scene.nodes[0])
+        caller.start()
+        defer { caller.stop() }
+        let question = HealthSurvey.quorum
+        let response = try caller.call(question.request, version: question.version)
+        return Int(response?.topics.first?.partitions.first?.leaderId ?? -1)
+    }
+
     private func changeLeader(from old: SimulatedNode) throws(Violation) {
         let id = Int32(old.id)
         let what = "\(topic.name) gets another leader by \(change)"
@@ -131,15 +182,15 @@ final class HandoverCheck {
     }
 
     private func waitForWrites() throws(Violation) {
-        let count = hurried.settledCount + 10
+        let count = hurried[0].settledCount + 10
         try scene.within(Self.patience, "\(topic.name) takes writes with acks=1") {
-            hurried.settledCount >= count
+            hurried[0].settledCount >= count
         }
     }
 
     private func audit() throws(Violation) {
         try scene.within(Self.patience, "the producers of \(topic.name) settle") {
-            steady.isSettled && hurried.isSettled
+            steady.isSettled && hurried.allSatisfy(\.isSettled)
         }
         scene.onLoop { [auditor] in auditor.start() }
         try scene.drive(until: scene.agenda.now.adding(milliseconds: 4 * Self.patience)) {

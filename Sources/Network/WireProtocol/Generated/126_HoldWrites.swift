@@ -65,8 +65,10 @@ package struct HoldWritesResponse: ResponseMessage {
 
     package var throttleTimeMs: Int32 = 0
     package var errorCode: Int16 = 0
-    /// The positions in the request of the partitions whose successors have not caught up in time.
+    /// The positions in the request of the partitions whose holds have not drained in time.
     package var lagging: [Int32] = []
+    /// The followers for which those holds wait.
+    package var followers: [LaggingFollower] = []
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -76,17 +78,50 @@ package struct HoldWritesResponse: ResponseMessage {
         throttleTimeMs = try reader.readInt32()
         errorCode = try reader.readInt16()
         lagging = try reader.readIntegers(Int32.self, compact: true)
-        unknownTaggedFields = try reader.readTaggedFields()
+        var tags = try TagCursor(&reader)
+        while try tags.advance(&reader) {
+            switch tags.tag {
+            case 0: followers = try reader.readArray(
+                of: LaggingFollower.self, compact: true, version: version)
+            default: unknownTaggedFields.append(try tags.unknown(&reader))
+            }
+        }
     }
 
     package func encode(into writer: inout ByteWriter, version: Int16) {
         writer.write(throttleTimeMs)
         writer.write(errorCode)
         writer.write(integers: lagging, compact: true)
-        writer.write(taggedFields: unknownTaggedFields)
+        var tags = TagWriter(unknownTaggedFields)
+        if !followers.isEmpty {
+            var field = ByteWriter(capacity: 64)
+            field.write(array: followers, compact: true, version: version)
+            tags.add(0, field.finish())
+        }
+        tags.finish(into: &writer)
     }
 
     package func forEachErrorCode(version: Int16, _ visit: (Int16) -> Void) {
         visit(errorCode)
+    }
+
+    package struct LaggingFollower: WireMessage {
+        package var position: Int32 = 0
+        package var brokerId: Int32 = 0
+        package var unknownTaggedFields: [TaggedField] = []
+
+        package init() {}
+
+        package init(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
+            position = try reader.readInt32()
+            brokerId = try reader.readInt32()
+            unknownTaggedFields = try reader.readTaggedFields()
+        }
+
+        package func encode(into writer: inout ByteWriter, version: Int16) {
+            writer.write(position)
+            writer.write(brokerId)
+            writer.write(taggedFields: unknownTaggedFields)
+        }
     }
 }

@@ -38,6 +38,41 @@ struct SiteOutageTests {
     func plannedChange(_ change: HandoverCheck.Change) throws { try handOver(.none, by: change) }
 
     @Test(
+        "a planned change of leader beside a slow or lagging follower loses and repeats no record",
+        arguments: [
+            (HandoverCheck.Change.stop, HandoverCheck.Handicap.slowDisk), (.election, .slowDisk),
+            (.replacement, .slowDisk), (.stop, .lag), (.election, .lag),
+        ])
+    func hinderedChange(_ change: HandoverCheck.Change, _ handicap: HandoverCheck.Handicap) throws {
+        try handOver(.none, by: change, handicap: handicap, times: 3)
+    }
+
+    @Test("writes that were held for an election that does not come keep their order")
+    func refusedElection() throws {
+        let field = try ClusterField(settings: Self.synced)
+        try field.insist(field.records(0..<1))
+        let (leader, partition) = (try field.leader(), try field.partition())
+        var held = HoldWritesRequest.HeldPartition()
+        held.topicId = try #require(field.scene.nodes.image?.topic(named: ClusterField.topicName))
+            .id
+        held.leaderEpoch = partition.leaderEpoch.rawValue
+        held.successorId = leader % 3 + 1
+        let hold = HoldWritesRequest.with { $0.partitions = [held] }
+        #expect(try field.call(leader, hold, version: 0)?.lagging == [])
+        let start = field.scene.agenda.now
+        for number: Int32 in 1...3 {
+            var request = ProduceRequest(
+                try field.records(number..<number + 1), to: ClusterField.topicName)
+            (request.acks, request.timeoutMs) = (-1, 10_000)
+            field.send(request, to: leader, version: 9)
+        }
+        let last = try field.produce(field.records(4..<5), to: leader, timeout: 10_000)
+        #expect(last?.code == .noError && last?.offset == 4)
+        #expect(field.scene.agenda.now.milliseconds(since: start) > 1000)
+        try field.requireRecords(0..<5)
+    }
+
+    @Test(
         "a server without one of the guards is found out",
         arguments: Sabotage.allCases.filter {
             $0.isSwitch && $0.isCompiledIn && $0 != .rankWithoutNote
@@ -55,6 +90,10 @@ struct SiteOutageTests {
         case .unsyncedCoordinators: expect("coordinator", returnWithTwo)
         case .offsetsUsedAgain: expect("the records are", passLostRecords)
         case .shownBeforeSync: expect("is on disk", readAtOnce)
+        case .holdForSuccessorOnly:
+            expect("is there twice") {
+                try handOver($0, by: .stop, handicap: .slowDisk, times: 20)
+            }
         default:
             for change in HandoverCheck.Change.allCases {
                 expect("handover-0") { try handOver($0, by: change, times: 20) }
@@ -169,12 +208,20 @@ struct SiteOutageTests {
         try field.requireRecords(hasCommitted ? [1, 2] : [2], isCommitted: true)
     }
 
-    private func handOver(_ sabotage: Sabotage, by change: HandoverCheck.Change, times: UInt64 = 2)
+    private func handOver(
+        _ sabotage: Sabotage, by change: HandoverCheck.Change,
+        handicap: HandoverCheck.Handicap = .nothing, times: UInt64 = 2
+    )
         throws
     {
         for seed in 1...times {
-            let field = try ClusterField(seed: seed, sabotage: sabotage)
-            try HandoverCheck(change, isFlushed: false, in: field.scene, seed: seed).run()
+            // The leader must not remove a lagging follower by itself before the hold is over.
+            let overrides = handicap == .lag ? ["replica.lag.time.max.ms=30000"] : []
+            let field = try ClusterField(seed: seed, overrides: overrides, sabotage: sabotage)
+            try HandoverCheck(
+                change, handicap: handicap, isFlushed: handicap != .nothing, in: field.scene,
+                seed: seed
+            ).run()
         }
     }
 }
