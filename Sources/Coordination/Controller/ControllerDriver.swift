@@ -157,7 +157,8 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
         submit(
             isPlanned: request.isPlanned,
             { [self] machine, context in
-                mutations.apply(
+                if let heartbeat = request as? BrokerHeartbeatRequest { awaitHandover(heartbeat) }
+                return mutations.apply(
                     to: request.decide(machine, context, from: origin), on: request, from: origin,
                     in: machine.image, at: loop.now)
             }, answer: answer,
@@ -439,6 +440,13 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
         guard case .active = state.phase, broker != ownBroker else { return }
         state.sessions.renew(broker, at: loop.now)
         watchSessions()
+    }
+
+    /// A broker sends no heartbeat after the one that asks to stop, and a short session would end during its hold.
+    private func awaitHandover(_ heartbeat: BrokerHeartbeatRequest) {
+        guard heartbeat.wantShutDown else { return }
+        let end = loop.now.adding(milliseconds: HoldWritesRequest.holdMilliseconds)
+        state.sessions.prolong(BrokerID(heartbeat.brokerId), until: end)
     }
 
     private func watchSessions() {

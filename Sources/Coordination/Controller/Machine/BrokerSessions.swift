@@ -29,6 +29,11 @@ package struct BrokerSessions: Sendable {
         deadlines[broker] = now.adding(milliseconds: timeout)
     }
 
+    /// A session that is running does not end before `time`.
+    package mutating func prolong(_ broker: BrokerID, until time: MonotonicTime) {
+        deadlines[broker] = deadlines[broker].map { max($0, time) }
+    }
+
     package func isLiving(_ broker: BrokerID, at now: MonotonicTime) -> Bool {
         deadlines[broker].map { now < $0 } ?? false
     }
