@@ -197,16 +197,13 @@ struct FullStoreTests {
         #expect(try topic.append(value).offset == 20)
     }
 
-    @Test("a record that is appended and cannot be synced is named in the error")
-    mutating func unsynced() throws {
+    @Test("a record that takes the last room is synced all the same")
+    mutating func lastRoom() throws {
         rig.reserveBytes = 0
         let topic = try rig.open().createTopic("t")
         rig.disk.fill(afterWrites: 1)
-        let error = storeError { try topic.append("once", durability: .synced) }
-        guard case .incomplete(let appended, cause: .storageFull)? = error else {
-            return #expect(Bool(false), "\(String(describing: error))")
-        }
-        #expect(appended.map(\.offsets) == [0..<1])
+        #expect(try topic.append("once", durability: .synced).offset == 0)
+        #expect(rig.disk.hasFilled)
         #expect(try topic.values == ["once"])
     }
 

@@ -227,23 +227,19 @@ private func onThreads(
         for log in logs { #expect(try log.logEndOffset == Offset(41)) }
     }
 
-    @Test("from four files on, a file system that can is synced as a whole")
-    func wholeFileSystem() throws {
+    @Test("a commit never syncs the whole file system, which would wait for other programs")
+    func neverWhole() throws {
         let background = OneThread(.later)
         let scene = try Logs(8, background: background, hasVolume: true)
         let outcomes = Outcomes()
         let (syncs, volumeSyncs) = (scene.syncs, scene.volumeSyncs)
-        for log in scene.logs {
-            log.commit(upTo: try log.append("a").lastOffset.advanced(by: 1), then: outcomes.note)
-        }
+        for number in 0..<8 { try scene.commit(number, on: nil, outcomes) }
         background.runJobs()
         #expect(outcomes.all.count == 8)
-        #expect(scene.volumeSyncs == volumeSyncs + 1)
-        #expect(scene.syncs == syncs)
-        for log in scene.logs { #expect(try log.recoveryPoint == Offset(2)) }
-        try scene.logs[0].append("b")
-        try scene.logs[0].commit(upTo: Offset(3))
-        #expect(scene.syncs == syncs + 1, "a single file is synced by itself")
+        #expect([scene.syncs, scene.volumeSyncs] == [syncs + 8, volumeSyncs])
+        for log in scene.logs { try log.append("b") }
+        try scene.directory.close()
+        #expect(scene.volumeSyncs > volumeSyncs, "nobody waits for an acknowledgement at a stop")
     }
 
     @Test(
@@ -328,8 +324,12 @@ private func onThreads(
         let outcomes = Outcomes()
         log.commit(upTo: end, then: outcomes.note)
         gate.waitUntilReached()
-        try log.truncate(to: Offset(1))
+        // The truncation's own sync waits for the one that runs.
+        let group = DispatchGroup()
+        onThreads(1, group) { _ in #expect(throws: Never.self) { try log.truncate(to: Offset(1)) } }
+        try eventually { (try? log.logEndOffset) == Offset(1) }
         gate.open()
+        group.wait()
         try eventually { outcomes.all.count == 1 }
         guard case .offsetOutOfRange? = outcomes.all.first ?? nil else {
             Issue.record("\(outcomes.all)")
@@ -338,19 +338,27 @@ private func onThreads(
         #expect(try log.recoveryPoint == Offset(1))
     }
 
-    @Test("a full disk fails the commit of a new epoch, and only until there is room")
+    @Test("without room for a new epoch, a commit succeeds and the checkpoint stays before it")
     func fullDisk() throws {
         let scene = try Logs(1)
         let log = scene.logs[0]
         let end = try log.append("a", epoch: 3).lastOffset.advanced(by: 1)
+        func checkpoint() throws -> String? {
+            try scene.directory.writeCheckpoints()
+            let path = scene.scene.path + "/" + OffsetCheckpoint.recoveryPoint.rawValue
+            return try PosixFileSystem().readAll(path, limit: 4096).text
+        }
         scene.scene.faults.plan.withLock { $0.room = 0 }
-        guard case .io(let error) = logError({ try log.commit(upTo: end) }), error.isNoSpace else {
-            Issue.record("the epoch could not be written, yet its records count as flushed")
+        try log.commit(upTo: end)
+        #expect(try log.recoveryPoint == end)
+        guard case .io(let error) = logError({ try log.flush() }), error.isNoSpace else {
+            Issue.record("the epoch could not be written, yet the log counts as flushed")
             return
         }
         scene.scene.faults.plan.withLock { $0.room = nil }
-        try log.commit(upTo: end)
-        #expect(try log.recoveryPoint == end)
+        #expect(try checkpoint() == "0\n1\nt 0 1\n")
+        scene.directory.housekeeping(now: ClusterTime(soleClock: Timestamp(1)))
+        #expect(try checkpoint() == "0\n1\nt 0 2\n")
     }
 
     @Test("with flush.messages=1 an append returns with its records on disk")

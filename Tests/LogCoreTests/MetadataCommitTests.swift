@@ -28,15 +28,11 @@ import Testing
 
     @Test("its sync never covers the whole file system, however many files it has")
     func neverWhole() throws {
-        for log in [metadata, other] {
-            for _ in 0..<12 { try log.append("a record that fills a segment") }
-        }
+        for _ in 0..<12 { try metadata.append("a record that fills a segment") }
         let before = volumeSyncs
         try metadata.commit(upTo: metadata.logEndOffset)
         #expect(volumeSyncs == before)
         #expect(try metadata.recoveryPoint == Offset(12))
-        try other.commit(upTo: other.logEndOffset)
-        #expect(volumeSyncs == before + 1, "other logs still share one sync")
     }
 
     @Test("its sync does not wait for the sync of another log")

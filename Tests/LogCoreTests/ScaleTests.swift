@@ -163,13 +163,15 @@ private func descriptors(below path: String) throws -> Int {
         #expect(try directory.createLogs(new).count == 8)
     }
 
-    @Test("what was written and lost its descriptor is synced with the whole file system")
+    @Test("housekeeping syncs the whole file system for what was written and lost its descriptor")
     func lostDescriptor() throws {
         let scene = try Scene()
         scene.faults.plan.withLock { $0.hasVolume = true }
-        let (_, logs) = try fill(scene, openFiles: 4)
+        let (directory, logs) = try fill(scene, openFiles: 4)
         let before = scene.faults.volumeSyncs.load(ordering: .relaxed)
         try logs[0].commit(upTo: Offset(1))
+        #expect(scene.faults.volumeSyncs.load(ordering: .relaxed) == before)
+        directory.housekeeping(now: ClusterTime(soleClock: Timestamp(1)))
         #expect(scene.faults.volumeSyncs.load(ordering: .relaxed) == before + 1)
     }
 
@@ -177,15 +179,15 @@ private func descriptors(below path: String) throws -> Int {
     func syncedBefore() throws {
         let scene = try Scene()
         scene.faults.plan.withLock { $0.hasVolume = true }
-        let (_, logs) = try fill(scene, openFiles: 4)
+        let (directory, logs) = try fill(scene, openFiles: 4)
         for log in logs { try log.flush() }
         // Takes note of what was lost before it was synced.
-        try logs[0].append("one more")
-        try logs[0].flush()
+        directory.housekeeping(now: ClusterTime(soleClock: Timestamp(1)))
         for log in logs { _ = try log.values() }
         let before = scene.faults.volumeSyncs.load(ordering: .relaxed)
         try logs[0].append("another")
         try logs[0].flush()
+        directory.housekeeping(now: ClusterTime(soleClock: Timestamp(1)))
         #expect(scene.faults.volumeSyncs.load(ordering: .relaxed) == before)
     }
 

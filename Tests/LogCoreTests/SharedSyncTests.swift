@@ -151,6 +151,33 @@ import Testing
         #expect(count == 64)
     }
 
+    @Test("a sync that begins while another of its descriptor fails does not succeed")
+    func sameDescriptor() throws {
+        let scene = try scene()
+        let (directory, _) = try scene.create()
+        let file = try directory.context.files.open(scene.path + "/shared.log", .create)
+        let gate = SyncGate()
+        let failures = Atomic(0)
+        scene.faults.plan.withLock { plan in
+            plan.gate = gate
+            // Only the call that has stood at the gate gets the error.
+            plan.onDiskWait = { [faults = scene.faults] _ in
+                faults.plan.withLock { $0.syncFails = !$0.syncFails }
+            }
+        }
+        let sync: @Sendable () -> Void = {
+            if (try? file.synchronize()) == nil { failures.add(1, ordering: .relaxed) }
+        }
+        let first = try PosixThread(name: "first") { sync() }
+        gate.waitUntilReached()
+        let second = try PosixThread(name: "second") { sync() }
+        gate.open()
+        first.join()
+        second.join()
+        let count = failures.load(ordering: .relaxed)
+        #expect(count == 2)
+    }
+
     @Test("a sync that fails on any thread fails the call", arguments: [0, 5, 63])
     func failure(step: Int) throws {
         let syncs = SharedSyncs(world: try scene().world, volume: nil)

@@ -328,7 +328,7 @@ final class Faults: FileFaults {
             HeldLocks.asAnotherThread { plan.withLock { $0.onRead }?() }
         case .synchronize:
             syncs.add(1, ordering: .relaxed)
-            if path.hasSuffix(".log") || path.hasSuffix(JournalFile.path(in: "")) {
+            if path.hasSuffix(".log") || path.contains(JournalFile.path(in: "")) {
                 plan.withLock { $0.gate.take() }?.pass()
             }
             try sync(path)

@@ -248,10 +248,10 @@ import Testing
 
     // MARK: The file
 
-    @Test("nothing counts as flushed while an aborted transaction waits for room on the disk")
+    @Test("the checkpoint stays while an aborted transaction waits for room on the disk")
     func fullDisk() throws {
         let scene = try Scene()
-        let (_, log) = try scene.create()
+        let (directory, log) = try scene.create()
         try log.append(["a"], inTransactionOf: 1, sequence: 0)
         try log.end(.abort, transactionOf: 1)
         scene.faults.plan.withLock { $0.room = 0 }
@@ -259,8 +259,10 @@ import Testing
             Issue.record("the flush went through")
             return
         }
-        #expect(try log.recoveryPoint == .zero)
         scene.faults.plan.withLock { $0.room = nil }
+        try directory.writeCheckpoints()
+        let path = scene.path + "/" + OffsetCheckpoint.recoveryPoint.rawValue
+        #expect(try PosixFileSystem().readAll(path, limit: 4096).text == "0\n1\nt 0 0\n")
         try log.flush()
         #expect(try log.recoveryPoint == Offset(2))
         #expect(try scene.content("00000000000000000000.txnindex").count == 34)

@@ -62,12 +62,13 @@ _Bool apus_counts_as_cached(int descriptor, long position, long bytes, long page
     return syscall(cachestat, descriptor, range, &counts, 0) == 0 && counts.cached == (uint64_t)pages;
 }
 
-// syncfs reports failures from Linux 5.8 on. Network and user-space file systems return before their server has synced.
+// Before Linux 5.17, syncfs hides the failures of the file system's own journal and of the device's flush.
+// Network and user-space file systems return before their server has synced.
 _Bool apus_can_sync_volume(int descriptor) {
     struct utsname system;
     int major = 0, minor = 0;
     if (uname(&system) != 0 || sscanf(system.release, "%d.%d", &major, &minor) != 2) return 0;
-    if (major < 5 || (major == 5 && minor < 8)) return 0;
+    if (major < 5 || (major == 5 && minor < 17)) return 0;
     struct statfs status;
     if (fstatfs(descriptor, &status) != 0) return 0;
     switch ((uint32_t)status.f_type) {

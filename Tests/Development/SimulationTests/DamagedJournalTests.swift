@@ -86,7 +86,7 @@ struct DamagedJournalTests {
         state.replace(
             JournalScene.segment, with: synced + Array(repeating: 0, count: 3 * synced.count))
         let (disk, kept) = try requireKept(state, ends: [2, 4])
-        #expect(try disk.list(kept) == ["entries", "t-0"])
+        #expect(try disk.list(kept) == ["entries", "entries.2", "t-0"])
     }
 
     @Test("an invalid last frame is a torn write, unless another has begun after it")
@@ -114,6 +114,22 @@ struct DamagedJournalTests {
             throw Violation("\(kept) cannot be read as a log directory")
         }
         #expect(partitions.isEmpty)
+    }
+
+    @Test("a journal of version 2, which has one file, is replayed")
+    func version2() throws {
+        var state = try JournalScene().afterPowerCut
+        var content = try #require(state.content(JournalScene.journal))
+        #expect(content[3] == 3, "a release that reads only one file has to refuse this one")
+        for start in [0, 512, 4096] {
+            content[start + 3] = 2
+            var checksum = ByteWriter()
+            checksum.write(CRC32C.checksum(Bytes(Array(content[start..<start + 12]))))
+            content.replaceSubrange(start + 12..<start + 16, with: checksum.finish().array)
+        }
+        state.replace(JournalScene.journal, with: content)
+        state.remove(JournalScene.journal + ".2")
+        #expect(try JournalScene.ends(state) == [4, 4])
     }
 
     @Test("a journal of version 1 is replayed")

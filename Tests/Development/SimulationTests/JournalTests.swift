@@ -13,12 +13,17 @@ struct JournalScene {
     static let segment = "/logs/t-0/" + LogFileName.name(.zero, .log)
 
     let disk: SimulatedDisk
+    let background = HoldableBackgroundWork()
     let directory: LogDirectory
     let logs: [Log]
 
-    init(logs count: Int = 2, hasVolume: Bool = false, openFiles: Int? = nil) throws {
+    init(
+        logs count: Int = 2, hasVolume: Bool = false, openFiles: Int? = nil,
+        journalBytes: Int = JournalFile.sizeLimit
+    ) throws {
         disk = SimulatedDisk(hasVolume: hasVolume)
-        directory = try Self.open(disk, openFiles: openFiles)
+        directory = try Self.open(
+            disk, openFiles: openFiles, journalBytes: journalBytes, background: background)
         logs = try directory.createLogs(
             (0..<Int32(count)).map {
                 .init(
@@ -29,24 +34,27 @@ struct JournalScene {
     }
 
     static func open(
-        _ disk: SimulatedDisk, _ path: String = "/logs", openFiles: Int? = nil
+        _ disk: SimulatedDisk, _ path: String = "/logs", openFiles: Int? = nil,
+        journalBytes: Int = JournalFile.sizeLimit,
+        background: any BackgroundWork = InlineBackgroundWork()
     ) throws -> LogDirectory {
-        let world = SimulatedWorld(disk: disk, clock: SimulatedClock(), seed: 1).world
-        return try LogDirectory.open(path, world: world, openFiles: openFiles)
+        let world = SimulatedWorld(disk: disk, background: background).world
+        return try LogDirectory.open(
+            path, world: world, openFiles: openFiles, journalBytes: journalBytes)
     }
 
-    static func append(_ value: String, to log: Log) throws {
+    static func append(_ value: String, to log: Log, epoch: LeaderEpoch = .zero) throws {
         var builder = RecordBatchBuilder()
         builder.append(timestamp: Timestamp(1), key: nil, value: Bytes(value))
-        try log.append(try builder.build(), leaderEpoch: .zero, now: Timestamp(1))
+        try log.append(try builder.build(), leaderEpoch: epoch, now: Timestamp(1))
     }
 
     static func ends(_ state: DiskState) throws -> [Int64] {
         try open(SimulatedDisk(state)).logs.map { try $0.logEndOffset.rawValue }
     }
 
-    func commit() throws {
-        for log in logs { try Self.append("value", to: log) }
+    func commit(epoch: LeaderEpoch = .zero) throws {
+        for log in logs { try Self.append("value", to: log, epoch: epoch) }
         for case let error? in Log.commit(try logs.map { ($0, try $0.logEndOffset) }) {
             throw error
         }
@@ -81,12 +89,58 @@ struct JournalTests {
         #expect(try JournalScene.ends(scene.afterPowerCut) == [4, 4])
     }
 
+    @Test("no commit syncs a segment while a full half waits to be retired")
+    func halves() throws {
+        let scene = try JournalScene(journalBytes: JournalFile.firstFrame + 16_384)
+        let synced = scene.afterPowerCut.size(JournalScene.segment)
+        scene.background.hold()
+        for _ in 0..<14 { try scene.commit() }
+        #expect(scene.background.count == 1)
+        #expect(scene.afterPowerCut.size(JournalScene.segment) == synced)
+        #expect(try JournalScene.ends(scene.afterPowerCut) == [18, 18])
+        scene.background.release()
+        #expect(scene.afterPowerCut.size(JournalScene.segment) == synced.map { 18 * $0 })
+    }
+
+    @Test("commits go on while a deletion waits for the segments of other logs")
+    func deletion() throws {
+        let scene = try JournalScene(logs: 3)
+        let (disk, kept) = (scene.disk, Array(scene.logs.prefix(2)))
+        disk.faults.willSync = { path in
+            guard path == JournalScene.segment else { return }
+            disk.faults.willSync = nil
+            HeldLocks.asAnotherThread {
+                for log in kept { try? JournalScene.append("meanwhile", to: log) }
+                #expect(Log.commit(kept.map { ($0, Offset(5)) }).allSatisfy { $0 == nil })
+            }
+        }
+        try scene.directory.deleteLog(scene.logs[2].topicPartition)
+        #expect(try JournalScene.ends(scene.afterPowerCut) == [5, 5])
+    }
+
+    @Test("one sync commits many logs that have a new leader epoch, and a power cut keeps it")
+    func newEpochs() throws {
+        let scene = try JournalScene(logs: 16)
+        let before = scene.disk.state.changeCount
+        try scene.commit(epoch: LeaderEpoch(5))
+        #expect(scene.disk.state.changeCount - before == 16 + 2)
+        try scene.directory.writeCheckpoints()
+        for log in try JournalScene.open(SimulatedDisk(scene.afterPowerCut)).logs {
+            #expect(try log.latestEpoch == LeaderEpoch(5))
+        }
+        scene.directory.housekeeping(now: ClusterTime(soleClock: Timestamp(1)))
+        let epochs = scene.afterPowerCut.content("/logs/t-9/leader-epoch-checkpoint")
+        #expect(epochs == Array("0\n2\n0 0\n5 4\n".utf8))
+    }
+
     @Test(
         "segments beyond the descriptors are synced before the journal starts over",
         arguments: [false, true])
     func fewDescriptors(hasVolume: Bool) throws {
         let scene = try JournalScene(logs: 7, hasVolume: hasVolume, openFiles: 8)
         #expect(try JournalScene.ends(scene.afterPowerCut) == Array(repeating: 4, count: 7))
+        let journal = try JournalFile.read(in: "/logs", scene.disk)
+        #expect(journal?.segments.count == 7)
         try scene.logs[0].truncate(to: Offset(3))
         #expect(try JournalScene.ends(scene.afterPowerCut) == [3, 4, 4, 4, 4, 4, 4])
     }
@@ -115,10 +169,25 @@ struct JournalTests {
         }
     }
 
-    @Test("a start without room for the journal's records fails, and the next one has them")
+    @Test("a start on a disk that another program has filled replays the journal")
     func fullDisk() throws {
+        let state = try JournalScene().afterPowerCut
+        for change in 1...30 {
+            let disk = SimulatedDisk(state)
+            disk.faults.capacity = disk.usedBytes
+            disk.faults.powerLoss = state.changeCount + change
+            _ = try? JournalScene.open(disk)
+            let next = SimulatedDisk(disk.state.after(.random(seed: UInt64(change))))
+            next.faults.capacity = state.usedBytes
+            let directory = try JournalScene.open(next)
+            #expect(try directory.logs.map { try $0.logEndOffset.rawValue } == [4, 4])
+        }
+    }
+
+    @Test("a start that finds no room even in the journal fails, and the next one has the records")
+    func overfullDisk() throws {
         let disk = SimulatedDisk(try JournalScene().afterPowerCut)
-        disk.faults.capacity = disk.usedBytes + 10
+        disk.faults.capacity = 10
         #expect(throws: LogError.self) { try JournalScene.open(disk) }
         #expect(try JournalScene.ends(disk.state.after(.everything)) == [4, 4])
     }

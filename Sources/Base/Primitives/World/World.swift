@@ -93,7 +93,7 @@ public enum BackgroundLane: Int, CaseIterable, Sendable {
     case objects
     /// Steps of coordinators that take too long for an event loop. A whole shard waits for each.
     case coordinating
-    /// Writing growing segments back to the disk, ahead of any sync. Nobody waits for it.
+    /// Writing growing segments back to the disk, ahead of any sync, and emptying journals. No acknowledgement waits for it.
     case writeBack
 
     /// Threads that the lane may have. A job that finds them all at work waits.
@@ -116,7 +116,7 @@ public enum BackgroundLane: Int, CaseIterable, Sendable {
         case .archiving: 2
         case .objects: 8
         case .coordinating: 2
-        // One for each log directory.
+        // One for each log directory, and eight while it empties its journal.
         case .writeBack: 64
         }
     }

@@ -8,7 +8,7 @@ extension BrokerSeed {
         case .cutLink:
             scene.fabric.cutOne(notices: [.both, .both, .client, .server, []][random.below(5)])
         case .processDeath:
-            if broker.hasForgotten { return restartMachine() }
+            if broker.hasForgotten { return restartAfterFailedSync() }
             broker.crash(.processDeath)
             startLater()
         case .powerLoss:
@@ -48,7 +48,7 @@ extension BrokerSeed {
         broker.stop()
         // The power may have failed on the way.
         if broker.isUp { return }
-        if broker.hasForgotten { return restartMachine() }
+        if broker.hasForgotten { return restartAfterFailedSync() }
         if scene.judge.isPreserved { keepStarts() }
         startLater()
     }
@@ -59,8 +59,20 @@ extension BrokerSeed {
         startLater()
     }
 
+    /// A service manager restarts only the process. The cache then still shows what the sync did not write.
+    private func restartAfterFailedSync() {
+        if random.chance(3) { return restartMachine() }
+        broker.crash(.processDeath)
+        noteLossOfUnsyncedWrites()
+        startLater()
+    }
+
     func losePower() {
         broker.crash([.nothing, .everything, .random(seed: random.next())][random.below(3)])
+        noteLossOfUnsyncedWrites()
+    }
+
+    private func noteLossOfUnsyncedWrites() {
         for history in population.topics.flatMap(\.histories) { history.powerLost() }
         for group in population.groups { group.powerLost() }
     }
@@ -83,7 +95,7 @@ extension BrokerSeed {
         broker.start(powerLoss: isHealed ? nil : powerLoss)
         // A disk without room, or one that fails, may not even let it start.
         if broker.isUp { return }
-        if broker.hasForgotten { restartMachine() } else { startLater() }
+        if broker.hasForgotten { restartAfterFailedSync() } else { startLater() }
     }
 
     /// What is wrong with the disk passes; what a failed sync took does not come back.
@@ -102,7 +114,7 @@ extension BrokerSeed {
         isDiskFull = false
         // Who starts or stops it sees to the rest.
         if broker.isChanging { return }
-        if broker.hasForgotten { return restartMachine() }
+        if broker.hasForgotten { return restartAfterFailedSync() }
         if broker.mayBeOffline { stopAndStart() }
     }
 }

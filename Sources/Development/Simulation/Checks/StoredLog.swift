@@ -22,8 +22,10 @@ struct StoredLog {
         self.directory = directory
         let prefix = directory + "/"
         let root = directory.prefix(upTo: directory.lastIndex(of: "/") ?? directory.startIndex)
-        let path = JournalFile.path(in: String(root))
-        let journal = disk.content(path).flatMap { try? JournalFile(Bytes($0), path) }
+        let journal = JournalFile(
+            joining: JournalFile.paths(in: String(root)).compactMap { path in
+                disk.content(path).flatMap { try? JournalFile(Bytes($0), path) }
+            })
         content = disk.paths.filter { $0.hasSuffix(".log") && $0.hasPrefix(prefix) }.flatMap {
             path in
             var content = disk.content(path) ?? []

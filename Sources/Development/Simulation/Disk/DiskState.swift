@@ -15,7 +15,7 @@ internal import ApusPrimitives
 /// - Writing a file back makes nothing durable.
 /// - The death of the process loses nothing, and makes nothing durable either.
 /// - A failed sync writes some of the changes and forgets the others, as Linux does: whoever reads
-///   still sees them, no later sync brings them to the disk.
+///   still sees them until the file's pages are dropped, and no later sync brings them to the disk.
 ///
 /// Renames stay within one directory. Changes have numbers, from 1 on, in the order of the calls.
 package struct DiskState: Sendable {
@@ -162,6 +162,18 @@ package struct DiskState: Sendable {
         }
         file.unsynced = []
         file.hasForgotten = true
+        files[id] = file
+    }
+
+    /// Reads show no longer what a failed sync has forgotten. The file keeps its size.
+    mutating func dropPages(file id: Int) {
+        guard var file = files[id], file.hasForgotten else { return }
+        var content = file.durable
+        for entry in file.unsynced { content.apply(entry.change) }
+        content.resize(to: file.current.size)
+        file.current = content
+        if file.unsynced.isEmpty { file.durable = content }
+        file.hasForgotten = false
         files[id] = file
     }
 

@@ -10,15 +10,15 @@ final class SimulatedFile: File {
 
     let path: String
     private let id: Int
-    /// The number of the disk's last change when the file was opened.
-    private let openedAt: Int
+    /// The number of the disk's last change when the file was opened, or last heard of a failed write-back.
+    private let informedAt: Atomic<Int>
     private let disk: SimulatedDisk
     /// The position of the last write through this descriptor; -1 before the first.
     private let lastWrite = Atomic(-1)
     private let wasSynced = Atomic(false)
 
     init(path: String, id: Int, openedAt: Int, disk: SimulatedDisk) {
-        self.openedAt = openedAt
+        informedAt = Atomic(openedAt)
         self.path = path
         self.id = id
         self.disk = disk
@@ -30,7 +30,7 @@ final class SimulatedFile: File {
 
     private var isSegment: Bool { path.hasSuffix(".log") && !path.contains("/__") }
 
-    private var isJournal: Bool { path.hasSuffix(JournalFile.path(in: "")) }
+    private var isJournal: Bool { JournalFile.paths(in: "").contains { path.hasSuffix($0) } }
 
     private func ignoresSync(_ defects: DiskDefects) -> Bool {
         let position = lastWrite.load(ordering: .relaxed)
@@ -114,7 +114,11 @@ final class SimulatedFile: File {
         try disk.change("sync", path) { (core) throws(Refusal) in
             try core.begin("sync", path)
             core.spendSync()
-            if core.failedWriteBacks[id] ?? 0 > openedAt { throw Refusal(code: EIO) }
+            // As on Linux, each descriptor hears of a failed write-back once.
+            let failure = core.failedWriteBacks[id] ?? 0
+            if informedAt.max(failure, ordering: .relaxed).oldValue < failure {
+                throw Refusal(code: EIO)
+            }
             try core.failSyncBySeed(of: [id])
             if ignoresSync(core.defects) { return }
             core.state.synchronize(file: id)
@@ -123,7 +127,7 @@ final class SimulatedFile: File {
 }
 
 /// Writing back is not syncing: the changes stay as unsynced as they were, and a power cut may take each of them.
-/// It can fail as a sync does, and then the descriptors that were open fail their syncs too.
+/// It can fail as a sync does, and then the descriptors that were open fail their next syncs too.
 /// No page counts as cached, and there is little room for old ones.
 extension SimulatedFile: CachedFile {
     func startWriteBack(_: Range<Int>) {}
@@ -141,12 +145,31 @@ extension SimulatedFile: CachedFile {
         }
     }
 
-    func dropPages(_: Range<Int>) {}
+    func dropPages(_ range: Range<Int>) {
+        disk.edit { state in
+            let size = state.files[id]?.current.size ?? 0
+            if range.lowerBound == 0, range.upperBound >= size { state.dropPages(file: id) }
+        }
+    }
+
     func isCached(_: Range<Int>) -> Bool { false }
     var roomForOldPages: Int { 1000 }
 }
 
 extension SimulatedDisk {
+    /// The kernel writes a file back by itself, and none of its unsynced changes arrive. Only the descriptors that are
+    /// open hear of it.
+    ///
+    /// - Parameter isEvicted: the kernel also drops the file's pages.
+    func failWriteBack(of path: String, isEvicted: Bool = false) throws(FileError) {
+        try change("write back", path) { (core) throws(Refusal) in
+            guard case .file(let id) = core.state.node(path) else { throw Refusal(code: ENOENT) }
+            core.state.failSynchronizing(file: id) { _ in false }
+            core.failedWriteBacks[id] = core.state.changeCount
+            if isEvicted { core.state.dropPages(file: id) }
+        }
+    }
+
     /// A broker's setting. With every third seed, the few bytes of a simulation are enough for write-behind.
     static func writeBehindSetting(for seed: UInt64) -> String {
         "internal.log.page.cache.step.bytes=\(seed % 3 == 0 ? 1000 : 8 << 20)"

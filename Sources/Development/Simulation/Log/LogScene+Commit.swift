@@ -12,11 +12,14 @@ extension LogScene {
             }
             targets.append((log, ledger.end))
         }
-        return try attempt("committing \(partitions)") { () throws(LogError) in
+        let outcome = try attempt("committing \(partitions)") { () throws(LogError) in
             for case let error? in Log.commit(targets) { throw error }
         } finish: {
             for (log, end) in targets { update(log.topicPartition) { $0.acknowledge(end) } }
         }
+        // A producer would send the records again, although the log has them.
+        try require(outcome != .refused, "a commit is refused for lack of room")
+        return outcome
     }
 
     /// Commits several logs to their ends by the form that does not block, all by one round: none

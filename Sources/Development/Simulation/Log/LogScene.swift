@@ -19,8 +19,8 @@ package final class LogScene {
     }
 
     package static let path = "/logs"
-    /// Room for six syncs.
-    private static let journalBytes = JournalFile.firstFrame + 3072
+    /// A half rests after four syncs, and has room for seven.
+    private static let journalBytes = JournalFile.firstFrame + 8192
 
     package let clock = SimulatedClock()
     package private(set) var disk: SimulatedDisk

@@ -4,7 +4,7 @@ internal import ApusPrimitives
 /// Schedules in which two logs are committed together, so that their records are in the journal alone.
 extension LogSchedule {
     static let journaling: [LogSchedule] = [
-        journal("journal", "it is created, grows, starts over, and is removed") {
+        journal("journal", "it is created, grows, swaps its halves, and is removed") {
             scene throws(Violation) in
             try scene.commitBoth(10)
             try scene.must(scene.writeCheckpoints())
@@ -14,6 +14,15 @@ extension LogSchedule {
             for _ in 0..<2 { try scene.must(scene.keepHouse(after: 10)) }
             try scene.commitBoth(2)
             try scene.must(scene.close())
+        },
+        journal("journal-halves", "both halves have entries while one waits to be retired") {
+            scene throws(Violation) in
+            scene.background.hold()
+            try scene.commitBoth(6)
+            try scene.truncate(log, behindLast: 4)
+            try scene.commitBoth(14)
+            scene.background.release()
+            try scene.commitBoth(2)
         },
         journal("journal-truncate", "its records are cut off and replaced") {
             scene throws(Violation) in

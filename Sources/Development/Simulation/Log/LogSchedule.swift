@@ -1,5 +1,6 @@
 internal import ApusLogEngine
 package import ApusPrimitives
+internal import ApusRecordFormat
 internal import LogCore
 
 /// A named course of events on a log directory, of which every moment is a place for the power to
@@ -301,6 +302,43 @@ package struct LogSchedule: Sendable {
                 try scene.fill(log, 2)
             }
             try scene.must(scene.flush(log))
+        },
+        LogSchedule("full-disk-epoch", "a commit finds no room for a leader epoch or an abort") {
+            _ in
+        } run: { scene throws(Violation) in
+            let producer = ProducerID(8)
+            try scene.must(scene.append(log, producer: producer, isTransactional: true))
+            try scene.must(scene.commit([log]))
+            scene.epoch = LeaderEpoch(3)
+            try scene.fill(log, 1)
+            scene.disk.faults.capacity = scene.disk.usedBytes
+            try scene.must(scene.commit([log]))
+            try scene.must(scene.flush(log), .refused)
+            // Room for the marker alone.
+            scene.disk.faults.capacity = scene.disk.usedBytes + 80
+            try scene.must(scene.endTransaction(log, of: producer, .abort))
+            try scene.must(scene.commit([log]))
+            scene.disk.faults.capacity = nil
+            try scene.must(scene.writeCheckpoints())
+            try scene.must(scene.keepHouse(after: 10))
+            try scene.must(scene.writeCheckpoints())
+        },
+        LogSchedule("failed-sync", "the process is restarted after a failed sync, without a reboot")
+        {
+            _ in
+        } prepare: { scene throws(Violation) in
+            try scene.begin()
+            try scene.fill(log, 2)
+            try scene.must(scene.flush(log))
+            try scene.fill(log, 8)
+            scene.disk.faults.failingSyncs = 1
+            try scene.must(scene.commit([log]), .offline)
+            scene.end(.processDeath)
+        } run: { scene throws(Violation) in
+            try scene.must(scene.open())
+            try scene.fill(log, 2)
+            try scene.must(scene.commit([log]))
+            try scene.must(scene.writeCheckpoints())
         },
     ]
 

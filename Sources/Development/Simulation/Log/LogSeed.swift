@@ -67,9 +67,9 @@ package struct LogSeed {
         switch random.below(8) {
         case 0: .nothing
         case 1: .everything
-        // What a failed sync forgot is still to be read, and no program can tell: until the machine
-        // has been restarted nobody knows what is on its disk.
-        case 2 where !scene.disk.state.hasForgotten: .processDeath
+        case 2: .processDeath
+        // A service manager restarts the process, and the cache still has what a failed sync did not write.
+        case 3...6 where scene.disk.state.hasForgotten: .processDeath
         default: .random(seed: random.next())
         }
     }

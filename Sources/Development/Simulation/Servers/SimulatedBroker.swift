@@ -154,8 +154,7 @@ package final class SimulatedBroker {
         makeTrouble()
     }
 
-    /// A sync has failed: what is seen is no longer what the next start of the machine will see. No
-    /// process is to be started on it before that.
+    /// A sync has failed: what is seen is no longer what the next start of the machine will see.
     package var hasForgotten: Bool { content.hasForgotten }
 
     /// Syncs have failed while this process ran: it has to be restarted.
@@ -194,7 +193,6 @@ package final class SimulatedBroker {
     ///   start.
     package func start(powerLoss: Int? = nil) {
         guard case .down(let content) = state else { return }
-        precondition(!content.hasForgotten, "a process on a machine that has to be restarted")
         starts += 1
         judge.brokerStarts()
         let run = prepare(content)

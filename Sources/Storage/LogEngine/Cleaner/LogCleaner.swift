@@ -49,7 +49,7 @@ package struct LogCleaner {
         try makeDurable(range, end: end)
         var round = try log.withContents { (contents, configuration) throws(LogError) in
             // A gap that was found since the log was chosen would end up inside a segment, where nothing notices it.
-            guard contents.recoveryPoint >= range.end, log.gaps.isEmpty else { throw abandoned }
+            guard contents.checkpointedEnd >= range.end, log.gaps.isEmpty else { throw abandoned }
             return try CleaningRound(
                 log, &contents, configuration, range, lastBatches, resources, now: now)
         }

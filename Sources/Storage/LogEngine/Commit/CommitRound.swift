@@ -14,6 +14,10 @@ struct CommitRound {
         var progress: CommitProgress?
     }
 
+    /// With so many logs, a commit leaves new leader epochs to housekeeping. They would cost two more syncs for each
+    /// log, and keep it out of the journal, just when a broker has taken over many partitions.
+    private static let leastLogsToDeferEpochs = 16
+
     private let waiters: [CommitWaiter]
     /// In the order in which the logs were first waited for.
     private var parts: [Part] = []
@@ -44,11 +48,14 @@ struct CommitRound {
         for index in parts.indices where held < descriptors {
             do throws(LogError) {
                 parts[index].plan = try parts[index].log.planFlush(
-                    parts[index].depth, descriptors: descriptors - held)
+                    parts[index].depth, descriptors: descriptors - held,
+                    defersEpochs: parts.count >= Self.leastLogsToDeferEpochs)
                 parts[index].isGathered = true
                 held += parts[index].plan?.syncCount ?? 0
-                // A plan has a tail only if the epochs of its records are on disk.
-                if parts[index].plan?.tail != nil { continue }
+                // A plan has a tail only if it has no epochs to write.
+                guard let plan = parts[index].plan, plan.tail == nil, !plan.isRecordsOnly else {
+                    continue
+                }
                 parts[index].epochFile = try parts[index].log.stageEpochs()
                 if parts[index].epochFile != nil { held += 1 }
             } catch {
@@ -58,8 +65,14 @@ struct CommitRound {
     }
 
     /// Writes the leader epochs of the planned records, because recovery does not rebuild them below
-    /// the recovery point. If that fails, the log's recovery point stays and its waiters get the error.
+    /// the checkpoint. Without room for them, the plan goes on with the records alone.
     mutating func writeEpochs(_ syncs: SharedSyncs) {
+        defer {
+            for index in parts.indices {
+                guard let error = parts[index].error, parts[index].plan != nil else { continue }
+                if (try? parts[index].plan?.goOn(after: error)) != nil { parts[index].error = nil }
+            }
+        }
         let staged = parts.indices.filter { parts[$0].epochFile != nil }
         if staged.isEmpty { return }
         run(staged, files: staged.count, syncs, isWhole: false) { (part) throws(LogError) in
@@ -153,6 +166,10 @@ struct CommitRound {
         for (waiter, number) in zip(waiters, numbers) {
             if let error = parts[number].error {
                 results.resolve(waiter, error)
+                continue
+            }
+            if waiter.depth == .everything, let shortage = parts[number].plan?.shortage {
+                results.resolve(waiter, shortage)
                 continue
             }
             guard let progress = parts[number].progress else {

@@ -15,12 +15,25 @@ struct FlushPlan: Sendable {
     var place: FlushedPlace?
     /// Set if these bytes are all that the plan has to make durable.
     var tail: SegmentTail?
+    /// The leader epochs or aborted transactions of its records are left for a later flush (`LogContents.rebuildFrom`).
+    var isRecordsOnly = false
+    /// Why they are left, if that is the lack of room or descriptors. A flush gets this error, and a commit does not.
+    var shortage: LogError?
 
     /// The number of syncs that `synchronize` makes.
     var syncCount: Int { files.count + (syncsNames ? 1 : 0) }
 
     /// The plan also syncs the log's directory.
     var syncsNames: Bool { directory != nil }
+
+    /// Goes on without the leader epochs or aborted transactions if `error` is a shortage, and otherwise throws it.
+    ///
+    /// The records are in the log by now. If their commit failed, their producer would send them again.
+    mutating func goOn(after error: LogError) throws(LogError) {
+        guard case .io(let cause) = error, cause.isShortage else { throw error }
+        isRecordsOnly = true
+        shortage = error
+    }
 
     /// After an error it is unknown what is on disk.
     func synchronize(_ system: any FileSystem) throws(FileError) {

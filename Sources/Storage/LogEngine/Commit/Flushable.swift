@@ -9,7 +9,9 @@ protocol Flushable: AnyObject, Sendable {
     var isClosed: Bool { get }
 
     /// Returns nil if everything is on disk already.
-    func planFlush(_ depth: CommitDepth, descriptors: Int) throws(LogError) -> FlushPlan?
+    func planFlush(
+        _ depth: CommitDepth, descriptors: Int, defersEpochs: Bool
+    ) throws(LogError) -> FlushPlan?
     func stageEpochs() throws(LogError) -> (any File)?
     func installEpochs(isNameSynced: Bool) throws(LogError)
     /// Returns false if the segment may be about to change in another way than by an append. After true,

@@ -1,11 +1,12 @@
 internal import ApusPrimitives
+internal import Synchronization
 
 /// Shares the syncs of one log directory among all who wait for them.
 ///
 /// Writers that arrive during a sync share the next one. A round covers every log that has a waiter:
 /// 1. It collects each log's unsynced files, under that log's lock.
 /// 2. With no lock held, it writes the leader epochs and syncs: the `Journal` for logs that have only
-///    grown a little, and the others file by file or as one file system.
+///    grown a little, and the others file by file.
 /// 3. It raises the recovery points, and resolves the waiters.
 ///
 /// A waiter succeeds only once its log's recovery point has reached its target. A failed sync is never
@@ -17,13 +18,17 @@ internal import ApusPrimitives
 ///
 /// An event loop's requests of one turn share a round, and one job brings the loop all its results of a round.
 ///
-/// The metadata log has its own rounds, which sync file by file and use no journal. A sync of the whole file system waits
-/// for all dirty pages, and a quorum that waits that long loses its leader.
+/// A sync of the whole file system waits for the dirty pages of other programs. So a round uses it only while the
+/// directory is opened or closed, when nobody waits for an acknowledgement.
+///
+/// The metadata log has its own rounds, which use no journal. A quorum that waits for other logs may lose its leader.
 final class GroupCommit: Sendable {
     /// nil for the metadata log's rounds.
     let journal: Journal?
     private let world: World
     private let syncs: SharedSyncs
+    private let fileByFile: SharedSyncs
+    private let isServing = Atomic(false)
     private let pool: FilePool
     private let rounds = Guarded(CommitRounds(), rank: .branch)
     /// Takes every request for the metadata log, because a log must not be in two rounds at once.
@@ -44,9 +49,16 @@ final class GroupCommit: Sendable {
         self.journal = journal
         self.metadata = metadata
         self.syncs = syncs
+        fileByFile = SharedSyncs(world: context.world, volume: nil)
         world = context.world
         pool = context.pool
     }
+
+    /// A flush of more logs takes several rounds, so that acknowledgements get their turns.
+    private static let logsInFlush = 32
+
+    /// Says whether acknowledgements may wait for the rounds from now on.
+    func setServing(_ isServing: Bool) { self.isServing.store(isServing, ordering: .relaxed) }
 
     /// A log and the offset below which it has to be on disk.
     typealias Request = (log: any Flushable, target: Offset)
@@ -67,6 +79,13 @@ final class GroupCommit: Sendable {
 
     private func wait(for requests: [Request], _ depth: CommitDepth) -> [LogError?] {
         if requests.isEmpty { return [] }
+        if depth == .everything, requests.count > Self.logsInFlush,
+            isServing.load(ordering: .relaxed)
+        {
+            return stride(from: 0, to: requests.count, by: Self.logsInFlush).flatMap {
+                wait(for: Array(requests[$0...].prefix(Self.logsInFlush)), depth)
+            }
+        }
         let ticket = CommitTicket(requests: requests.count)
         let waiters = requests.enumerated().map { number, request in
             CommitWaiter(
@@ -136,19 +155,15 @@ final class GroupCommit: Sendable {
         }
     }
 
-    /// Whether a file with unsynced writes has been closed. Only a sync of the whole file system is
-    /// sure to report its failed write-back. Without that call, we rely on the kernel to remember the
-    /// error.
-    private func mustSyncAll() -> Bool { pool.takeLostTrack() }
-
     /// Returns the waiters that need another round.
     private func execute(_ waiters: [CommitWaiter]) -> [CommitWaiter] {
+        let syncs = isServing.load(ordering: .relaxed) ? fileByFile : syncs
         var round = CommitRound(waiters)
         round.plan(descriptors: pool.limit / 2)
         round.writeEpochs(syncs)
         if let journal { round.writeTails(to: journal) }
         if round.syncCount > 0 {
-            round.synchronize(syncs, isWhole: syncs.hasVolume && mustSyncAll())
+            round.synchronize(syncs, isWhole: syncs.hasVolume && pool.takeLostTrack())
         }
         return round.conclude()
     }

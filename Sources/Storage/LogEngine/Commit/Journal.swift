@@ -6,69 +6,69 @@ internal import Synchronization
 /// A synced entry stands in for a sync of its segment. `JournalReplay` writes the entries back before any
 /// log is recovered, so nothing else tells the two apart.
 ///
+/// It has two halves (`JournalHalf`). The *active* one takes entries, while another thread *retires* the *resting* one.
+/// So no round waits for the segments of other logs.
+///
 /// Invariants:
 /// 1. An entry is a copy of bytes of an active segment. That file's name, and all before these bytes, is
 ///    durable already (`LogContents.unsyncedTail`).
 /// 2. While a segment has entries, it is only appended to. Whoever truncates, rewrites, renames or removes
 ///    it first keeps new entries out (`Flushable.admitToJournal`), and then calls `release`.
-/// 3. Entries end only all at once, in `retire`: their segments are synced, and then the next generation.
-/// 4. While there are entries, the barrier (`CleanShutdownMarker`) keeps out releases that would ignore them.
+/// 3. The entries of a half end all at once: their segments are synced, and then its next generation.
+/// 4. The halves swap only while the resting one is empty. So older entries end first.
+/// 5. While there are entries, the barrier (`CleanShutdownMarker`) keeps out releases that would ignore them.
 ///
 /// States: *absent*, until a round has tails of two logs; *open*; *closed*, for good.
-/// Inputs: a round's tails, `release`, housekeeping, the directory's close.
+/// Inputs: a round's tails, `release`, the job that retires, housekeeping, the directory's close.
 ///
-/// The file is filled with zeros ahead of its frames, so that a sync has no metadata to write. Without room or
-/// descriptors it takes nothing, and the round syncs the segments. Any other failure takes the directory
-/// offline, and leaves the file for the next start.
+/// Without room it takes nothing, and the round syncs the segments. Any other failure takes the directory
+/// offline, and leaves the files for the next start.
 ///
-/// Bound: `limit` bytes and a twentieth of the free space; a quarter as many descriptors as the pool.
+/// Bound, for each half: `limit` bytes and a tenth of the free space; an eighth as many descriptors as the pool.
 final class Journal: Sendable {
-    private struct OpenFile: Sendable {
-        let file: any File
-        /// With a descriptor of the file system that is the journal's own, for the reason given at `held`.
-        let syncs: SharedSyncs
-        var generation: UInt64
-        var size = JournalFile.firstFrame
-        /// Where the next frame goes.
-        var end = JournalFile.firstFrame
-    }
-
-    /// The segments that may have entries.
-    private struct Covered: Sendable {
-        var segments: Set<JournalFile.SegmentID> = []
-        /// The lowest base offset of each log.
-        var oldest: [TopicPartition: Offset] = [:]
-        /// Opened for the journal alone. The kernel reports a failed write-back once to each descriptor, so
-        /// no other thread's sync can take the error away. The other segments need a sync of the file system.
-        var held: [any File] = []
-    }
-
     private struct State: Sendable {
-        var open: OpenFile?
-        var covered = Covered()
+        /// Both are nil while it is absent.
+        var active: JournalHalf?
+        var resting: JournalHalf?
+        /// The threads that retire the resting half or wait to, and the submitted job. With none, a round submits a job.
+        var retirerCount = 0
         /// Its directory may exist, also after a creation that failed.
         var mayExist = false
         var wasUsedSinceHousekeeping = false
+
+        var isRestingInUse: Bool { resting?.segments.isEmpty == false }
+
+        /// Returns false, and changes nothing, unless only the active half has entries.
+        @discardableResult
+        mutating func swapHalves() -> Bool {
+            guard active?.segments.isEmpty == false, !isRestingInUse else { return false }
+            resting = exchange(&active, with: resting)
+            return true
+        }
     }
+
+    private typealias Tails = [(log: any Flushable, tail: SegmentTail)]
 
     /// A longer tail is synced in its segment, because writing it twice costs more than that sync.
     private static let longestTail = 256 << 10
     private static let longestFrame = 4 << 20
-    /// The room for frames doubles until it grows by `longestStep` at a time.
-    private static let shortestStep = 1024
-    private static let longestStep = 1 << 20
 
     private let context: DirectoryContext
     private let limit: Int
-    /// Held while the disk works. It is taken before a log's `state`.
+    /// Held while the resting half is retired. No round takes it.
+    private let retiring = Guarded((), rank: .epochFile)
+    /// Held while the active half is written. It is taken before a log's `state`.
     private let state = Guarded(State(), rank: .checkpoint)
     private let isClosed: Atomic<Bool>
+    /// On another lane than the rounds' syncs, which would otherwise find no thread.
+    private let waits: OverlappedWaits
 
     private var files: any FileSystem { context.unpooledFiles }
 
     init(_ context: DirectoryContext, limit: Int) {
         self.context = context
         self.limit = min(limit, JournalFile.sizeLimit)
+        waits = OverlappedWaits(context.world.background, lane: .writeBack)
         // A sync costs nothing in memory.
         isClosed = Atomic(context.world.files is MemoryFileSystem)
     }
@@ -77,7 +77,7 @@ final class Journal: Sendable {
 
     /// Copies tails to the journal, and syncs it. Returns the indices of those that are durable now. Blocks.
     func append(_ tails: [(log: any Flushable, tail: SegmentTail)]) throws(LogError) -> [Int] {
-        let room = min(Self.longestFrame, limit - JournalFile.firstFrame)
+        let room = min(Self.longestFrame, JournalHalf.share(of: limit))
         var size = JournalFile.frameOverhead
         var chosen: [Int] = []
         chosen.reserveCapacity(tails.count)
@@ -88,26 +88,38 @@ final class Journal: Sendable {
             chosen.append(index)
         }
         if chosen.isEmpty { return [] }
-        return try state.withLock { [chosen, size] (state) throws(LogError) -> [Int] in
+        let (taken, needsJob) = try state.withLock {
+            [chosen, size] (state) throws(LogError) -> ([Int], Bool) in
             try context.requireOnline()
-            if isClosed.load(ordering: .acquiring) { return [] }
-            if state.open == nil, chosen.count > 1 { try create(&state) }
-            guard try makeRoom(for: JournalFile.padded(size), &state) else { return [] }
-            var taken: [Int] = []
-            var entries: [(id: JournalFile.SegmentID, run: JournalFile.Run)] = []
-            taken.reserveCapacity(chosen.count)
-            entries.reserveCapacity(chosen.count)
-            for index in chosen {
-                let (log, tail) = tails[index]
-                guard log.admitToJournal(tail), let bytes = Self.batches(of: tail),
-                    cover(tail.segment, &state)
-                else { continue }
-                taken.append(index)
-                entries.append((tail.segment, .init(position: tail.range.lowerBound, bytes: bytes)))
-            }
-            if entries.isEmpty { return [] }
-            return try write(entries, &state) ? taken : []
+            if isClosed.load(ordering: .acquiring) { return ([], false) }
+            if state.active == nil, chosen.count > 1 { try create(&state) }
+            let fits = try makeRoom(for: JournalFile.padded(size), entries: chosen.count, &state)
+            let taken = try fits ? write(chosen, of: tails, &state) : []
+            let needsJob = state.isRestingInUse && state.retirerCount == 0
+            if needsJob { state.retirerCount += 1 }
+            return (taken, needsJob)
         }
+        if needsJob { retireInBackground() }
+        return taken
+    }
+
+    private func write(
+        _ chosen: [Int], of tails: Tails, _ state: inout State
+    ) throws(LogError) -> [Int] {
+        var taken: [Int] = []
+        var entries: [(id: JournalFile.SegmentID, run: JournalFile.Run)] = []
+        taken.reserveCapacity(chosen.count)
+        entries.reserveCapacity(chosen.count)
+        for index in chosen {
+            let (log, tail) = tails[index]
+            guard log.admitToJournal(tail), let bytes = Self.batches(of: tail) else { continue }
+            state.active?.segments.add(tail.range, of: tail.segment, context)
+            taken.append(index)
+            entries.append((tail.segment, .init(position: tail.range.lowerBound, bytes: bytes)))
+        }
+        guard !entries.isEmpty, try state.active?.write(entries, context) == true else { return [] }
+        state.wasUsedSinceHousekeeping = true
+        return taken
     }
 
     /// nil unless they are intact. The segment's own sync then reports a write-back that has failed.
@@ -119,146 +131,113 @@ final class Journal: Sendable {
         return JournalFile.areSoundBatches(bytes) ? bytes : nil
     }
 
-    /// Returns false if `retire` could not sync the segment.
-    private func cover(_ id: JournalFile.SegmentID, _ state: inout State) -> Bool {
-        if state.covered.segments.contains(id) { return true }
-        if state.covered.held.count < context.pool.limit / 4,
-            let file = try? files.open(context.path + "/" + id.path, .readWrite)
-        {
-            state.covered.held.append(file)
-        } else if state.open?.syncs.hasVolume != true {
-            return false
-        }
-        state.covered.segments.insert(id)
-        state.covered.oldest[id.partition] = min(
-            id.baseOffset, state.covered.oldest[id.partition] ?? id.baseOffset)
-        return true
+    // MARK: The files
+
+    /// The most bytes that a half may have now.
+    private func allowedSize() -> Int {
+        min(limit, ((try? files.capacity(context.path).free) ?? 0) / 10)
     }
 
-    private func write(
-        _ entries: [(id: JournalFile.SegmentID, run: JournalFile.Run)], _ state: inout State
-    ) throws(LogError) -> Bool {
-        guard let open = state.open else { return false }
-        let frame = JournalFile.frame(of: entries, generation: open.generation)
-        precondition(open.end + frame.count <= open.size, "a frame does not fit in the journal")
-        let isWritten = try succeedsUnlessShort { () throws(FileError) in
-            try open.file.write(frame, at: open.end)
-        }
-        guard isWritten else { return false }
-        try context.committing { () throws(FileError) in try open.file.synchronize() }
-        state.open?.end += JournalFile.padded(frame.count)
-        state.wasUsedSinceHousekeeping = true
-        return true
-    }
-
-    /// Returns false if room or descriptors are short. The directory does not count as full for that.
-    private func succeedsUnlessShort(_ body: () throws(FileError) -> Void) throws(LogError) -> Bool
-    {
-        do { try body() } catch {
-            if error.isShortage { return false }
-            throw context.fail(error)
-        }
-        return true
-    }
-
-    // MARK: The file
-
-    /// The most bytes that the file may have now.
-    private var allowedSize: Int {
-        min(limit, ((try? files.capacity(context.path).free) ?? 0) / 20)
-    }
-
-    /// The file and its name are on disk afterwards, unless room or descriptors are short.
+    /// The files and their names are on disk afterwards, unless room or descriptors are short.
     private func create(_ state: inout State) throws(LogError) {
-        guard allowedSize >= JournalFile.firstFrame + Self.shortestStep else { return }
+        let allowed = allowedSize()
+        guard JournalHalf.share(of: allowed) >= JournalFile.padded(1) else { return }
         let directory = context.path + "/" + JournalFile.directoryName
-        let generation = context.world.random.next()
-        var created: OpenFile?
+        var halves: [JournalHalf] = []
         state.mayExist = true
-        _ = try succeedsUnlessShort { () throws(FileError) in
-            let syncs = SharedSyncs(world: context.world, volume: try files.volume(context.path))
+        let isCreated = try context.succeedsUnlessShort { () throws(FileError) in
             try CleanShutdownMarker.createBarrier(in: context.path, files)
             try files.createDirectory(directory)
-            let file = try files.open(JournalFile.path(in: context.path), .replace)
-            try file.write(JournalFile.header(generation: generation), at: 0)
-            created = OpenFile(file: file, syncs: syncs, generation: generation)
+            for path in JournalFile.paths(in: context.path) {
+                halves.append(try JournalHalf(creating: path, allowedSize: allowed, context))
+            }
         }
-        guard let created else { return }
+        guard isCreated else { return }
         do throws(FileError) {
-            try created.file.synchronize()
+            for half in halves { try half.file.synchronize() }
             try files.synchronizeDirectory(directory)
             try files.synchronizeDirectory(context.path)
         } catch {
             if error.isOutOfDescriptors { return }
             throw context.fail(error)
         }
-        state.open = created
+        state.active = halves.first
+        state.resting = halves.last
     }
 
-    /// Grows the file, or else starts it over. Returns whether a frame of `count` bytes fits.
-    private func makeRoom(for count: Int, _ state: inout State) throws(LogError) -> Bool {
-        if try grow(toFit: count, &state) { return true }
-        if state.covered.segments.isEmpty { return false }
-        try retire(&state)
-        return try grow(toFit: count, &state)
-    }
-
-    private func grow(toFit count: Int, _ state: inout State) throws(LogError) -> Bool {
-        guard let open = state.open else { return false }
-        let needed = open.end + count
-        if needed <= open.size { return true }
-        let step = min(open.size - JournalFile.firstFrame + Self.shortestStep, Self.longestStep)
-        let size = min(max(needed, open.size + step), allowedSize)
-        guard needed <= size else { return false }
-        let isGrown = try succeedsUnlessShort { () throws(FileError) in
-            try open.file.write(
-                Bytes([UInt8](repeating: 0, count: size - open.size)), at: open.size)
+    /// Returns whether a frame of `count` bytes fits in the active half, which may be the other one afterwards.
+    private func makeRoom(
+        for count: Int, entries: Int, _ state: inout State
+    ) throws(LogError) -> Bool {
+        func grow(_ state: inout State) throws(LogError) -> Bool {
+            try state.active?.grow(toFit: count, entries: entries, allowedSize, context) == true
         }
-        if isGrown { state.open?.size = size }
-        return isGrown
+        if state.active?.hasItsShare == true { state.swapHalves() }
+        if try grow(&state) { return true }
+        return try state.swapHalves() ? grow(&state) : false
     }
 
     // MARK: Ending entries
 
     /// Returns when no segment of the log with a base offset below `bound` has entries. It needs no room
-    /// on the disk. Blocks.
+    /// on the disk. Blocks, but not the rounds.
     func release(_ partition: TopicPartition, below bound: Offset) throws(LogError) {
-        try state.withLock { (state) throws(LogError) in
-            if let oldest = state.covered.oldest[partition], oldest < bound { try retire(&state) }
-        }
+        try retire { $0.hasEntries(of: partition, below: bound) }
     }
 
-    private func retire(_ state: inout State) throws(LogError) {
-        guard let open = state.open else { return }
-        try synchronizeSegments(state)
-        let isWritten = try succeedsUnlessShort { () throws(FileError) in
-            try open.file.write(JournalFile.header(generation: open.generation &+ 1), at: 0)
+    /// Ends the entries that a half has now, if `isWanted` says so of its segments, and all older entries.
+    private func retire(where isWanted: (JournaledSegments) -> Bool) throws(LogError) {
+        func hasWanted(_ state: State) -> Bool {
+            [state.active, state.resting].contains { $0.map { isWanted($0.segments) } ?? false }
         }
-        // A file system that copies on write needs room even to overwrite.
-        guard isWritten else { return try remove(&state) }
-        try context.committing { () throws(FileError) in try open.file.synchronize() }
-        state.open?.generation &+= 1
-        state.open?.end = JournalFile.firstFrame
-        state.covered = Covered()
-    }
-
-    private func synchronizeSegments(_ state: State) throws(LogError) {
-        try context.requireOnline()
-        let (held, count) = (state.covered.held, state.covered.segments.count)
-        guard let syncs = state.open?.syncs, count > 0 else { return }
-        try context.committing { () throws(FileError) in
-            try syncs.synchronize(files: count, inSteps: held.count, isWhole: held.count < count) {
-                (number) throws(FileError) in try held[number].synchronize()
+        guard state.withLock({ hasWanted($0) }) else { return }
+        state.withLock { $0.retirerCount += 1 }
+        defer { state.withLock { $0.retirerCount -= 1 } }
+        try retiring.withLock { (_) throws(LogError) in
+            // Once for each half.
+            for _ in 0..<2 {
+                let isDue = state.withLock { state in
+                    hasWanted(state) && (state.isRestingInUse || state.swapHalves())
+                }
+                if isDue { try retireResting() }
             }
         }
-        // Another sync may have failed meanwhile, and then the entries may be the only copies.
+    }
+
+    /// If the job is refused or finds no descriptor, the next append submits another.
+    private func retireInBackground() {
+        let isTaken = context.world.background.submit(to: .writeBack) { [self] in
+            retiring.withLock { _ in
+                if !isClosed.load(ordering: .acquiring) { try? retireResting() }
+                state.withLock { $0.retirerCount -= 1 }
+            }
+        }
+        if !isTaken { state.withLock { $0.retirerCount -= 1 } }
+    }
+
+    /// - Precondition: `retiring` is held.
+    private func retireResting() throws(LogError) {
+        guard var half = state.withLock({ $0.isRestingInUse ? $0.resting : nil }) else { return }
         try context.requireOnline()
+        // Damage to the last frame would pass for a torn write, although the other half has later ones.
+        _ = try half.write([], context)
+        try half.segments.synchronize(waits, context)
+        let isEmptied = try half.beginNextGeneration(context)
+        try state.withLock { [half] (state) throws(LogError) in
+            if isEmptied {
+                state.resting = half
+            } else {
+                // A file system that copies on write needs room even to overwrite.
+                try state.active?.segments.synchronize(waits, context)
+                try remove(&state)
+            }
+        }
     }
 
     /// - Precondition: the segments are synced.
     private func remove(_ state: inout State) throws(LogError) {
         if state.mayExist { try Self.remove(from: context) }
-        state = State()
+        state = State(retirerCount: state.retirerCount)
     }
 
     /// Durably removes a journal whose segments are synced, and the barrier.
@@ -267,7 +246,7 @@ final class Journal: Sendable {
             let (files, directory) = (context.files, context.path + "/" + JournalFile.directoryName)
             let exists = try files.attributes(directory) != nil
             if exists {
-                try files.removeIfPresent([JournalFile.path(in: context.path)])
+                try files.removeIfPresent(JournalFile.paths(in: context.path))
                 try files.removeDirectory(directory)
             }
             if try CleanShutdownMarker.removeBarrier(in: context.path, files) || exists {
@@ -276,25 +255,33 @@ final class Journal: Sendable {
         }
     }
 
-    /// Ends the entries, which closes their descriptors. Removes a file that was not used since the last call.
+    /// Ends the entries, which closes their descriptors. Removes a journal that was not used since the last call.
     /// Blocks.
     func housekeeping() throws(LogError) {
-        try state.withLock { (state) throws(LogError) in
-            if isClosed.load(ordering: .acquiring) { return }
-            if !state.covered.segments.isEmpty { try retire(&state) }
-            if !exchange(&state.wasUsedSinceHousekeeping, with: false) { try remove(&state) }
+        if isClosed.load(ordering: .acquiring) { return }
+        try retire { !$0.isEmpty }
+        try retiring.withLock { (_) throws(LogError) in
+            try state.withLock { (state) throws(LogError) in
+                if isClosed.load(ordering: .acquiring) { return }
+                if !exchange(&state.wasUsedSinceHousekeeping, with: false) { try remove(&state) }
+            }
         }
     }
 
-    /// Syncs the segments and removes the file. Blocks.
+    /// Syncs the segments and removes the files. Blocks.
     func close() throws(LogError) {
         abandon()
-        try state.withLock { (state) throws(LogError) in
-            try synchronizeSegments(state)
-            try remove(&state)
+        try retiring.withLock { (_) throws(LogError) in
+            try state.withLock { (state) throws(LogError) in
+                try context.requireOnline()
+                for half in [state.resting, state.active] {
+                    try half?.segments.synchronize(waits, context)
+                }
+                try remove(&state)
+            }
         }
     }
 
-    /// Takes no more entries, and leaves the file to the directory's next owner.
+    /// Takes no more entries, and leaves the files to the directory's next owner.
     func abandon() { isClosed.store(true, ordering: .releasing) }
 }

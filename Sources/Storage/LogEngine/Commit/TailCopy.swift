@@ -14,16 +14,13 @@ struct TailCopy: Sendable {
     private var isWanted = false
     /// nil while it is off.
     private var start: FlushedPlace?
-    /// The pool's `unsyncedCloseCount` at the start.
-    private var closeCount = 0
     private var bytes: [UInt8] = []
 
     mutating func noteJournaled() { isWanted = true }
 
     /// - Parameter end: where the plan ends, if that is the log's end.
-    mutating func notePlan(endingAt end: FlushedPlace?, _ pool: FilePool) {
+    mutating func notePlan(endingAt end: FlushedPlace?) {
         start = exchange(&isWanted, with: false) ? end : nil
-        closeCount = pool.unsyncedCloseCount
         bytes.removeAll(keepingCapacity: start != nil)
     }
 
@@ -41,13 +38,8 @@ struct TailCopy: Sendable {
     }
 
     /// The `count` bytes from `place` on, if it has exactly those.
-    ///
-    /// It is nil too if the segment may have been closed since they were written. The kernel may then have forgotten a
-    /// failed write-back, which only reading the segment shows.
-    func content(from place: FlushedPlace?, count: Int, _ pool: FilePool) -> Bytes? {
-        guard let start, start == place, bytes.count == count,
-            closeCount == pool.unsyncedCloseCount
-        else { return nil }
+    func content(from place: FlushedPlace?, count: Int) -> Bytes? {
+        guard let start, start == place, bytes.count == count else { return nil }
         return Bytes(bytes)
     }
 }

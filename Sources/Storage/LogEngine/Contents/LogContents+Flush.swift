@@ -15,21 +15,23 @@ extension LogContents {
     ///
     /// At the depth `records`, pending index entries stay in memory, because recovery can rebuild them.
     ///
-    /// - Parameter descriptors: the plan ends after the segment with which it reaches this many files.
-    ///   The other segments are left for the next plan.
+    /// - Parameters:
+    ///   - descriptors: the plan ends after the segment with which it reaches this many files.
+    ///     The other segments are left for the next plan.
+    ///   - defersEpochs: a commit leaves new leader epochs for a later flush.
     mutating func planFlush(
-        _ depth: CommitDepth, descriptors: Int
+        _ depth: CommitDepth, descriptors: Int, defersEpochs: Bool
     ) throws(LogError) -> FlushPlan? {
-        // Recovery does not rebuild aborted transactions below the recovery point. So a full disk fails
-        // the flush here.
-        try context.writing { () throws(FileError) in
-            for index in (segmentIndex(for: recoveryPoint) ?? 0)..<segments.count {
-                try segments[index].writeAborted(files)
-            }
-        }
+        let shortage = try writeAborted()
         if depth == .everything { try writeIndexesIfRoom() }
-        // The round is about to rename the epochs' file.
-        if epochs.isDirty(logEnd: endOffset) { hasUnsyncedNames = true }
+        let hasNewEpochs = epochs.isDirty(logEnd: endOffset)
+        // What one commit has left for a flush, the next ones leave too.
+        let isRecordsOnly =
+            depth == .records && (rebuildFrom != nil || defersEpochs && hasNewEpochs)
+        // The round is about to rename the epochs' file, or a transaction index may be new.
+        if !isRecordsOnly, hasNewEpochs || rebuildFrom != nil || shortage != nil {
+            hasUnsyncedNames = true
+        }
         let isBehind = recoveryPoint < endOffset
         let first = isBehind ? segmentIndex(for: recoveryPoint) ?? 0 : segments.count
         // This includes truncated segments without new records, so that the removed records do not come
@@ -44,6 +46,9 @@ extension LogContents {
         var (plan, segmentCount, snapshotCount) = try context.reading { () throws(FileError) in
             try gather(unsynced, descriptors: descriptors)
         }
+        plan.isRecordsOnly = isRecordsOnly
+        if let shortage { try plan.goOn(after: shortage) }
+        let reread = depth == .records ? try rereadIfClosed(unsynced.prefix(segmentCount)) : nil
         if plan.isWhole, recoveryCeiling == nil {
             plan.place = place(of: endOffset, at: segments[activeIndex].size)
         }
@@ -52,9 +57,9 @@ extension LogContents {
             plan.tail = SegmentTail(
                 segment: .init(partition: partition, baseOffset: segments[activeIndex].baseOffset),
                 file: plan.files[0], range: tail, truncationCount: truncationCount,
-                copy: tailCopy.content(from: flushedPlace, count: tail.count, context.pool))
+                copy: reread ?? tailCopy.content(from: flushedPlace, count: tail.count))
         }
-        tailCopy.notePlan(endingAt: plan.place, context.pool)
+        tailCopy.notePlan(endingAt: plan.place)
         // Keep this last. From here on these files count as synced, so nothing below may throw. Later
         // changes are for the next plan.
         for index in unsynced.prefix(segmentCount) { segments[index].noteSync() }
@@ -65,6 +70,51 @@ extension LogContents {
         unflushedSince = nil
         return plan
     }
+
+    /// Writes the pending aborted transactions. Returns the error if room or descriptors are short.
+    private mutating func writeAborted() throws(LogError) -> LogError? {
+        let first = segmentIndex(for: min(recoveryPoint, rebuildFrom ?? recoveryPoint)) ?? 0
+        do throws(FileError) {
+            for index in first..<segments.count { try segments[index].writeAborted(files) }
+        } catch {
+            let refusal = context.refusal(error)
+            guard error.isShortage else { throw refusal }
+            return refusal
+        }
+        return nil
+    }
+
+    /// Reads the unsynced batches of the planned segments again if the pool may have closed their files. The kernel may
+    /// have forgotten a failed write-back since, which no sync of the file would report. Returns those of the last segment.
+    ///
+    /// A long range is not what a producer waits for. It is left to `LogDirectory.findForgottenFailures`.
+    private mutating func rereadIfClosed(_ planned: ArraySlice<Int>) throws(LogError) -> Bytes? {
+        let count = context.pool.unsyncedCloseCount
+        if count == unsyncedCloseCount { return nil }
+        var bytes: Bytes?
+        for index in planned where end(ofSegment: index) > recoveryPoint {
+            let size = segments[index].size
+            var start = index == activeIndex ? unsyncedTail?.lowerBound : nil
+            if start == nil, segments[index].baseOffset < recoveryPoint {
+                start = try segments[index].locate(recoveryPoint, context)?.position ?? size
+            }
+            let range = (start ?? 0)..<size
+            bytes = nil
+            if range.count > Self.longestReread { continue }
+            let file = try context.reading { () throws(FileError) in
+                try segments[index].opened(files)
+            }
+            do throws(FileError) {
+                bytes = try file.readWrittenBatches(in: range)
+            } catch {
+                throw error.code == FileError.badData ? context.fail(error) : .io(error)
+            }
+        }
+        if planned.last == activeIndex { unsyncedCloseCount = count }
+        return bytes
+    }
+
+    private static let longestReread = 4 << 20
 
     private func place(of offset: Offset, at position: Int) -> FlushedPlace {
         FlushedPlace(
@@ -136,6 +186,11 @@ extension LogContents {
         // A truncation may have replaced the synced records meanwhile.
         guard plan.truncationCount == truncationCount else { return }
         let reached = min(plan.end, endOffset, recoveryCeiling ?? plan.end)
+        if plan.isRecordsOnly {
+            rebuildFrom = min(recoveryPoint, rebuildFrom ?? recoveryPoint)
+        } else if plan.isWhole {
+            rebuildFrom = nil
+        }
         recoveryPoint = max(recoveryPoint, reached)
         flushedPlace = plan.place
     }
@@ -161,7 +216,7 @@ extension LogContents {
     /// Whether housekeeping has to flush the log.
     func isFlushDue(_ configuration: LogConfiguration) -> Bool {
         // Rolled segments are flushed, so that recovery has little to scan.
-        if recoveryPoint < segments[activeIndex].baseOffset { return true }
+        if recoveryPoint < segments[activeIndex].baseOffset || rebuildFrom != nil { return true }
         guard let since = unflushedSince else { return false }
         let due = since.adding(milliseconds: configuration.flushMilliseconds)
         return context.world.clock.monotonic() >= due

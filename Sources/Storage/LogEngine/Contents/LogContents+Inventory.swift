@@ -7,7 +7,7 @@ extension LogContents {
         return LogInventory.Entry(
             start: loss.start?.lowerBound ?? startOffset, gaplessFrom: min(gaplessFrom, endOffset),
             fingerprint: loss.middle.isEmpty ? fingerprint : LogInventory.Entry.noFingerprint,
-            epoch: epochs.epoch(of: recoveryPoint.advanced(by: -1)))
+            epoch: epochs.epoch(of: checkpointedEnd.advanced(by: -1)))
     }
 
     var transactionIndexes: [LogInventory.TransactionIndex] {

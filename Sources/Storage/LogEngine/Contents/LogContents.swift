@@ -27,6 +27,9 @@ struct LogContents: Sendable {
     var archiveStart = Offset(.max)
     var endOffset: Offset
     var recoveryPoint: Offset
+    /// Set while records from here on are on disk without their leader epochs or aborted transactions. Recovery rebuilds
+    /// those from the batches, so the checkpoint must not pass this offset.
+    var rebuildFrom: Offset?
     /// Records below it are replicated. nil means the log end offset, for a log without replicas.
     var highWatermark: Offset? {
         didSet {
@@ -60,6 +63,8 @@ struct LogContents: Sendable {
     /// Where the last flush ended. See `unsyncedTail`.
     var flushedPlace: FlushedPlace?
     var tailCopy = TailCopy()
+    /// The pool's count of that name when the unsynced batches were last read again.
+    var unsyncedCloseCount = 0
     /// During a truncation, no flush may raise the recovery point above this.
     var recoveryCeiling: Offset?
     /// A truncation is under way, and appends have to wait.
@@ -90,7 +95,12 @@ struct LogContents: Sendable {
     /// Nothing waits to be written or synced.
     var isOnDisk: Bool {
         recoveryPoint == endOffset && recoveryCeiling == nil && !epochs.isDirty(logEnd: endOffset)
-            && !hasUnsyncedNames && unsyncedSnapshots.isEmpty
+            && !hasUnsyncedNames && unsyncedSnapshots.isEmpty && rebuildFrom == nil
+    }
+
+    /// The recovery point for the checkpoint: below it, recovery has nothing to check or to rebuild.
+    var checkpointedEnd: Offset {
+        min(recoveryPoint, rebuildFrom ?? recoveryPoint, recoveryCeiling ?? recoveryPoint)
     }
 
     /// See `Log.earliestOffset`.

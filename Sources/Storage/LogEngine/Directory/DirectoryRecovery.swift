@@ -42,9 +42,7 @@ struct DirectoryRecovery {
 
     /// - Throws: only `offline`. A log that cannot be recovered becomes a finding.
     func run() throws(LogError) -> [RecoveryReport.Finding] {
-        let isSynced = try context.committing { () throws(FileError) in
-            try context.syncs.synchronizeLeftovers(ofLogs: logs.count)
-        }
+        let isSynced = try context.synchronizeLeftovers(ofLogs: logs.count)
         let counter = ProgressCounter(logs: logs.count, bytes: bytesToRecover(), showProgress)
         var findings: [RecoveryReport.Finding] = []
         var start = 0

@@ -48,9 +48,17 @@ extension LogDirectory {
         for (log, error) in Log.flush(due) { logFailure(error, of: log) }
         // A failure takes the directory offline, which is logged.
         if !isOffline { try? commits.journal?.housekeeping() }
+        if !isOffline { try? findForgottenFailures() }
         for log in logs { attempt(log) { () throws(LogError) in try log.closeIdleFiles() } }
         runDeferredDeletions(now: context.world.clock.monotonic())
         return trimmed
+    }
+
+    /// Syncs the whole file system if a file with unsynced writes has been closed. Only that call is sure to report
+    /// its failed write-back. No round waits for it.
+    private func findForgottenFailures() throws(LogError) {
+        guard context.pool.takeLostTrack() else { return }
+        try context.committing { () throws(FileError) in try context.syncs.synchronizeVolume() }
     }
 
     private func attempt(_ log: Log, _ work: () throws(LogError) -> Void) {
@@ -139,6 +147,7 @@ extension LogDirectory {
             try context.requireOnline()
             // A later append would be unsynced when the marker is written.
             for log in all { log.endAppends() }
+            commits.setServing(false)
             // Logs that were never opened have nothing to write.
             var open: [Log] = []
             for log in all where log.isOpen {

@@ -99,7 +99,7 @@ package final class LogDirectory: Sendable {
     ///   - producerBytes: the memory for the producer tables of all logs.
     ///   - keepsInventory: logs are compared with what they had (`LogInventory`).
     ///   - neighbors: the owner's other log directories, because a log may have been moved between them by hand.
-    ///   - journalBytes: the most that the `Journal` grows to.
+    ///   - journalBytes: the most that each half of the `Journal` grows to.
     ///   - pageCache: nil leaves writing back and evicting to the kernel, and removes files without pauses.
     ///   - configuration: a topic's settings, if the caller knows them. They claim its logs.
     ///   - progress: called during recovery, from several threads but one at a time.
@@ -186,6 +186,7 @@ package final class LogDirectory: Sendable {
             lock: lock, report: report, neighbors: neighbors)
         if checkpoints.recoveryPoint.wasLost { try directory.replaceLostCheckpoint() }
         if !isClean { try directory.lowerHighWatermarks() }
+        commits.setServing(true)
         return directory
     }
 

@@ -157,6 +157,15 @@ package final class DirectoryContext: Sendable {
         }
     }
 
+    /// Returns false if room or descriptors are short. The directory does not count as full for that.
+    func succeedsUnlessShort(_ body: () throws(FileError) -> Void) throws(LogError) -> Bool {
+        do { try body() } catch {
+            if error.isShortage { return false }
+            throw fail(error)
+        }
+        return true
+    }
+
     /// Like `writing`, for index entries that recovery rebuilds. On a full disk they stay in memory, so
     /// that the log can still be read and trimmed.
     func indexing(_ body: () throws(FileError) -> Void) throws(LogError) {

@@ -12,6 +12,7 @@ final class OverlappedWaits: Sendable {
     typealias Step = @Sendable (Int) throws(FileError) -> Void
 
     private let background: any BackgroundWork
+    private let lane: BackgroundLane
     /// Background jobs that were submitted and have not ended.
     private let helpers = Atomic(0)
 
@@ -19,7 +20,10 @@ final class OverlappedWaits: Sendable {
     /// Fewer steps are not worth waking a thread.
     private static let leastSteps = 4
 
-    init(_ background: any BackgroundWork) { self.background = background }
+    init(_ background: any BackgroundWork, lane: BackgroundLane = .syncing) {
+        self.background = background
+        self.lane = lane
+    }
 
     /// Returns when all steps have ended. None begins after one has failed.
     ///
@@ -43,7 +47,7 @@ final class OverlappedWaits: Sendable {
     private func addHelper(to queue: StepQueue) -> Bool {
         let isAdded =
             helpers.add(1, ordering: .relaxed).newValue <= Self.helperLimit
-            && background.submit(to: .syncing) { [self] in
+            && background.submit(to: lane) { [self] in
                 queue.work()
                 helpers.subtract(1, ordering: .relaxed)
             }

@@ -42,13 +42,39 @@ final class SharedSyncs: Sendable {
         }
     }
 
+    /// Syncs the whole file system, if it can.
+    func synchronizeVolume() throws(FileError) { try volume?.synchronize() }
+
     /// Syncs everything that the last owner wrote with one call, if there is such a call and there are
     /// enough logs. Returns whether it did.
     ///
     /// Its cost is not recorded, because it says nothing about later syncs.
-    func synchronizeLeftovers(ofLogs count: Int) throws(FileError) -> Bool {
+    ///
+    /// It ignores one failure, because Linux also reports here the failed sync that ended the last owner. So the caller
+    /// must have no unsynced writes of its own, and `UnwrittenPages` have to be repaired afterwards.
+    fileprivate func synchronizeLeftovers(
+        ofLogs count: Int, noteFailure: (FileError) -> Void
+    ) throws(FileError) -> Bool {
         guard let volume, count >= Self.leastLogsForFileSystem else { return false }
-        try volume.synchronize()
+        do throws(FileError) {
+            try ((volume as? WatchedVolume)?.inner ?? volume).synchronize()
+        } catch {
+            noteFailure(error)
+            try volume.synchronize()
+        }
         return true
+    }
+}
+
+extension DirectoryContext {
+    /// See `SharedSyncs.synchronizeLeftovers`.
+    @discardableResult
+    func synchronizeLeftovers(ofLogs count: Int) throws(LogError) -> Bool {
+        try committing { () throws(FileError) in
+            try syncs.synchronizeLeftovers(ofLogs: count) { error in
+                world.log(.warn, "writes from before this start may be lost: \(error)")
+                try? world.files.remove(path + "/" + IntactIncarnations.fileName)
+            }
+        }
     }
 }

@@ -75,6 +75,7 @@ final class WatchedFile: File {
     /// Appends write to this directly.
     let inner: any File
     private let watch: SyncWatch
+    private let turns = SyncTurns()
 
     fileprivate init(_ inner: any File, _ watch: SyncWatch) {
         self.inner = inner
@@ -82,7 +83,9 @@ final class WatchedFile: File {
     }
 
     func synchronize() throws(FileError) {
-        try watch.run(path) { () throws(FileError) in try inner.synchronize() }
+        try turns.run { () throws(FileError) in
+            try watch.run(path) { () throws(FileError) in try inner.synchronize() }
+        }
     }
 
     var path: String { inner.path }
@@ -105,18 +108,22 @@ final class WatchedFile: File {
     func releaseReserved() { inner.releaseReserved() }
 }
 
-private final class WatchedVolume: Volume {
-    private let inner: any Volume
+/// A file system whose syncs a `SyncWatch` lists.
+final class WatchedVolume: Volume {
+    let inner: any Volume
     private let path: String
     private let watch: SyncWatch
+    private let turns = SyncTurns()
 
-    init(_ inner: any Volume, path: String, _ watch: SyncWatch) {
+    fileprivate init(_ inner: any Volume, path: String, _ watch: SyncWatch) {
         self.inner = inner
         self.path = path
         self.watch = watch
     }
 
     func synchronize() throws(FileError) {
-        try watch.run(path) { () throws(FileError) in try inner.synchronize() }
+        try turns.run { () throws(FileError) in
+            try watch.run(path) { () throws(FileError) in try inner.synchronize() }
+        }
     }
 }

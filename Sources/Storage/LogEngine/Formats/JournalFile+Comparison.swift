@@ -14,7 +14,7 @@ extension JournalFile {
 
     func fit(_ runs: [Run], in file: any File) throws(FileError) -> Fit {
         var (fit, size) = (Fit(), try file.size())
-        let damagedBytes = damage.reduce(0) { $0 + $1.count }
+        let damagedBytes = damage.reduce(0) { $0 + $1.range.count }
         for run in runs {
             let comparison = run.compare(with: file, size: size)
             let known = fit.fitting.last?.run.end ?? 0

@@ -1,7 +1,8 @@
 package import ApusPrimitives
 
-/// The content of `apus-journal/entries`: copies of bytes that were appended to segments.
+/// The content of `apus-journal/entries` and `entries.2`: copies of bytes that were appended to segments.
 ///
+/// The two files have the same layout, and each has its own generation. Positions say which entries come first.
 /// Numbers are big-endian, and each part starts at a multiple of `sector`.
 ///
 /// | part | fields |
@@ -13,13 +14,13 @@ package import ApusPrimitives
 /// The first valid header names the generation. Only frames of that generation count, so what is left of
 /// earlier ones is ignored. A file's first generation is random, so no record can pass for a frame.
 ///
-/// In version 2 the headers have two blocks of the disk to themselves. Version 1 has only the first two
-/// headers, and its frames follow them at once.
+/// The headers have two blocks of the disk to themselves. Version 2 has no second file, so a release that reads only
+/// the first refuses version 3. Version 1 also has only the first two headers, and its frames follow them at once.
 ///
 /// A frame is written only after the one before it is on disk. So an invalid frame is damage if another
 /// begins after it. The last one may have been torn by a power cut, and does not count.
 ///
-/// The file has a directory of its own because Kafka refuses to start beside a directory that is not a
+/// The files have a directory of their own because Kafka refuses to start beside a directory that is not a
 /// partition's.
 package struct JournalFile: Sendable {
     package struct SegmentID: Sendable, Hashable {
@@ -38,9 +39,15 @@ package struct JournalFile: Sendable {
         package var end: Int { position + bytes.count }
     }
 
+    /// A part of a file that was on disk and is invalid now. No crash leaves any.
+    package struct Damage: Sendable {
+        package let path: String
+        package let range: Range<Int>
+    }
+
     package static let directoryName = "apus-journal"
-    /// The most that a journal grows to.
-    package static let sizeLimit = 32 << 20
+    /// The most that each file grows to.
+    package static let sizeLimit = 64 << 20
     static let fileName = "entries"
     package static let firstFrame = 2 * block
     static let frameOverhead = 16
@@ -49,17 +56,21 @@ package struct JournalFile: Sendable {
     /// What a disk loses at once.
     private static let block = 4096
     private static let headerPositions = [0, sector, block]
-    private static let version: Int32 = 2
+    private static let version: Int32 = 3
     private static let firstFrameOfVersion1 = 2 * sector
 
-    /// nil if no header is valid. The file then has no entries.
-    package let generation: UInt64?
+    /// One for each file; nil if no header is valid. That file then has no entries.
+    package private(set) var generations: [UInt64?]
     /// The sound entries, by segment, in the order of their first ones. The runs of a segment ascend.
     package private(set) var segments: [(id: SegmentID, runs: [Run])] = []
-    /// The parts of the file that were on disk and are invalid now, ascending. No crash leaves any.
-    package private(set) var damage: [Range<Int>] = []
+    package private(set) var damage: [Damage] = []
+    /// Where the last valid frame of each file ends, by its path.
+    private(set) var ends: [(path: String, position: Int)] = []
 
     package static func path(in root: String) -> String { "\(root)/\(directoryName)/\(fileName)" }
+    package static func paths(in root: String) -> [String] {
+        [path(in: root), path(in: root) + ".2"]
+    }
 
     // MARK: Writing
 
@@ -107,19 +118,43 @@ package struct JournalFile: Sendable {
 
     /// Returns nil if the log directory has no journal.
     ///
-    /// - Parameter byteCount: `firstFrame` reads only the generation.
+    /// - Parameter byteCount: `firstFrame` reads only the generations.
     package static func read(
         in root: String, byteCount: Int = sizeLimit, _ files: any FileSystem
     ) throws(FileError) -> JournalFile? {
-        let path = path(in: root)
-        do throws(FileError) {
-            guard try files.attributes(path) != nil else { return nil }
-            let file = try files.open(path, .read)
-            return try JournalFile(try content(of: file, count: min(file.size(), byteCount)), path)
-        } catch {
-            // Its owner has just removed it.
-            if error.isMissing { return nil }
-            throw error
+        var halves: [JournalFile] = []
+        for path in paths(in: root) where try files.attributes(path) != nil {
+            do throws(FileError) {
+                let file = try files.open(path, .read)
+                let bytes = try content(of: file, count: min(file.size(), byteCount))
+                halves.append(try JournalFile(bytes, path))
+            } catch  where error.isMissing {
+                // Its owner has just removed it.
+                continue
+            }
+        }
+        return JournalFile(joining: halves)
+    }
+
+    /// Returns nil if there is no half.
+    package init?(joining halves: [JournalFile]) {
+        guard let first = halves.first else { return nil }
+        self = first
+        for half in halves.dropFirst() {
+            generations += half.generations
+            damage += half.damage
+            ends += half.ends
+            let indices = Dictionary(uniqueKeysWithValues: zip(segments.map(\.id), 0...))
+            for (id, runs) in half.segments {
+                guard let index = indices[id] else {
+                    segments.append((id, runs))
+                    continue
+                }
+                // Runs of different halves stay apart, which saves a copy.
+                segments[index].runs = (segments[index].runs + runs).sorted {
+                    $0.position < $1.position
+                }
+            }
         }
     }
 
@@ -129,7 +164,7 @@ package struct JournalFile: Sendable {
             guard error.isUnreadable, count >= firstFrame,
                 let copy = (try? file.read(count: block, at: 0))
                     ?? (try? file.read(count: block, at: block)),
-                header(in: copy, at: 0)?.version == version
+                header(in: copy, at: 0)?.version ?? 0 > 1
             else { throw error }
             var writer = ByteWriter(capacity: count)
             for _ in 0..<2 { writer.write(raw: copy) }
@@ -151,24 +186,28 @@ package struct JournalFile: Sendable {
     /// - Throws: if a later release has written it.
     package init(_ bytes: Bytes, _ path: String) throws(FileError) {
         let header = Self.headerPositions.compactMap { Self.header(in: bytes, at: $0) }.first
-        generation = header?.generation
+        generations = [header?.generation]
         guard let version = header?.version else {
             // The file grows only after its headers are on disk. Until then it is merely unfinished.
             let early = Self.firstFrameOfVersion1
             let hasEarlyFrame =
                 early + 8 <= bytes.count && bytes.load(at: early, as: UInt64.self) != 0
-            if hasEarlyFrame || bytes.count > Self.firstFrame { damage = [0..<bytes.count] }
+            if hasEarlyFrame || bytes.count > Self.firstFrame {
+                damage = [Damage(path: path, range: 0..<bytes.count)]
+            }
             return
         }
-        guard version == 1 || version == Self.version else {
+        guard (1...Self.version).contains(version) else {
             throw FileError(
                 operation: "read version \(version) of the journal, which a later release wrote,",
                 path: path, code: FileError.badData)
         }
-        readFrames(in: bytes, from: version == 1 ? Self.firstFrameOfVersion1 : Self.firstFrame)
+        readFrames(
+            in: bytes, from: version == 1 ? Self.firstFrameOfVersion1 : Self.firstFrame, path)
     }
 
-    private mutating func readFrames(in bytes: Bytes, from first: Int) {
+    private mutating func readFrames(in bytes: Bytes, from first: Int, _ path: String) {
+        let generation = generations[0]
         var order: [SegmentID] = []
         var found: [SegmentID: [Run]] = [:]
         func add(_ entries: [(id: SegmentID, run: Run)]) {
@@ -184,7 +223,7 @@ package struct JournalFile: Sendable {
                 continue
             }
             if position != expected {
-                damage.append(expected..<position)
+                damage.append(Damage(path: path, range: expected..<position))
                 let before = bytes.slice(0..<position)
                 add(Frame(at: expected, in: before, generation: generation)?.salvaged ?? [])
                 expected = position
@@ -197,6 +236,7 @@ package struct JournalFile: Sendable {
             position += Self.padded(frame.size)
             expected = position
         }
+        ends = [(path, expected)]
         segments = order.map { ($0, Self.joined(found[$0] ?? [])) }
     }
 

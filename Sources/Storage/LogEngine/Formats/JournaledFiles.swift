@@ -12,7 +12,7 @@ package import ApusPrimitives
 /// Bound: a journal's size for each log directory.
 package final class JournaledFiles: FileSystem {
     private struct Losses: Sendable {
-        var generation: UInt64?
+        var generations: [UInt64?] = []
         /// By the segment's path in the log directory.
         var runs: [String: [JournalFile.Run]] = [:]
     }
@@ -46,7 +46,7 @@ package final class JournaledFiles: FileSystem {
         }
         guard let runs = known?.runs[name] else { return nil }
         let journal = try JournalFile.read(in: root, byteCount: JournalFile.firstFrame, inner)
-        if journal?.generation == known?.generation { return runs }
+        if journal?.generations == known?.generations { return runs }
         losses.withLock { $0[root] = Losses() }
         return nil
     }
@@ -56,7 +56,7 @@ package final class JournaledFiles: FileSystem {
             // An earlier release has used the directory since, so the next owner will not replay the journal.
             try !CleanShutdownMarker.exists(in: root, inner)
         else { return Losses() }
-        return Losses(generation: journal.generation, runs: try journal.lostRuns(in: root, inner))
+        return Losses(generations: journal.generations, runs: try journal.lostRuns(in: root, inner))
     }
 
     /// The log directory of a segment, and the segment's path in it.

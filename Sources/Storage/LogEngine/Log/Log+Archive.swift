@@ -84,7 +84,7 @@ extension Log {
         let isFlushed = try succeedsIfRoom { () throws(LogError) in try flush() }
         return try restructure { () throws(LogError) in
             let (count, size) = try withContents { (contents, _) throws(LogError) -> (Int, Int) in
-                let durable = isFlushed ? target : contents.recoveryPoint.advanced(by: -1)
+                let durable = isFlushed ? target : contents.checkpointedEnd.advanced(by: -1)
                 guard contents.mayEvict(under: head),
                     let count = contents.segmentIndex(for: min(target, durable))
                 else { return (0, 0) }

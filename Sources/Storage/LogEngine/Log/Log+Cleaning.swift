@@ -33,7 +33,7 @@ extension Log {
             (contents, configuration) throws(LogError) in
             (
                 try contents.cleaningRange(checkpoint: checkpoint, now: now, configuration),
-                configuration.cleanup, contents.recoveryPoint
+                configuration.cleanup, contents.checkpointedEnd
             )
         }
         if range.isReset {

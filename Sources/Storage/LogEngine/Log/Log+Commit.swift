@@ -5,7 +5,7 @@ extension Log {
     /// of the log directory, and appends go on meanwhile. Blocks.
     ///
     /// - Throws: `offline` if a sync has failed; `offsetOutOfRange` if the log was truncated below
-    ///   `offset`; `io` if a full disk has no room for the leader epochs. Only the last may be retried.
+    ///   `offset`; `io` if a file cannot be opened. Only the last may be retried.
     package func commit(upTo offset: Offset) throws(LogError) {
         if try isOnDisk(below: offset) { return }
         try commit(upTo: offset, .records)
@@ -39,9 +39,11 @@ extension Log {
         try commit(upTo: try logEndOffset, .everything)
     }
 
-    /// Flushes, unless everything below `offset` is on disk already.
+    /// Flushes, unless everything below `offset` is on disk already, with its leader epochs.
     func flush(below offset: Offset) throws(LogError) {
-        if try !isOnDisk(below: offset) { try flush() }
+        let rebuildFrom = try withContents { (contents, _) throws(LogError) in contents.rebuildFrom
+        }
+        if try !isOnDisk(below: offset) || rebuildFrom ?? offset < offset { try flush() }
     }
 
     private func commit(upTo offset: Offset, _ depth: CommitDepth) throws(LogError) {
@@ -105,9 +107,11 @@ extension Log: Flushable {
 
     func noteUnsyncedNames() { state.withLock { $0.contents?.hasUnsyncedNames = true } }
 
-    func planFlush(_ depth: CommitDepth, descriptors: Int) throws(LogError) -> FlushPlan? {
+    func planFlush(
+        _ depth: CommitDepth, descriptors: Int, defersEpochs: Bool
+    ) throws(LogError) -> FlushPlan? {
         try withContents { (contents, _) throws(LogError) in
-            try contents.planFlush(depth, descriptors: descriptors)
+            try contents.planFlush(depth, descriptors: descriptors, defersEpochs: defersEpochs)
         }
     }
 

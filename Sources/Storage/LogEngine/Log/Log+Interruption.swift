@@ -68,7 +68,7 @@ extension Log {
         // A recovery without that file would create others in its place, and would not be tried again.
         let lacked = lacking.map { $0 + placeOfNewestRecords(state) }
         let contents = state.contents.take()
-        let flushed = contents.map { min($0.recoveryPoint, $0.recoveryCeiling ?? $0.recoveryPoint) }
+        let flushed = contents?.checkpointedEnd
         state.phase = .interrupted(
             Interruption(
                 cause: cause,

@@ -17,7 +17,7 @@ extension Log {
                 let unset =
                     state.isClaimed ? contents.endOffset : state.restoredHighWatermark ?? .zero
                 return (
-                    min(contents.recoveryPoint, ceiling ?? contents.recoveryPoint),
+                    contents.checkpointedEnd,
                     hidesStart ? contents.startOffset : nil,
                     min(state.highWatermark ?? unset, contents.endOffset)
                 )

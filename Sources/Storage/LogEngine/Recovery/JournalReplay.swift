@@ -7,6 +7,8 @@ internal import ApusPrimitives
 ///
 /// A journal is removed only if it is intact and the segments have all its entries. Any other becomes a
 /// `KeptJournal`. Replay leaves no hole in a log: entries that follow lost bytes of their segment stay there.
+///
+/// On a full disk it takes the space that the journal's files hold after their frames (`JournalHalf`).
 struct JournalReplay {
     let context: DirectoryContext
 
@@ -16,7 +18,7 @@ struct JournalReplay {
 
     /// - Parameter marker: what has the name of the clean-shutdown marker.
     /// - Returns: the journal, if it is kept. Acknowledged records may then be missing from the logs.
-    /// - Throws: `io`, also if the disk has no room for the records; `offline`. The journal stays then.
+    /// - Throws: `io`, also if even that space is not enough for the records; `offline`. The journal stays then.
     func run(marker: FileAttributes.Kind?) throws(LogError) -> KeptJournal? {
         let hasBarrier = marker == .directory
         let exists = try context.reading { () throws(FileError) in
@@ -29,7 +31,8 @@ struct JournalReplay {
         var kept: KeptJournal?
         if let journal {
             // The journal is removed before the marker is written, so with both it is out of date.
-            let leftovers = try marker == nil || hasBarrier ? replay(journal) : drop(journal)
+            let leftovers =
+                try marker == nil || hasBarrier ? replayMakingRoom(journal) : drop(journal)
             if !leftovers.isEmpty || !journal.damage.isEmpty || wasBeingKept {
                 kept = try keep(journal, leftovers)
             }
@@ -60,10 +63,29 @@ struct JournalReplay {
         }
     }
 
+    /// Damaged files stay as they are, because they will be kept.
+    private func replayMakingRoom(
+        _ journal: JournalFile
+    ) throws(LogError) -> JournalFile.Leftovers {
+        do throws(LogError) {
+            return try replay(journal)
+        } catch .io(let error) where error.isNoSpace && journal.damage.isEmpty {
+            try context.committing { () throws(FileError) in
+                for (path, end) in journal.ends {
+                    let file = try files.open(path, .readWrite)
+                    try file.truncate(to: min(end, try file.size()))
+                    try file.synchronize()
+                }
+            }
+            return try replay(journal)
+        }
+    }
+
     /// Returns the entries that do not fit their segments.
     private func replay(_ journal: JournalFile) throws(LogError) -> JournalFile.Leftovers {
         var leftovers: JournalFile.Leftovers = []
         let (segments, step) = (journal.segments, max(context.pool.limit / 2, 1))
+        try context.synchronizeLeftovers(ofLogs: segments.count)
         for start in stride(from: 0, to: segments.count, by: step) {
             var written: [any File] = []
             for (id, runs) in segments[start..<min(start + step, segments.count)] {
@@ -117,10 +139,12 @@ struct JournalReplay {
             try files.rename(directory, to: kept.path)
             try files.synchronizeDirectory(context.path)
         }
-        let problem = journal.damage.first.map { "is damaged at position \($0.lowerBound)" }
+        let problem = journal.damage.first.map {
+            "\($0.path) is damaged at position \($0.range.lowerBound)"
+        }
         context.world.log(
             .error,
-            "\(path) \(problem ?? "has records that the logs lack"), so acknowledged records may be lost. "
+            "\(problem ?? path + " has records that the logs lack"), so acknowledged records may be lost. "
                 + "It is kept in \(kept.path): read that with apus log dump, then remove it")
         for (id, runs) in leftovers {
             context.world.log(

@@ -11,6 +11,15 @@ extension LogLoader {
         return begins ? max(index - 1, 0) : index
     }
 
+    /// Repairs the indexes and snapshots that recovery may keep. The scan of a segment repairs its batches.
+    func repairUnwrittenPages(_ contents: LogContents) throws(LogError) {
+        let snapshots = contents.snapshots.filter { $0 >= plan.recoveryPoint }
+        let paths =
+            contents.segments[firstToScan(contents)...].flatMap(\.paths)
+            + snapshots.map { contents.path(LogFileName.name($0, .snapshot)) }
+        for path in paths where !path.hasSuffix(".log") { try UnwrittenPages.repair(path, context) }
+    }
+
     /// Checks the segments from the recovery point on, and truncates the log at the first invalid
     /// batch.
     mutating func recover(
@@ -53,10 +62,13 @@ extension LogLoader {
             var epochs = contents.epochs
             var hasGaps = contents.hasCopiedGaps
             var next: Offset?
+            let path = contents.segments[index].path(.log)
             let scan = try contents.segments[index].scanForDamage(
                 trusted: plan.recoveryPoint, before: contents.successor(ofSegment: index), context,
                 configuration
-            ) { header in
+            ) { [context] (start) throws(LogError) in
+                try UnwrittenPages.repair(path, from: start, syncsFirst: !isSynced, context)
+            } visit: { header in
                 if header.baseOffset >= flushed {
                     epochs.find(header.partitionLeaderEpoch, from: header.baseOffset)
                 }

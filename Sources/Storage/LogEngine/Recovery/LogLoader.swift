@@ -96,6 +96,7 @@ struct LogLoader {
         if !isTrusted {
             // A crash before the first checkpoint: nothing is known to be replicated.
             contents.highWatermark = contents.highWatermark ?? .zero
+            if !plan.isClean { try repairUnwrittenPages(contents) }
             // Recovery rebuilds all indexes of the later segments.
             let flushed = contents.segmentIndex(for: plan.recoveryPoint) ?? 0
             try rebuildMissingIndexes(&contents, flushed, found)

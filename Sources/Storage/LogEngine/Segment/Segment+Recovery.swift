@@ -65,12 +65,15 @@ extension Segment {
     /// - Parameters:
     ///   - trusted: lower offsets and their index entries were flushed earlier.
     ///   - successor: the base offset of the next segment; nil for the last one.
+    ///   - willScan: called first, with the position at which the scan starts.
     ///   - visit: called for each valid batch.
     mutating func scanForDamage(
         trusted: Offset, before successor: Offset?, _ context: DirectoryContext,
-        _ configuration: LogConfiguration, _ visit: (RecordBatchHeader) -> Void
+        _ configuration: LogConfiguration, willScan: (Int) throws(LogError) -> Void = { _ in },
+        visit: (RecordBatchHeader) -> Void
     ) throws(LogError) -> SegmentScan {
         let start = try keepTrustedIndexes(trusted, context, configuration)
+        try willScan(start)
         let file = try context.reading { () throws(FileError) in try opened(context.files) }
         let buffer = ByteStorage(capacity: min(size - start, Self.checksumBufferBytes))
         var scanner = BatchScanner(file: file, from: start, to: size, firstChunk: 65_536)

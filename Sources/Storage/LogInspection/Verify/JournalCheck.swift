@@ -19,19 +19,19 @@ struct JournalCheck {
         if first.findings.isEmpty { return kept }
         // A running owner may have written the journal while it was read. Damage is there again.
         let second = try examine(partition)
-        return first.generation == second.generation
+        return first.generations == second.generations
             ? kept + first.findings.filter(second.findings.contains) : kept
     }
 
     private func examine(
         _ partition: TopicPartition?
-    ) throws(FileError) -> (generation: UInt64?, findings: [Finding]) {
-        guard let journal = try JournalFile.read(in: root, files) else { return (nil, []) }
-        let path = JournalFile.path(in: root)
+    ) throws(FileError) -> (generations: [UInt64?], findings: [Finding]) {
+        guard let journal = try JournalFile.read(in: root, files) else { return ([], []) }
         var found = journal.damage.prefix(FindingList.limit).map {
             Finding(
-                .damaged, path, at: $0.lowerBound,
-                "\($0.count) bytes of the journal are invalid, so acknowledged records may be lost")
+                .damaged, $0.path, at: $0.range.lowerBound,
+                "\($0.range.count) bytes of the journal are invalid, so acknowledged records may be lost"
+            )
         }
         let unfit: JournalFile.Leftovers
         do throws(FileError) { unfit = try journal.unfitRuns(in: root, files) } catch {
@@ -47,6 +47,6 @@ struct JournalCheck {
                     "the journal's records from here on do not fit the segment; the next start "
                         + "keeps them outside the log"))
         }
-        return (journal.generation, found)
+        return (journal.generations, found)
     }
 }

@@ -36,7 +36,7 @@ struct CoordinatorFaultTests {
         #expect(try member.fetch().errorCode == elsewhere)
     }
 
-    @Test("what a full disk did not take is refused, and coordinated again once there is room")
+    @Test("a commit that is in the log is acknowledged, although its epoch finds no room")
     func fullDisk() throws {
         let disk = HeldDisk(holding: "__consumer_offsets-0")
         let fixture = try broker(
@@ -44,12 +44,9 @@ struct CoordinatorFaultTests {
         let client = try GroupClient(fixture)
         _ = try client.find()
         disk.fill()
-        let elsewhere = ErrorCode.notCoordinator.rawValue
-        #expect(try client.commit(1) == elsewhere)
-        #expect(try client.heartbeat() == elsewhere)
+        #expect(try client.commit(1) == 0)
+        #expect(try client.committed() == 1)
         disk.makeRoom()
-        // An answer that rests on no new record comes, too.
-        try eventually { try client.fetch().errorCode == 0 }
         #expect(try client.commit(2) == 0)
         #expect(try client.committed() == 2)
     }

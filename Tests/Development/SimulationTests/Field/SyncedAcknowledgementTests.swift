@@ -94,18 +94,20 @@ struct SyncedAcknowledgementTests {
         #expect(try (topic.endAfterBlackout() == 5) == (sabotage == .none))
     }
 
-    @Test("a broker without room for a journal's records says so, and has them after a restart")
-    func fullDiskAfterBlackout() throws {
+    @Test(
+        "a full disk gets a journal's records; if even its room is taken, the broker asks for a restart",
+        arguments: [0, -1_000_000])
+    func fullDiskAfterBlackout(spare: Int) throws {
         let topic = try SyncedTopic(overrides: ["log.dirs=/data,/more", "cordoned.log.dirs=/data"])
         for number: Int32 in 0..<5 { try topic.produce(number) }
         let node = topic.field.node(1)
         let segment = "/more/synced-0/00000000000000000000.log"
         let size = try #require(node.content.size(segment))
         for node in topic.field.scene.nodes { node.losePower(.nothing) }
-        node.trouble(spare: 0, slowSyncs: nil)
+        node.trouble(spare: spare, slowSyncs: nil)
         node.start()
-        try topic.field.until("it asks for a restart") { node.needsRestart }
-        #expect(node.content.size(segment) != size)
+        if spare < 0 { try topic.field.until("it asks for a restart") { node.needsRestart } }
+        #expect((node.content.size(segment) == size) == (spare == 0))
         node.repair()
         #expect(try topic.endAfterBlackout() == 5)
         #expect(node.content.size(segment) == size)
