@@ -113,6 +113,8 @@ package final class Storage: Sendable {
             let trimmed = directory.housekeeping(now: now) { led($0) != nil }
             // The followers of an idle partition would not ask for its new start.
             for id in trimmed { led(id)?.wakeAll() }
+            // Housekeeping may have been the first to open a shortened log, and the checkpoints forget that loss.
+            for id in directory.losses.keys.sorted() { led(id)?.advanceIdleHighWatermark() }
             // With other brokers `WorkWatch` does this, because it decides when replicas rejoin.
             if directory.isFull, view.image.brokers.count <= 1, !directory.refusesWrites {
                 directory.checkRoom()
@@ -151,13 +153,15 @@ package final class Storage: Sendable {
     /// Flushes everything and marks the directories as cleanly closed. Returns false where one
     /// could not be.
     ///
-    /// - Parameter brokerEpoch: for the next registration (KIP-966).
-    package func close(brokerEpoch: BrokerEpoch = .none) -> Bool {
+    /// - Parameters:
+    ///   - brokerEpoch: for the next registration (KIP-966).
+    ///   - keepsLosses: the controller may not have learned of what this start has found missing.
+    package func close(brokerEpoch: BrokerEpoch = .none, keepsLosses: Bool = false) -> Bool {
         for notes in epochNotes { notes.tidy() }
         var isClean = true
         for directory in directories {
             do throws(LogError) {
-                try directory.close(brokerEpoch: brokerEpoch)
+                try directory.close(brokerEpoch: brokerEpoch, keepsLosses: keepsLosses)
             } catch {
                 world.log(.error, "cannot close \(directory.path): \(error)")
                 isClean = false

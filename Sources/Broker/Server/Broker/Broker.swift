@@ -105,7 +105,7 @@ package final class Broker: Sendable {
             }
         } catch {
             // What was closed cleanly stays so, though nothing could be made of it.
-            let isClean = storage.close(brokerEpoch: storage.lastBrokerEpoch)
+            let isClean = storage.close(brokerEpoch: storage.lastBrokerEpoch, keepsLosses: true)
             if case .cutShort = error, !isClean { throw .log("the next start checks the logs") }
             throw error
         }

@@ -185,13 +185,13 @@ struct Registration: Sendable {
         request.incarnationId = storage.incarnation
         request.rack = configuration.rack
         request.logDirs = storage.partitionPlaces(configuration).map { storage.directoryIDs[$0] }
+        let lost = storage.replicasWithKnownLoss(of: node, in: member.feed.image)
+        request.replicasWithKnownLoss = lost
         let last = member.feed.image.broker(node).flatMap {
-            storage.hasAll(of: $0) && !storage.hasLoss ? $0.epoch : nil
+            storage.hasAll(of: $0) && !storage.hasLoss && lost.isEmpty ? $0.epoch : nil
         }
         request.previousBrokerEpoch = (last ?? .none).rawValue
         request.replicasWithPossibleLoss = storage.replicasWithPossibleLoss(
-            of: node, in: member.feed.image)
-        request.replicasWithKnownLoss = storage.replicasWithKnownLoss(
             of: node, in: member.feed.image)
         request.features = configuration.supportedFeatures.map { .init($0) }
         request.features.append(

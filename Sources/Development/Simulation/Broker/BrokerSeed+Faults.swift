@@ -24,14 +24,12 @@ extension BrokerSeed {
             weather.slowReaderPercent = [0, 10, 60][random.below(3)]
             scene.fabric.weather = weather
         case .fullDisk:
-            isDiskFull = true
             broker.fill(spare: random.below(5000))
             repairLater(within: 10_000)
         case .slowDisk:
             broker.slowDown()
             repairLater(within: 15_000)
         case .failingSync:
-            noteDiskFault()
             broker.failSyncs(oneIn: 1 + random.below(10))
             repairLater(within: 5000)
         }
@@ -77,10 +75,6 @@ extension BrokerSeed {
         for group in population.groups { group.powerLost() }
     }
 
-    private func noteDiskFault() {
-        for history in population.topics.flatMap(\.histories) { history.hasHadDiskFault = true }
-    }
-
     private func startLater() {
         let pause = Int64(random.below([50, 1000, 8000][random.below(3)]))
         // Now and then the power fails while it starts.
@@ -91,7 +85,6 @@ extension BrokerSeed {
 
     private func startOrTryAgain(_ powerLoss: Int?) {
         if broker.isUp { return }
-        if isDiskFull { noteDiskFault() }
         broker.start(powerLoss: isHealed ? nil : powerLoss)
         // A disk without room, or one that fails, may not even let it start.
         if broker.isUp { return }
@@ -111,7 +104,6 @@ extension BrokerSeed {
 
     func repair() {
         broker.repair()
-        isDiskFull = false
         // Who starts or stops it sees to the rest.
         if broker.isChanging { return }
         if broker.hasForgotten { return restartAfterFailedSync() }

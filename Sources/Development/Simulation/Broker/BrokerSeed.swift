@@ -36,7 +36,6 @@ package final class BrokerSeed: TroubledSeed {
     private(set) var isHealed = false
     /// Counts the troubles of the disk: what ends an earlier one does not end a later one.
     var diskTroubles = 0
-    var isDiskFull = false
 
     var broker: SimulatedBroker { scene.broker }
 

@@ -64,8 +64,6 @@ final class PartitionHistory {
     let judge: Judge
     /// By offset, with the last era in which the record was there.
     private var seen: [Int: (mark: RecordMark, era: Int)] = [:]
-    /// Syncs have failed, or the broker has started on a full disk. It may then lack the proof that its logs are whole.
-    var hasHadDiskFault = false
     private var acknowledged: [Acknowledged] = []
     /// Since when there are known to be records up to an offset; both grow.
     private var growth: [(end: Int, time: MonotonicTime)] = []

@@ -217,6 +217,9 @@ extension LogDirectory {
     /// The logs from which this start's recovery has removed more than a power cut can explain.
     package var damagedAtStart: Set<TopicPartition> {
         if report.keptJournal != nil { return Set(logs { _ in true }.map(\.topicPartition)) }
-        return Set(report.findings.filter { !$0.kind.isTornEnd }.map(\.partition))
+        let found = report.findings.filter {
+            if case .unchecked = $0.kind { false } else { !$0.kind.isTornEnd }
+        }
+        return Set(found.map(\.partition))
     }
 }

@@ -14,6 +14,12 @@ extension LogDirectory {
             }
     }
 
+    /// Whether new checkpoints would forget that a log, or the end of one, is missing.
+    private var showsLoss: Bool {
+        losses.values.contains { $0.end != nil }
+            || checkpoints.recoveryPoint.partitions.contains(where: missesRecords)
+    }
+
     /// Applies retention, rolls and flushes by age, and removes the files that are due. It blocks, so
     /// call it from a background thread, every few minutes.
     ///
@@ -129,8 +135,11 @@ extension LogDirectory {
     ///
     /// The directory's lock is released in any case. A second call does nothing.
     ///
-    /// - Parameter brokerEpoch: for the next registration (KIP-966); -1 for none.
-    package func close(brokerEpoch: BrokerEpoch = .none) throws(LogError) {
+    /// - Parameters:
+    ///   - brokerEpoch: for the next registration (KIP-966); -1 for none.
+    ///   - keepsLosses: nobody has learned of what is missing, so the next owner must find it again.
+    package func close(brokerEpoch: BrokerEpoch = .none, keepsLosses: Bool = false) throws(LogError)
+    {
         // Under `changes`, so that a log that is deleted meanwhile does not fail the close.
         try changes.withLock { (_) throws(LogError) in
             guard isLocked else { return }
@@ -158,7 +167,7 @@ extension LogDirectory {
             }
             for (log, error) in Log.flush(open) { try log.interrupt(ifToBlameFor: error) }
             try commits.journal?.close()
-            try replaceCheckpoints()
+            if !(keepsLosses && showsLoss) { try replaceCheckpoints() }
             // With the marker the next owner would trust the damaged files.
             if all.contains(where: { !$0.isSound }) { return }
             try hooks.willMarkClean(context, open)

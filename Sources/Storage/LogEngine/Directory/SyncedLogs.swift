@@ -41,7 +41,9 @@ package final class SyncedLogs: Sendable {
         (self.directory, self.incarnation) = (directory, incarnation)
         guard let content = try? context.readSmallFile(path) else { return }
         let lines = (try? CheckpointText.decode(content, fields: 4, file: path)) ?? []
-        let damaged = directory.damagedAtStart
+        // A log that could not be checked may be damaged too.
+        let damaged = directory.damagedAtStart.union(
+            directory.report.findings.filter { !$0.kind.isTornEnd }.map(\.partition))
         var found = State().found
         for fields in lines {
             guard let index = Int32(fields[1]), let topicID = TopicID(fields[2]),

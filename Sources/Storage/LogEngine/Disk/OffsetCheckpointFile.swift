@@ -38,6 +38,8 @@ final class OffsetCheckpointFile: Sendable {
 
     subscript(partition: TopicPartition) -> Offset? { stored.withLock { $0.offsets[partition] } }
 
+    var partitions: [TopicPartition] { stored.withLock { Array($0.offsets.keys) } }
+
     /// Replaces the file with the result of `gather`, unless that is unchanged.
     func replace(
         _ context: DirectoryContext, gather: () -> [TopicPartition: Offset]

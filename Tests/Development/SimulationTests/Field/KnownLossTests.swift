@@ -104,6 +104,25 @@ import Testing
         #expect(try field.end(of: topic) == 2 + OffsetGap.size)
     }
 
+    @Test("a sole replica whose directory was removed after a kill skips the lost offsets")
+    func removedAfterKill() throws {
+        let field = try DiskField(of: 1)
+        let (topic, node) = (field.topics[0], field.node(1))
+        node.stop()
+        try field.until("it is down", within: 5000) { node.isDown }
+        node.start()
+        try field.until("it is up", within: 5000) { node.isUp }
+        node.kill()
+        node.change { disk in
+            for path in disk.paths.sorted() where path.hasPrefix("/data/\(topic)-0/") {
+                disk.remove(path)
+            }
+        }
+        node.start()
+        try field.requireWrites(within: 5000)
+        #expect(try field.end(of: topic) == 1 + OffsetGap.size)
+    }
+
     @Test("every replica notes a new leader epoch, and loses the note with its log")
     func notes() throws {
         let field = try field(minimum: 2)
