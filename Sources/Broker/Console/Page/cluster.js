@@ -21,16 +21,11 @@ const sum = values =>
   values.includes(undefined) ? undefined : values.reduce((a, b) => a + b, 0n);
 /** @param {bigint} from @param {bigint} to */
 const distance = (from, to) => (from >= 0 && to >= 0 ? larger(to - from, 0n) : undefined);
-/**
- * The offsets from `from` to the partition's end, without those that it skips.
- * @param {Partition} p
- * @param {bigint} from
- */
+/** @param {Partition} p @param {bigint} from */
 function messagesFrom(p, from) {
-  const offsets = distance(from, p.end);
-  if (!offsets) return offsets;
-  const gaps = p.gaps ?? [];
-  return offsets - sum(gaps.map(([start, end]) => distance(larger(start, from), smaller(end, p.end))));
+  const all = distance(from, p.end);
+  const gaps = (p.gaps ?? []).map(([a, b]) => distance(larger(a, from), smaller(b, p.end)));
+  return all && all - sum(gaps);
 }
 
 /** @param {{ name: string, partitions: Decoded[] }[]} topics */
@@ -127,8 +122,9 @@ async function addOffsets(partitions, field, time) {
   });
   const offsets = new Map(found.filter(p => !p.error).map(p => [idOf(p), p]));
   for (const p of partitions) {
-    p[field] = offsets.get(idOf(p))?.offset;
-    if (gaps) p.gaps = offsets.get(idOf(p))?.gaps;
+    const one = offsets.get(idOf(p));
+    p[field] = one?.offset;
+    if (gaps) p.gaps = one?.gaps;
   }
 }
 

@@ -4,8 +4,8 @@ const utf8 = new TextDecoder();
 
 // A layout is a number's size in bytes, text, blob, [element] or {field: layout}.
 // In a response, {orNull: layout} is a structure that may be null, and a field of the layout
-// `apusNumber` is the 64-bit number in Apus's tagged field, if there is one. With `apusGaps`, a request
-// asks for the offsets that partitions skip, and a response lists them as pairs of start and end.
+// `apusNumber` is the 64-bit number in Apus's tagged field, if there is one.
+// `apusGaps` asks for skipped offsets, or lists them.
 // 64-bit numbers are BigInts, so none is rounded. All versions here are flexible (KIP-482).
 const [i8, i16, i32, i64, text, blob] = [1, 2, 4, 8, 'text', 'blob'];
 const [apusNumber, apusTag] = ['apusNumber', 0x4150];
@@ -127,21 +127,20 @@ function encode(layout, value, out) {
       else out.push(item);
     }
   } else {
-    let asksForGaps = false;
+    let tagged = [0];
     for (const [name, part] of Object.entries(layout)) {
-      if (part === apusGaps) asksForGaps = Boolean(value[name]);
-      else encode(part, value[name], out);
+      if (part !== apusGaps) encode(part, value[name], out);
+      else if (value[name]) tagged = [1, gapsTag, 0];
     }
-    // The number of tagged fields, then the tag and the size of each.
-    for (const number of asksForGaps ? [1, gapsTag, 0] : [0]) encodeVarint(number, out);
+    for (const n of tagged) encodeVarint(n, out);
   }
   return out;
 }
 
-/** @param {number} number @param {number[]} out */
-function encodeVarint(number, out) {
-  for (; number > 127; number >>= 7) out.push(number & 127 | 128);
-  out.push(number);
+/** @param {number} n @param {number[]} out */
+function encodeVarint(n, out) {
+  for (; n > 127; n >>= 7) out.push(n & 127 | 128);
+  out.push(n);
 }
 
 /** @param {Layout} whole @param {ArrayBuffer} buffer */
