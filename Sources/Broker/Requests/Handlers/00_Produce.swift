@@ -66,6 +66,8 @@ final class ProduceHandler: Sendable {
                         "\(head.principal) has exceeded its producer_byte_rate by minutes")
                 }
                 delay = owed
+                // The response may wait for the disk, and many more requests would be read meanwhile.
+                if owed > 0 { connection.mute(forMilliseconds: owed) }
             }
             let (cluster, delayOnLoop) = (view.now, slot == nil ? delay : nil)
             if rules.isGuarded, !memo.allows(request, in: cluster) {
