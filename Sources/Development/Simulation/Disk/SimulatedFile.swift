@@ -114,7 +114,7 @@ final class SimulatedFile: File {
         try disk.change("sync", path) { (core) throws(Refusal) in
             try core.begin("sync", path)
             core.spendSync()
-            // As on Linux, each descriptor hears of a failed write-back once.
+            // As on Linux, each descriptor reports a failed write-back once.
             let failure = core.failedWriteBacks[id] ?? 0
             if informedAt.max(failure, ordering: .relaxed).oldValue < failure {
                 throw Refusal(code: EIO)
@@ -158,7 +158,7 @@ extension SimulatedFile: CachedFile {
 
 extension SimulatedDisk {
     /// The kernel writes a file back by itself, and none of its unsynced changes arrive. Only the descriptors that are
-    /// open hear of it.
+    /// open report it.
     ///
     /// - Parameter isEvicted: the kernel also drops the file's pages.
     func failWriteBack(of path: String, isEvicted: Bool = false) throws(FileError) {

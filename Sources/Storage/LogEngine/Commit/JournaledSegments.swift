@@ -80,7 +80,7 @@ struct JournaledSegments: Sendable {
         try context.requireOnline()
     }
 
-    /// Syncs a segment through a new descriptor, which may not hear of a write-back that has failed. If the kernel has
+    /// Syncs a segment through a new descriptor, which may not report a write-back that has failed. If the kernel has
     /// dropped those pages, reading shows it. If it still has them, writing them again makes the sync cover them.
     private static func rewrite(
         _ ranges: [Range<Int>], of id: JournalFile.SegmentID, _ context: DirectoryContext
