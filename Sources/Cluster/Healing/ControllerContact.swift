@@ -11,12 +11,13 @@ package struct ControllerContact: Sendable {
     }
 
     let patienceTicks: Int
-    /// Whether the quorum had a leader within the last second.
+    /// What other brokers are told. It ends before this broker misses its controller, because they may miss that one at once.
     package internal(set) var hasController = false
     /// Each tick clears this, so a quorum loop that stands still counts as a missing controller.
     var wasInTouch = true
     private(set) var loss: Loss?
     private var missingTicks = 0
+    private var cutOffTicks = 0
     /// Surveys in a row in which another broker had a controller.
     private var leftBehindCount = 0
 
@@ -24,6 +25,9 @@ package struct ControllerContact: Sendable {
 
     /// This is a tick early, because the quorum has taken some time to notice, and so will the survey.
     var needsSurvey: Bool { missingTicks >= max(patienceTicks - 1, 1) }
+
+    /// Its requests may arrive although it gets no response. They would then keep its session, and its partitions, alive.
+    var wantsFence: Bool { loss == .cutOff && cutOffTicks >= HealingLimits.cutOffTicks }
 
     mutating func tick(hasPeers: Bool) {
         if wasInTouch || !hasPeers {
@@ -34,6 +38,7 @@ package struct ControllerContact: Sendable {
             hasController = false
             missingTicks += 1
         }
+        cutOffTicks = loss == .cutOff ? cutOffTicks + 1 : 0
         wasInTouch = false
     }
 

@@ -8,6 +8,8 @@ package enum HealingLimits {
     package static let hangTicks = 4
     /// After so many, the broker asks to be fenced. Housekeeping gets longer, because no write waits for it.
     package static let (fenceTicks, housekeepingTicks) = (9, 30)
+    /// A broker that has been cut off for so many ticks asks to be fenced too.
+    static let cutOffTicks = 3
     /// A second with a shorter wait is not slow.
     static let slowMilliseconds: Int64 = 500
     /// A slow second adds the first number of points. A part is suspect at the second, and never has more than the third.

@@ -29,8 +29,8 @@ package struct HealingMachine: Sendable {
         case .standing(let isFenced, let hasLeft, let isReplaceable):
             verdict.work.standing = (isFenced, hasLeft, isReplaceable)
         case .onlyBroker: verdict.work = Fitness()
-        case .controller(let isKnown, let isAcknowledged):
-            verdict.contact.hasController = isKnown
+        case .controller(let isKnown, let isHeard, let isAcknowledged):
+            verdict.contact.hasController = isHeard
             // A broker that misses its controller only because of its own waits is not cut off.
             verdict.contact.wasInTouch = isKnown || isAcknowledged && verdict.work.hasWaitedLately
         case .contactTick(let hasPeers): verdict.contact.tick(hasPeers: hasPeers)

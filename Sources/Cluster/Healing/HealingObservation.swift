@@ -13,8 +13,9 @@ package enum HealingObservation: Sendable {
     case standing(isFenced: Bool, hasLeft: Bool, isReplaceable: Bool)
     /// The cluster has no other broker, so nobody can take this one's place.
     case onlyBroker
-    /// Whether the quorum has a leader, and whether the controller responds to heartbeats.
-    case controller(isKnown: Bool, isAcknowledged: Bool)
+    /// Whether the quorum has a leader, whether that has been heard within half of the fetch timeout, and whether the controller
+    /// responds to heartbeats.
+    case controller(isKnown: Bool, isHeard: Bool, isAcknowledged: Bool)
 
     // Client loops report these, so they go on while the quorum's loop hangs.
     /// Once a second.

@@ -27,6 +27,9 @@ package struct HealingVerdict: Sendable {
         mayFenceItself && work.isStalled && (work.standing.isFenced || work.standing.isReplaceable)
     }
 
+    /// It asks the controller to fence it.
+    package var wantsFence: Bool { work.wantsFence || mayFenceItself && contact.wantsFence }
+
     package var needsContactSurvey: Bool { mayFenceItself && contact.needsSurvey }
 
     // MARK: Other brokers

@@ -63,7 +63,8 @@ struct HealingScenario {
         seconds += 1
         tickWork()
         machine.step(.contactTick(hasPeers: true))
-        machine.step(.controller(isKnown: !flags.contains("no-controller"), isAcknowledged: false))
+        let isKnown = !flags.contains("no-controller")
+        machine.step(.controller(isKnown: isKnown, isHeard: isKnown, isAcknowledged: false))
         if verdict.needsContactSurvey { machine.step(.contactSurvey(reports)) }
         for id in Self.others {
             let state = states["follower"]?[id] ?? "fetches"
@@ -194,7 +195,7 @@ struct HealingScenario {
             (work.directories[0].hungSyncSeconds != nil, "reports a hung sync"),
             (work.reasonToResign != nil, "resigns as the active controller"),
             (work.link.wantsEchoes, "asks its peers for echoes"),
-            (work.wantsFence, "asks to be fenced"),
+            (verdict.wantsFence, "asks to be fenced"),
             (work.shedsClients, "has disconnected its clients once"),
             (work.shedsClientsAgain, "has disconnected them again"),
             (verdict.isSelfFenced, "sends writers elsewhere"),

@@ -47,15 +47,7 @@ struct BreakageTests {
         let name = "intermittent, 3 s on and 1 s off, link, packets from all nodes"
         let target = BreakageTarget(layout: .dedicated, role: .leader)
         let cases = try BreakageCase.all(for: target, of: [Intermittent.self])
-        let unsteady = try #require(cases.first { $0.breakage.name == name })
-        try withKnownIssue(
-            "a leader can fence itself, and reach its controller too often to be replaced",
-            isIntermittent: true
-        ) {
-            try unsteady.run()
-        } matching: {
-            $0.error.map { "\($0)".contains("ms for a write") } ?? false
-        }
+        try #require(cases.first { $0.breakage.name == name }).run()
     }
 
     @Test(

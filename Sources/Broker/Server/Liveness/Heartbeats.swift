@@ -41,7 +41,7 @@ final class Heartbeats: Sendable {
     private var loop: any EventLoop { member.quorum.loop }
     private var state: State { bound.value }
 
-    /// The broker is stalled, so it asks to be fenced unless a partition needs it. On the quorum's loop.
+    /// The broker is stalled or cut off, so it asks to be fenced unless a partition needs it. On the quorum's loop.
     var wantsFence: Bool {
         get { state.wantsFence }
         set { state.wantsFence = newValue }

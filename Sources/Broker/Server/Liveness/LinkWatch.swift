@@ -66,8 +66,12 @@ final class LinkWatch: Sendable {
         if isAsking.exchange(true, ordering: .relaxed) { return }
         let quorum = member.quorum
         quorum.loop.execute { [self] in
-            let isKnown = quorum.machine.hasLeader(at: quorum.loop.now)
-            healer.observe(.controller(isKnown: isKnown, isAcknowledged: heartbeats.isAcknowledged))
+            let (machine, now) = (quorum.machine, quorum.loop.now)
+            let later = now.adding(milliseconds: machine.settings.fetchTimeout / 2)
+            healer.observe(
+                .controller(
+                    isKnown: machine.hasLeader(at: now), isHeard: machine.hasLeader(at: later),
+                    isAcknowledged: heartbeats.isAcknowledged))
             isAsking.store(false, ordering: .relaxed)
         }
     }

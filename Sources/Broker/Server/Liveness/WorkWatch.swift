@@ -234,7 +234,8 @@ final class WorkWatch: Sendable {
     private func reconcile() {
         // Another thread may change it meanwhile.
         let isActive = isActive
-        let fitness = healer.observe(isActive ? .directories(directoryFacts) : .onlyBroker).work
+        let verdict = healer.observe(isActive ? .directories(directoryFacts) : .onlyBroker)
+        let fitness = verdict.work
         if let reason = fitness.reasonToResign { member.quorum.resign(because: reason) }
         if isActive { logChanges(fitness) } else { state.stalledTicks = 0 }
         state.withdrawal = fitness.withdrawal
@@ -243,8 +244,8 @@ final class WorkWatch: Sendable {
         observeStanding()
         view.liveness.report(isActive ? troubles(fitness) : online.compactMap(slowSyncs))
         let offlineCount = isActive ? storage.offlineCount : state.offlineCount
-        if fitness.wantsFence != heartbeats.wantsFence || offlineCount != state.offlineCount {
-            heartbeats.wantsFence = fitness.wantsFence
+        if verdict.wantsFence != heartbeats.wantsFence || offlineCount != state.offlineCount {
+            heartbeats.wantsFence = verdict.wantsFence
             state.offlineCount = offlineCount
             heartbeats.beat()
         }

@@ -33,6 +33,8 @@ struct CleanStopTests {
     @Test("a leader that was in use names its successor")
     func leader() throws {
         let field = try ClusterField()
+        // A stop waits for the metadata's reserve, which takes a simulated disk 4 s to write.
+        try field.scene.pass(milliseconds: 6000)
         try field.insist(field.records(0..<1))
         let id = try field.leader()
         field.node(id).stop()
@@ -40,14 +42,7 @@ struct CleanStopTests {
         try field.scene.pass(milliseconds: 150)
         try #require(!field.node(id).isDown)
         #expect(try field.produce(field.records(1..<2), to: id)?.code == .notLeaderOrFollower)
-        let start = field.scene.agenda.now
-        try field.scene.within(5000, "it stops") { field.node(id).isDown }
-        withKnownIssue(
-            "the simulated network's shutdown can wait until 5 s after the node's start",
-            isIntermittent: true
-        ) {
-            #expect(field.scene.agenda.now.milliseconds(since: start) <= 1000)
-        }
+        try field.scene.within(1000, "it stops") { field.node(id).isDown }
     }
 
     @Test("a node that nobody uses stops at once")

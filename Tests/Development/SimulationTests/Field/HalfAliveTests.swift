@@ -110,17 +110,9 @@ struct HalfAliveTests {
     func withoutControllers() throws {
         let field = try Field(.dedicated)
         for node in field.cluster.controllers { node.kill() }
-        var refusedCount = 0
         for _ in 0..<20 {
             try field.scene.pass(milliseconds: 1000)
-            if try !field.leaderTakesWrite(acks: -1) { refusedCount += 1 }
-        }
-        #expect(refusedCount <= 1)
-        withKnownIssue(
-            "a broker that misses its controllers before its peers do fences itself for a second",
-            isIntermittent: true
-        ) {
-            #expect(refusedCount == 0)
+            #expect(try field.leaderTakesWrite(acks: -1))
         }
     }
 
