@@ -113,6 +113,19 @@ struct PlannedMoveTests {
         #expect(partition.leader == stopping && partition.isr == [stopping, BrokerID(2)])
     }
 
+    @Test("the controller's own broker does not succeed a leader that it cannot reach")
+    func unreachedLeader() throws {
+        var scenario = try cluster()
+        let (move, _) = try stop(in: scenario)
+        let records = try heartbeat(in: scenario, wantsShutDown: true).records
+        let doubtful = scenario.machine.doubting(
+            move.successor, beside: LaggingFollowers(), in: records, unanswered: [move.partition])
+        scenario.commit(
+            Decision((), records: scenario.machine.replacingSuccessors(in: records, that: doubtful))
+        )
+        #expect(try move.successor != BrokerID(2) && scenario.partition("t").leader == BrokerID(2))
+    }
+
     @Test("a lagging follower that acks=all needs stays in sync, and does not succeed it")
     func neededFollower() throws {
         var scenario = try cluster(minimum: 3)

@@ -66,7 +66,7 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
     private let settings: ControllerSettings
     private let schema: any ConfigurationSchema
     /// Lives as long as this controller does, so it has no session.
-    private let ownBroker: BrokerID?
+    let ownBroker: BrokerID?
     private let failed: @Sendable (String) -> Void
     private let intervals: ControllerIntervals
 

@@ -95,7 +95,10 @@ struct PlannedDecision<Response: Sendable>: Sendable {
         if !progress.hasRemovedFollowers, !removals.isEmpty {
             return Decision(.removedFollowers(before: moves), records: removals, isAtomic: false)
         }
-        let records = machine.replacingSuccessors(in: decision.records, that: progress.followers)
+        let doubtful = machine.doubting(
+            controller.ownBroker, beside: progress.followers, in: decision.records,
+            unanswered: progress.unanswered)
+        let records = machine.replacingSuccessors(in: decision.records, that: doubtful)
         let lossy = machine.leaderMoves(in: records).filter(progress.mayLose).compactMap { move in
             machine.image.topic(move.partition.topic).map {
                 TopicPartition(topic: $0.name, partition: move.partition.index)

@@ -60,6 +60,24 @@ extension ControllerMachine {
         return change.after.leaderEpoch == partition.leaderEpoch ? record : nil
     }
 
+    /// The named followers, and this node's own broker where it would succeed a leader that leaves and that it cannot reach.
+    /// Its replica is cut off from that leader too.
+    func doubting(
+        _ own: BrokerID?, beside lagging: LaggingFollowers, in records: [MetadataRecord],
+        unanswered: Set<TopicIDPartition>
+    ) -> LaggingFollowers {
+        var doubtful = lagging
+        for record in records {
+            guard let move = leaderMove(in: record), move.successor == own,
+                unanswered.contains(move.partition),
+                case .partitionChange(let change) = record,
+                change.isr?.contains(move.leader.rawValue) == false
+            else { continue }
+            doubtful[move].insert(move.successor)
+        }
+        return doubtful
+    }
+
     /// The records, with an in-sync replica that has caught up in place of each successor that lags.
     func replacingSuccessors(
         in records: [MetadataRecord], that lagging: LaggingFollowers
