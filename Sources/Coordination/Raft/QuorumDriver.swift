@@ -135,6 +135,7 @@ package final class QuorumDriver: Sendable {
             if machine.settings.sendsKeepAlives { state.keepAlive = KeepAlive(in: scope) }
             step(.timePassed)
             refillReserve(after: Self.refillPauses.first)
+            watchForOlderHistory()
         }
     }
 
@@ -343,7 +344,7 @@ package final class QuorumDriver: Sendable {
         case .leadershipEnded(let epoch): state.notices.append(.ended(epoch))
         case .stopped: finishStopping()
         case .reportViolation(let text): log.world.log(.error, "metadata quorum: \(text)")
-        case .halt(let reason): failed(reason)
+        case .halt(let reason): halt(reason)
         }
     }
 

@@ -63,6 +63,8 @@ package final class QuorumPeers: Sendable {
         bound = LoopBound(State(addresses, turn: turn), on: network.loops[0])
     }
 
+    var knowsOtherControllers: Bool { !bootstrap.isEmpty }
+
     /// Also looks for controllers at these addresses, in place of those of the last call.
     package func use(listed: [(id: BrokerID, endpoint: Endpoint)]) {
         state.addresses.listed = listed.map { ($0.id, $0.endpoint) }

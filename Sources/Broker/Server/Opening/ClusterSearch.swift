@@ -35,6 +35,10 @@ struct ClusterSearch {
     func cluster(
         by traces: ClusterTraces, _ directories: [LogDirectory]
     ) throws -> String? {
+        let metadata = "\(home)/\(MetadataLog.partition)"
+        if let refusal = try SecondHistory.refusal(in: metadata, world.files) {
+            throw StartError.metadata(refusal)
+        }
         let hasPartitions = directories.contains { directory in
             directory.logs.contains { $0.topicPartition != MetadataLog.partition }
         }

@@ -51,6 +51,8 @@ package enum QuorumEvent: Sendable {
     case dynamicVotersAsked
     /// The controller cannot go on: somebody else should lead.
     case resignationAsked
+    /// A controller of this node's settings has the history that began then.
+    case historySeen(Timestamp)
     /// The process is about to stop. `stopped` comes when it may.
     case stopAsked
     /// A voter's process has ended. Told to who stops, and so asks nobody any more.

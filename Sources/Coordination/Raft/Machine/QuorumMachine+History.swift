@@ -12,6 +12,7 @@ internal import ApusWireProtocol
 /// field. Once a node knows that its first batch is committed:
 /// - It refuses requests of another history and ignores such responses, epochs included.
 /// - It halts if a leader of another history counts it as a voter.
+/// - It halts if it is the only voter, and a controller of its settings has an older history.
 /// - It halts if so many voters have another history that no majority is left.
 ///
 /// Kafka's nodes name no history. Neither does a log that had lost its first batch to retention before
@@ -90,6 +91,13 @@ extension QuorumMachine {
         // Nothing here is committed. Its epochs may be the same as the leader's all the same.
         truncate(to: .zero)
         return false
+    }
+
+    mutating func haltIfYounger(than history: Timestamp) {
+        guard voters.isOnly(settings.replica), let own = committedHistory, history < own else {
+            return
+        }
+        halt("another controller has older metadata", since: history)
     }
 
     /// The leader lacks records that this node's disk shows to be committed.

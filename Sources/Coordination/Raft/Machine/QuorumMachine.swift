@@ -131,6 +131,7 @@ package struct QuorumMachine: Sendable {
         case .snapshotRefused: abandonInstallation(at: now)
         case .dynamicVotersAsked: writeVoters(at: now)
         case .resignationAsked: if case .leader = role { resign(at: now) }
+        case .historySeen(let history): haltIfYounger(than: history)
         case .stopAsked:
             guard stopDeadline == nil else { return }
             stopDeadline = now
