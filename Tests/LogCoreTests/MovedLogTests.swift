@@ -82,6 +82,22 @@ import Testing
         try requireAfterMove(["c"])
     }
 
+    @Test(
+        "takes its start offset along although nobody has used it since an earlier release had it")
+    func unopened() throws {
+        var source = try open(scene.path)
+        let log = try createLog(in: source)
+        try log.append("d")
+        try log.advanceLogStart(to: Offset(3))
+        try source.close()
+        let marks = try files.list(scene.partitionPath).filter { $0.contains("start") }
+        try #require(marks.count == 1)
+        try files.remove("\(scene.partitionPath)/\(marks[0])")
+        source = try open(scene.path)
+        try source.close()
+        try requireAfterMove(["d"])
+    }
+
     @Test("does not take a start offset that a truncation has lowered since")
     func loweredStart() throws {
         let source = try open(scene.path)

@@ -1,7 +1,7 @@
 internal import ApusPrimitives
 
 extension Log {
-    /// Brings the `StartMark` of a broker's open log up to date. Blocks.
+    /// Brings the `StartMark` of a broker's log up to date. Blocks.
     ///
     /// - Returns: the log's directory, if its names have changed and need a sync.
     func markStart() throws(LogError) -> String? {
@@ -13,6 +13,13 @@ extension Log {
             else { return nil }
             var wanted: [Offset] = []
             if case .at(let start) = due { wanted = [start] }
+            if state.withLock({ $0.contents == nil }) {
+                // Only the names can tell whether a segment begins below the start.
+                guard let names = try? files.list(directory) else { return nil }
+                wanted.removeAll { start in
+                    !names.contains { $0.hasSuffix(".log") && $0 < LogFileName.name(start, .log) }
+                }
+            }
             try context.writingIfRoom("the start of log \(topicPartition)") {
                 () throws(FileError) in
                 var old = found.filter { !wanted.contains($0) }.map {
@@ -27,7 +34,7 @@ extension Log {
                     }
                 }
                 try files.removeIfPresent(old)
-                state.withLock { $0.startMark = due }
+                state.withLock { [wanted] in $0.startMark = wanted.isEmpty ? .absent : due }
             }
             return found == wanted ? nil : directory
         }
@@ -58,9 +65,13 @@ extension Log {
         context.inventory != nil && LogInventory.covers(topicPartition)
     }
 
-    /// nil if the mark is up to date, or the log is not open.
+    /// nil if the mark is up to date, or the log cannot be used.
     private var dueStartMark: StartMark.Knowledge? {
         state.withLock { state in
+            if case .unopened = state.phase {
+                return state.startMark == .unknown && plan.startOffset > .zero
+                    ? .at(plan.startOffset) : nil
+            }
             guard let start = state.contents?.startOffset,
                 let first = state.contents?.segments.first?.baseOffset
             else { return nil }
