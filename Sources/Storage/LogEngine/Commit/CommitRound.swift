@@ -16,7 +16,7 @@ struct CommitRound {
 
     /// With so many logs, a commit leaves new leader epochs to housekeeping. They would cost two more syncs for each
     /// log, and keep it out of the journal, just when a broker has taken over many partitions.
-    private static let leastLogsToDeferEpochs = 16
+    private static let leastLogsToDeferEpochs = 2
 
     private let waiters: [CommitWaiter]
     /// In the order in which the logs were first waited for.
