@@ -22,13 +22,14 @@ import Testing
 
     /// Registers the broker's next incarnation, which names partition 0 of the topic in one of its two lists.
     private func restart(
-        _ broker: Int32, isLossKnown: Bool, of name: String, _ cluster: inout Scenario
+        _ broker: Int32, isLossKnown: Bool, upTo lostEnd: Int64 = 0, of name: String,
+        _ cluster: inout Scenario
     ) throws {
         let replica = TopicIDPartition(
             try #require(cluster.image.topic(named: name)).id, PartitionIndex(0))
         var request = Scenario.registration(broker: broker, incarnation: 2)
         if isLossKnown {
-            request.replicasWithKnownLoss = [replica]
+            request.replicasWithKnownLoss = [replica: Offset(lostEnd)]
         } else {
             request.replicasWithPossibleLoss = [replica]
         }
@@ -86,6 +87,26 @@ import Testing
         try cluster.start(broker: 0, incarnation: 2)
         try electBest(&cluster)
         #expect(try cluster.partition("t").leaderRecoveryState == .recovering)
+    }
+
+    @Test(
+        "the next leader learns where the lost records end, unless another loss has no known end",
+        arguments: [0, 9] as [Int64])
+    func lostEnd(second: Int64) throws {
+        var cluster = try cluster()
+        cluster.create(Scenario.topic("t", assignments: [(0, [0])]))
+        try restart(0, isLossKnown: true, upTo: 23, of: "t", &cluster)
+        #expect(try cluster.partition("t").recoveryDetails.lostEnd == Offset(23))
+        var partition = try cluster.partition("t")
+        var request = Scenario.registration(broker: 0, incarnation: 3)
+        let topic = try #require(cluster.image.topic(named: "t")).id
+        request.replicasWithKnownLoss = [TopicIDPartition(topic, partition.index): Offset(second)]
+        cluster.commit(cluster.machine.registerBroker(request, cluster.context))
+        partition = try cluster.partition("t")
+        #expect(partition.recoveryDetails.lostEnd == Offset(second == 0 ? 0 : 23))
+        // These brokers do not announce that they keep ceilings.
+        #expect(partition.recoveryDetails.ceiling == .zero)
+        #expect(try cluster.imageOfReader() == cluster.image)
     }
 
     @Test("an election without a replica's log is a known loss")

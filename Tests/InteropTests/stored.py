@@ -39,8 +39,8 @@ from harness import require
 
 Json = dict[str, Any]
 
-# The offsets that a gap skips.
-GAP = 100_000_000
+# The fewest offsets that a gap skips.
+GAP = 1_000_000
 
 # Resource types and the sources of explicitly set values, as in DescribeConfigs.
 TOPIC, BROKER, GROUP = 2, 4, 32

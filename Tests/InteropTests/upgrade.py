@@ -65,7 +65,7 @@ TOPICS = {
 #: A group of each protocol, with its name, reads the topic "plain".
 GROUPS = ("classic", "consumer")
 AVRO = SerializationContext("avro", MessageField.VALUE)
-NOTES = "data/apus-epoch-notes"
+NOTES = "data/apus-epoch-notes*"
 #: Records that are further apart have a gap between them, and not just markers or aborted records.
 FAR = 1_000_000
 #: A load yields after each step whether it has advanced.
@@ -368,7 +368,12 @@ class Upgrade:
         self.loads.require_progress()
 
     def noting(self) -> list[Node]:
-        return [node for node in self.cluster.nodes if (node.directory / NOTES).exists()]
+        """Those with a line of four fields, which is a note."""
+        return [
+            node
+            for node in self.cluster.nodes
+            if any(len(line.split()) == 4 for file in node.directory.glob(NOTES) for line in file.read_text().splitlines())
+        ]
 
     def cut_power(self) -> None:
         """The old release promises nothing for most topics, so what its nodes have written is synced first."""

@@ -9,7 +9,9 @@ import Testing
 
     /// Appends a record for each letter, and a gap for each underscore. Returns the gaps.
     @discardableResult
-    private func write(_ text: String, to log: Log, at now: Timestamp) throws -> [Range<Offset>] {
+    private func write(_ text: String, to log: Log, at now: Timestamp, size: Int64 = OffsetGap.size)
+        throws -> [Range<Offset>]
+    {
         var gaps: [Range<Offset>] = []
         for character in text {
             guard character == "_" else {
@@ -31,11 +33,27 @@ import Testing
         let scene = try Scene { $0.segmentBytes = segmentBytes }
         let (directory, log) = try scene.create()
         let gaps = try write(text, to: log, at: scene.now)
-        #expect(try log.offsetGaps.ranges == gaps)
+        #expect(try log.offsetGaps().ranges == gaps)
         try directory.close()
         let (_, again) = try scene.reopen()
-        let count = try again.offsetGaps.count(from: .zero, to: again.logEndOffset)
+        let count = try again.offsetGaps().count(from: .zero, to: again.logEndOffset)
         #expect(count == Int64(text.count(where: \.isLetter)))
+    }
+
+    @Test(
+        "a small one is found below the end that the metadata names, and retention keeps it",
+        arguments: [80, 1 << 20])
+    func small(segmentBytes: Int) throws {
+        let scene = try Scene {
+            $0.segmentBytes = segmentBytes
+            $0.retentionMilliseconds = 1000
+        }
+        let (_, log) = try scene.create()
+        let gaps = try write("a_b_", to: log, at: scene.now, size: 3 * OffsetGap.unit)
+        #expect(try log.offsetGaps(gapEnd: gaps[1].upperBound).ranges == gaps)
+        scene.clock.advance(by: 1 << 40)
+        try log.applyRetention(now: scene.now)
+        #expect(try log.logStartOffset == gaps[1].lowerBound)
     }
 
     @Test("counts leave them out, also from within one")
@@ -82,6 +100,6 @@ import Testing
         let gaps = try write("aa_aa", to: log, at: scene.now)
         try log.rollByFilling(at: scene.now)
         try #require(try log.clean(at: scene.now) != nil)
-        #expect(try log.offsetGaps.ranges == gaps)
+        #expect(try log.offsetGaps().ranges == gaps)
     }
 }

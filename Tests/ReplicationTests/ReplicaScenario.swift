@@ -16,6 +16,7 @@ import ApusWireProtocol
 /// | `synced yes`, `synced no` | `acknowledge.after.flush`, yes at first |
 /// | `note missing`, `note taken` | the leader's own note; none is needed at first |
 /// | `gap-end N` | the next change of the metadata names a gap that ends at N |
+/// | `ceiling N` | the next change of the metadata names this ceiling |
 /// | `start [committed\|unflushed]` | the leader starts its epoch, and may have lost such records |
 /// | `recovered`, `recovery-failed` | it has written what its recovery asks for, or could not |
 /// | `sync`, `sync-ended E` | it starts a sync for readers if one is due; the sync of epoch E ends |
@@ -42,6 +43,7 @@ struct ReplicaScenario {
     private var isSynced = true
     private var note = EpochNote.unneeded
     private var gapEnd = Offset.zero
+    private var ceiling = Offset.zero
     private var deadlines: [MonotonicTime] = []
     private var effects: ReplicaMachine.Effects = []
     private var output = ""
@@ -63,13 +65,16 @@ struct ReplicaScenario {
         if let role = machine.role {
             facts.append("high watermark \(role.highWatermark)")
             if let proposal = role.openProposal { facts.append("proposes \(proposal.inSync)") }
+            if let ceiling = role.openProposal?.recovery.ceiling, ceiling > .zero {
+                facts.append("asks for the ceiling \(ceiling)")
+            }
             if role.sync == .running { facts.append("syncs") }
             if let loss = role.recovery.openLoss {
                 let hasFailed = role.recovery.phase == .failed(loss)
                 facts.append(
                     "\(hasFailed ? "cannot" : "must") recover from a loss of \(loss) records")
             }
-            if role.dueGaps > 0 { facts.append("the next record gets \(role.recovery.gapEnd)") }
+            if role.isGapDue { facts.append("the next record gets \(role.recovery.gapEnd)") }
         }
         switch machine.intake {
         case .open: facts.append("holds nothing")
@@ -103,6 +108,7 @@ struct ReplicaScenario {
         case "note":
             note = command.words[1] == "taken" ? .taken : .missing
             step(.limitChanged(limit))
+        case "ceiling": ceiling = Offset(command[1])
         case "gap-end": gapEnd = Offset(command[1])
         case "start": start(command)
         case "recovered": step(.recovered)
@@ -113,6 +119,7 @@ struct ReplicaScenario {
             logEnd = Offset(command[1])
             let now = now
             _ = machine.appended(upTo: logEnd, at: now) { _, _ in true }
+            _ = machine.proposeCeiling(at: now)
         case "flush":
             flushedEnd = Offset(command[1])
             step(.limitChanged(limit))
@@ -138,7 +145,8 @@ struct ReplicaScenario {
         let loss = command.words.dropFirst().first.map {
             $0 == "committed" ? LeaderRecovery.Loss.committed : .unflushed
         }
-        let recovery = LeaderRecovery(logEnd: logEnd, loss: loss, lastGapEnd: gapEnd)
+        let recovery = LeaderRecovery(
+            logEnd: logEnd, loss: loss, lastGapEnd: gapEnd, ceiling: ceiling)
         step(
             .epochStarted(
                 logEnd: logEnd, highWatermark: committed, limit: limit, recovery: recovery))
@@ -162,6 +170,7 @@ struct ReplicaScenario {
         let change = PartitionEpoch(machine.leadership.assignment.partitionEpoch.rawValue + 1)
         var leadership = Self.leadership(leader, epoch, inSync: inSync, change)
         leadership.recovery.gapEnd = gapEnd
+        leadership.recovery.ceiling = ceiling
         step(.metadataChanged(leadership))
     }
 

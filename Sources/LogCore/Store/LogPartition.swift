@@ -25,7 +25,7 @@ public struct LogPartition: Sendable {
 
     /// A store writes no gaps, but a broker that had its directory may have.
     package var offsetGaps: OffsetGaps {
-        get throws { try core.calling { () throws(LogError) in try core.log.offsetGaps } }
+        get throws { try core.calling { () throws(LogError) in try core.log.offsetGaps() } }
     }
 
     // MARK: Appending

@@ -65,7 +65,7 @@ final class InSyncProposals {
             partition.partitionIndex = entry.partition.id.partition.rawValue
             partition.leaderEpoch = entry.proposal.leaderEpoch.rawValue
             partition.partitionEpoch = entry.proposal.partitionEpoch.rawValue
-            partition.gapEnd = entry.proposal.gapEnd
+            partition.recoveryDetails = entry.proposal.recovery
             partition.newIsrWithEpochs = zip(entry.proposal.inSync, entry.proposal.brokerEpochs).map
             {
                 var member = AlterPartitionRequest.BrokerState()

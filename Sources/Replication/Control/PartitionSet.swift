@@ -103,7 +103,7 @@ package final class PartitionSet: Sendable {
             let isSynced = configurations(of: topic, image, settings).topic.acknowledgesAfterFlush
             context.syncsTransactions.store(isSynced, ordering: .relaxed)
         }
-        context.takesNotes.store(EpochNotes.areTaken(in: image), ordering: .relaxed)
+        context.takesNotes.store(image.allFollowRecoveryRules, ordering: .relaxed)
         let moved = topics.flatMap { giveUp($0, after: before.image, from: &replicas) }
         let missing = topics.flatMap { update($0, image, settings, &replicas) }
         backlog.withLock { for name in missing { $0.open(name) } }

@@ -24,7 +24,7 @@ package struct LeaderRecovery: Sendable, Equatable {
     }
 
     /// In one recovery, whatever the metadata says.
-    private static let mostGaps: Int64 = 10_000
+    private static let mostOffsets = 10_000 * OffsetGap.size
 
     package static let unneeded = LeaderRecovery(logEnd: .zero, loss: nil, lastGapEnd: .zero)
 
@@ -33,12 +33,25 @@ package struct LeaderRecovery: Sendable, Equatable {
     package let gapEnd: Offset
 
     /// - Parameters:
-    ///   - lastGapEnd: of the metadata. Any replica may have records up to a gap's size beyond it.
-    ///   - alwaysSkips: any loss needs a gap.
-    package init(logEnd: Offset, loss: Loss?, lastGapEnd: Offset, alwaysSkips: Bool = false) {
+    ///   - lastGapEnd: of the metadata.
+    ///   - ceiling: no replica has had records from there on. Without one beyond the log's end, any replica may have had some up
+    ///     to a full gap beyond `lastGapEnd` or that end.
+    ///   - alwaysSkips: any loss needs a full gap.
+    package init(
+        logEnd: Offset, loss: Loss?, lastGapEnd: Offset, ceiling: Offset = .zero,
+        alwaysSkips: Bool = false
+    ) {
         let isNew = loss == .committed || loss != nil && alwaysSkips
-        let count = Self.gapCount(from: logEnd, to: lastGapEnd) + (isNew ? 1 : 0)
-        let (end, overflows) = logEnd.rawValue.addingReportingOverflow(count * OffsetGap.size)
+        let count =
+            if alwaysSkips || isNew && ceiling <= logEnd {
+                Self.distance(from: logEnd, to: lastGapEnd, in: OffsetGap.size)
+                    + (isNew ? OffsetGap.size : 0)
+            } else {
+                Self.distance(
+                    from: logEnd, to: isNew ? max(ceiling, lastGapEnd) : lastGapEnd,
+                    in: OffsetGap.unit)
+            }
+        let (end, overflows) = logEnd.rawValue.addingReportingOverflow(count)
         gapEnd = count == 0 || overflows ? lastGapEnd : Offset(end)
         phase = loss.map { .due($0) } ?? (gapEnd == lastGapEnd ? .unneeded : .due(.unflushed))
     }
@@ -51,16 +64,18 @@ package struct LeaderRecovery: Sendable, Equatable {
         }
     }
 
-    /// How many gaps have to precede the next record.
-    @inline(__always) package func dueGaps(logEnd: Offset) -> Int {
-        Int(Self.gapCount(from: logEnd, to: gapEnd))
+    /// The sizes of the gaps that have to precede the next record.
+    package func dueGaps(logEnd: Offset) -> [Int64] {
+        let count = Self.distance(from: logEnd, to: gapEnd, in: OffsetGap.unit)
+        return stride(from: count, to: 0, by: -Int(OffsetGap.size)).map { min($0, OffsetGap.size) }
     }
 
     mutating func fail() { if let openLoss { phase = .failed(openLoss) } }
 
     mutating func finish() { phase = .done }
 
-    @inline(__always) private static func gapCount(from start: Offset, to end: Offset) -> Int64 {
-        start < end ? min((end.distance(from: start) - 1) / OffsetGap.size + 1, mostGaps) : 0
+    /// Rounded up to a multiple of `step`.
+    private static func distance(from start: Offset, to end: Offset, in step: Int64) -> Int64 {
+        start < end ? ((min(end.distance(from: start), mostOffsets) - 1) / step + 1) * step : 0
     }
 }

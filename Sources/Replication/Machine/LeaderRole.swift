@@ -1,6 +1,8 @@
 package import ApusHealing
 internal import ApusMetadata
 package import ApusPrimitives
+internal import ApusRecordFormat
+package import ApusWireProtocol
 
 /// What the leader of a partition knows of its replicas, and what follows from it: the high watermark,
 /// and who should be in sync.
@@ -74,8 +76,8 @@ package struct LeaderRole: Sendable {
         /// one that has not said.
         package let brokerEpochs: [BrokerEpoch]
         package let partitionEpoch: PartitionEpoch
-        /// Where the gap ends that this leader has reserved.
-        package var gapEnd: Offset?
+        /// Where the gap ends that this leader has reserved, and the ceiling that it asks for.
+        package var recovery = RecoveryDetails()
     }
 
     /// The sync that the leader starts for its readers, if no producer waits for one.
@@ -107,6 +109,7 @@ package struct LeaderRole: Sendable {
     private var limit: ReadLimit
     package private(set) var sync = Sync.idle
     package private(set) var recovery: LeaderRecovery
+    private var ceiling: OffsetCeiling
 
     /// - Parameters:
     ///   - logEnd: the leader's log end at the start of its leader epoch.
@@ -122,6 +125,7 @@ package struct LeaderRole: Sendable {
         self.limit = limit
         self.limit.advance(logEnd: logEnd)
         self.recovery = recovery
+        ceiling = OffsetCeiling(logEnd: max(logEnd, recovery.gapEnd), at: now)
         self.maxLag = maxLag
         self.leader = leader
         self.epoch = epoch
@@ -161,8 +165,14 @@ package struct LeaderRole: Sendable {
 
     package var lacksNote: Bool { limit.note == .missing }
 
-    /// How many gaps have to precede the next record.
-    @inline(__always) package var dueGaps: Int { recovery.dueGaps(logEnd: logEnd) }
+    @inline(__always) package var isGapDue: Bool { logEnd < recovery.gapEnd }
+
+    /// The sizes of the gaps that have to precede the next record.
+    package var dueGaps: [Int64] { recovery.dueGaps(logEnd: logEnd) }
+
+    @inline(__always) package var mustCheckCeiling: Bool {
+        logEnd >= ceiling.nextCheck && pending == nil
+    }
 
     /// The followers that are not known to have everything below `end`, of those that are in sync, are proposed
     /// to be, or are to succeed this leader.
@@ -380,6 +390,19 @@ package struct LeaderRole: Sendable {
         return propose(assignment.inSync.filter { !leaving.contains($0) })
     }
 
+    /// The log has come near its ceiling. nil otherwise, and while another proposal is under way.
+    ///
+    /// - Parameter details: of the metadata.
+    package mutating func proposeCeiling(above details: RecoveryDetails, at now: MonotonicTime)
+        -> Proposal?
+    {
+        guard mustCheckCeiling, recovery.openLoss == nil, !isGapDue else { return nil }
+        let present = OffsetGap.ceiling(named: details.ceiling, gapEnd: recovery.gapEnd)
+        return ceiling.check(logEnd: logEnd, present: present, at: now).map {
+            propose(assignment.inSync, ceiling: $0)
+        }
+    }
+
     /// Whether too few members keep up for acks=all.
     private func needsAnyReplica(at now: MonotonicTime) -> Bool {
         now >= started.adding(milliseconds: Self.headStartMilliseconds)
@@ -388,13 +411,14 @@ package struct LeaderRole: Sendable {
             }
     }
 
-    private mutating func propose(_ inSync: [BrokerID]) -> Proposal {
-        let proposal = Proposal(
+    private mutating func propose(_ inSync: [BrokerID], ceiling: Offset = .zero) -> Proposal {
+        var proposal = Proposal(
             leaderEpoch: epoch,
             inSync: inSync,
             brokerEpochs: inSync.map { followers[$0]?.progress.brokerEpoch ?? .none },
-            partitionEpoch: assignment.partitionEpoch,
-            gapEnd: recovery.phase == .done ? recovery.gapEnd : nil)
+            partitionEpoch: assignment.partitionEpoch)
+        if recovery.phase == .done { proposal.recovery.gapEnd = recovery.gapEnd }
+        proposal.recovery.ceiling = ceiling
         pending = proposal
         return proposal
     }

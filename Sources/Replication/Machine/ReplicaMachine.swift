@@ -147,6 +147,12 @@ package struct ReplicaMachine: Sendable {
         isLeading && role?.startSyncIfDue() == true
     }
 
+    /// Returns whether the caller has to have `openProposal` sent, because the log has come near its ceiling.
+    @inline(never) package mutating func proposeCeiling(at now: MonotonicTime) -> Bool {
+        let details = leadership.recovery
+        return role?.proposeCeiling(above: details, at: now) != nil
+    }
+
     /// A follower has fetched, and its log matches the leader's up to its end.
     ///
     /// - Parameter isWelcome: as `HealingVerdict.welcomes`.
@@ -196,7 +202,9 @@ package struct ReplicaMachine: Sendable {
         case .recovered: if role?.recovered() != nil { effects.insert(.propose) }
         case .lagCheckDue:
             guard isLeading else { break }
-            if role?.proposeLeaving(at: now) != nil { effects.insert(.propose) }
+            if role?.proposeLeaving(at: now) != nil || proposeCeiling(at: now) {
+                effects.insert(.propose)
+            }
             advanceHighWatermark(at: now, mayJoin)
         case .followersSilent(let silent):
             guard isLeading else { break }
@@ -306,6 +314,8 @@ package struct ReplicaMachine: Sendable {
         guard new.epoch == old.epoch, new.assignment.partitionEpoch >= old.assignment.partitionEpoch
         else { return }
         (leadership.inSyncLimit, leadership.adding) = (new.inSyncLimit, new.adding)
+        leadership.recovery.gapEnd = new.recovery.gapEnd
+        leadership.recovery.ceiling = new.recovery.ceiling
         if new.assignment.partitionEpoch > old.assignment.partitionEpoch {
             apply(new.assignment, at: now, mayJoin, &effects)
             let isUntold = new.isUnclean || new.recovery.gapEnd < role?.recovery.gapEnd ?? .zero

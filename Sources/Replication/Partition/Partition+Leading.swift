@@ -151,7 +151,7 @@ extension Partition {
                 "\(inSync) replicas in sync, min.insync.replicas asks for \(required)")
         }
         let epoch = state.machine.leadership.epoch
-        let isAfterGap = state.machine.role?.dueGaps ?? 0 > 0
+        let isAfterGap = state.machine.role?.isGapDue == true
         var result: AppendResult
         do throws(LogError) {
             result =
@@ -172,6 +172,7 @@ extension Partition {
             let hasMoved = state.machine.appended(
                 upTo: end, at: context.clock.monotonic(), mayJoin: { context.mayJoin($0, $1) })
             if hasMoved { storeHighWatermark(&state, &wakeups) }
+            if state.machine.role?.mustCheckCeiling == true { checkCeiling(&state) }
             wakeups.add(state.followers)
             // Otherwise the caller starts the sync.
             if !result.isFlushDue { startSyncIfDue(&state, &wakeups) }

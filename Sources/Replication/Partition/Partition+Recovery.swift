@@ -25,11 +25,22 @@ extension Partition {
 
     func recovery(logEnd: Offset, _ state: inout State) -> LeaderRecovery {
         let leadership = state.machine.leadership
+        var details = leadership.recovery
         var loss: LeaderRecovery.Loss?
         if leadership.isUnclean {
-            loss = leadership.recovery.hasFlushedRecords ? .unflushed : .committed
+            // This log may be whole although others were shortened. Its open transactions could lack markers all the same.
+            let isWhole =
+                details.lostEnd > .zero && logEnd >= details.lostEnd
+                && (try? state.log.openTransactions.isEmpty) == true
+            loss = details.hasFlushedRecords || isWhole ? .unflushed : .committed
         }
-        if hasLostEndAlone(&state) { loss = .committed }
+        if hasLostEndAlone(&state), let end = state.log.loss?.end?.upperBound {
+            loss = .committed
+            if !leadership.isUnclean {
+                details.ceiling = max(
+                    OffsetGap.ceiling(named: details.ceiling, gapEnd: details.gapEnd), end)
+            }
+        }
         #if APUS_SABOTAGE
         if isSabotaged("offsetsUsedAgain") {
             return LeaderRecovery(
@@ -37,8 +48,13 @@ extension Partition {
         }
         #endif
         return LeaderRecovery(
-            logEnd: logEnd, loss: loss, lastGapEnd: leadership.recovery.gapEnd,
+            logEnd: logEnd, loss: loss, lastGapEnd: details.gapEnd, ceiling: details.ceiling,
             alwaysSkips: fencesProducers)
+    }
+
+    @inline(never) func checkCeiling(_ state: inout State) {
+        guard state.machine.proposeCeiling(at: context.clock.monotonic()) else { return }
+        context.soon { [self] in context.propose(self) }
     }
 
     /// After a clean stop, a sole replica's log is compared with what it had only when it is first used. The controller
@@ -116,31 +132,32 @@ extension Partition {
         throws(LogError) -> AppendResult
     {
         try appendGaps(leaving: Self.mostJoinedGaps, &state)
-        let count = state.machine.role?.dueGaps ?? 0
-        var writer = ByteWriter(capacity: batches.count + count * RecordBatchHeader.size)
-        for _ in 0..<count { writer.write(raw: Self.gap) }
+        let sizes = state.machine.role?.dueGaps ?? []
+        var writer = ByteWriter(capacity: batches.count + sizes.count * RecordBatchHeader.size)
+        for size in sizes { writer.write(raw: Self.gap(of: size)) }
         writer.write(raw: batches)
         var result = try state.log.append(
             writer.finish(), leaderEpoch: state.machine.leadership.epoch, now: now,
             gapEnd: gapEnd(&state),
             flushDuty: .caller)
         if !result.duplicate {
-            result.firstOffset = Offset(result.firstOffset.rawValue + Int64(count) * OffsetGap.size)
+            result.firstOffset = result.firstOffset.advanced(by: sizes.reduce(0, +))
         }
         return result
     }
 
     private func appendGaps(leaving rest: Int, _ state: inout State) throws(LogError) {
-        for _ in 0..<max((state.machine.role?.dueGaps ?? 0) - rest, 0) {
+        for size in state.machine.role?.dueGaps.dropLast(rest) ?? [] {
             let result = try state.log.append(
-                Self.gap, leaderEpoch: state.machine.leadership.epoch, now: context.clock.wall(),
+                Self.gap(of: size), leaderEpoch: state.machine.leadership.epoch,
+                now: context.clock.wall(),
                 flushDuty: .caller)
             noteOwn(result, &state)
         }
     }
 
-    private static var gap: Bytes {
-        guard let batch = try? OffsetGap.batch() else {
+    private static func gap(of size: Int64) -> Bytes {
+        guard let batch = try? OffsetGap.batch(of: size) else {
             preconditionFailure("a gap is not compressed")
         }
         return batch

@@ -1,20 +1,6 @@
-package import ApusLogEngine
+internal import ApusLogEngine
 package import ApusMetadata
 package import ApusPrimitives
-
-extension EpochNotes {
-    /// A broker that registers with this feature takes notes once all others do. Beside one that takes none, an old note
-    /// could outrank a log with committed records. No cluster enables the feature, so every controller accepts it.
-    package static let featureName = "apus.epoch.notes"
-
-    static func areTaken(in image: MetadataImage) -> Bool {
-        image.brokers.values.allSatisfy(\.takesNotes)
-    }
-}
-
-extension BrokerImage {
-    fileprivate var takesNotes: Bool { features.contains { $0.name == EpochNotes.featureName } }
-}
 
 /// Keeps each directory's `EpochNotes` true while logs are created, replaced and moved. All of it blocks.
 extension Storage {
@@ -22,7 +8,7 @@ extension Storage {
     package func dropOutdatedNotes(of node: BrokerID, in image: MetadataImage) {
         for notes in epochNotes {
             // The directory reports a failure, and housekeeping tries again.
-            if image.broker(node)?.takesNotes == false { try? notes.withdrawAll() }
+            if image.broker(node)?.followsRecoveryRules == false { try? notes.withdrawAll() }
             notes.tidy()
         }
     }

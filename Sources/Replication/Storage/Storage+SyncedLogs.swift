@@ -28,31 +28,37 @@ extension Storage {
         }
         if !intact.contains(false) { return [] }
         let synced = syncedLogs.map { $0.logs(listedBy: life.incarnationID) }
-        return replicas(of: node, in: [topic]) { id, _ in
-            !directories.indices.contains {
+        let areWhole = replicas(of: node, in: [topic]) { id, _ in
+            directories.indices.contains {
                 directories[$0].log(id) != nil && (intact[$0] || synced[$0].contains(id))
             }
         }
+        return Set(areWhole.filter { !$0.value }.keys)
     }
 
     /// The replicas that lack records which were on their disk, by more than a power cut can explain: the disk was wiped or
     /// restored, or files are missing or damaged. Call it before the registration.
-    package func replicasWithKnownLoss(of node: BrokerID, in image: MetadataImage) -> Set<
-        TopicIDPartition
-    > {
-        guard let life = image.broker(node) else { return [] }
+    ///
+    /// - Returns: with each one, how far it had been flushed if it is only shorter than that, and else zero.
+    package func replicasWithKnownLoss(of node: BrokerID, in image: MetadataImage)
+        -> [TopicIDPartition: Offset]
+    {
+        guard let life = image.broker(node) else { return [:] }
         let damaged = directories.map(\.damagedAtStart)
         // A start removes the marker of the last clean stop before it registers.
         let areRestored = directories.map {
             $0.report.brokerEpoch != .none && $0.report.brokerEpoch < life.epoch
                 && !$0.likelyIntactIncarnations.contains(life.epoch, life.incarnationID)
         }
-        return replicas(of: node, in: Array(image.topics.values)) { id, assigned in
+        let shortened = directories.map(\.onlyShortenedAtStart)
+        return replicas(of: node, in: Array(image.topics.values)) { id, assigned -> Offset? in
             if let place = directories.firstIndex(where: { $0.log(id) != nil }) {
-                return areRestored[place] || damaged[place].contains(id)
-                    || directories[place].log(id)?.loss?.end != nil
+                if areRestored[place] { return .zero }
+                let end = directories[place].log(id)?.loss?.end?.upperBound
+                guard end != nil || damaged[place].contains(id) else { return nil }
+                return shortened[place].contains(id) ? end ?? .zero : .zero
             }
-            return directories.indices.contains { place in
+            let isMissing = directories.indices.contains { place in
                 let wasHere =
                     assigned == directoryIDs[place]
                     || directories.count == 1
@@ -60,21 +66,20 @@ extension Storage {
                 return directories[place].missesRecords(of: id)
                     || wasHere && (directories[place].report.isNew || areRestored[place])
             }
+            return isMissing ? .zero : nil
         }
     }
 
-    private func replicas(
+    private func replicas<Value>(
         of node: BrokerID, in topics: [TopicImage],
-        where isWanted: (TopicPartition, _ directory: UUID128) -> Bool
-    ) -> Set<TopicIDPartition> {
-        var found: Set<TopicIDPartition> = []
+        value: (TopicPartition, _ directory: UUID128) -> Value?
+    ) -> [TopicIDPartition: Value] {
+        var found: [TopicIDPartition: Value] = [:]
         for topic in topics {
             for partition in topic.partitions {
-                guard let directory = partition.directory(on: node),
-                    isWanted(
-                        TopicPartition(topic: topic.name, partition: partition.index), directory)
-                else { continue }
-                found.insert(TopicIDPartition(topic.id, partition.index))
+                guard let directory = partition.directory(on: node) else { continue }
+                found[TopicIDPartition(topic.id, partition.index)] = value(
+                    TopicPartition(topic: topic.name, partition: partition.index), directory)
             }
         }
         return found
@@ -106,8 +111,14 @@ extension Storage {
         for logs in syncedLogs { logs.withdraw(ids) }
     }
 
-    /// Adds the replicas that flush before they confirm, and are in sync. Any other may lack what it lost earlier.
+    /// Adds the replicas that flush before they confirm, and are in sync. Any other may lack what it lost earlier. All get
+    /// room for their notes.
     func addSynced(_ partitions: [Partition], _ image: MetadataImage, node: BrokerID) {
+        let replicated = partitions.filter { $0.mustFlushCopies && !$0.otherReplicas.isEmpty }.map(
+            \.currentLog)
+        for notes in epochNotes {
+            notes.makeRoom(for: replicated.filter(notes.holds).map(\.topicPartition))
+        }
         // Until the registration, the in-sync sets are those of the previous incarnation.
         guard image.broker(node)?.incarnationID == incarnation else { return }
         for partition in partitions where partition.mustFlushCopies {

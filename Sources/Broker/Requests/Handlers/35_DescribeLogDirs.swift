@@ -102,7 +102,7 @@ struct DescribeLogDirsHandler: RequestHandler {
             if isCopy {
                 let whole = storage.directories.lazy.compactMap { $0.log(log.topicPartition) }.first
                 let end = try whole?.logEndOffset ?? .zero
-                let gaps = try whole?.offsetGaps ?? .none
+                let gaps = try whole?.offsetGaps() ?? .none
                 partition.offsetLag = gaps.count(from: try log.logEndOffset, to: end)
             }
             return partition

@@ -195,7 +195,7 @@ struct Registration: Sendable {
             of: node, in: member.feed.image)
         request.features = configuration.supportedFeatures.map { .init($0) }
         request.features.append(
-            .with { ($0.name, $0.maxSupportedVersion) = (EpochNotes.featureName, 1) })
+            .with { ($0.name, $0.maxSupportedVersion) = (BrokerImage.recoveryFeature, 1) })
         if configuration.sendsKeepAlives {
             request.features.append(
                 .with { ($0.name, $0.maxSupportedVersion) = (BrokerSilences.featureName, 1) })

@@ -149,7 +149,7 @@ extension MigrationSurvey {
     private var gapFindings: [MigrationFinding] {
         let finding = MigrationFinding.note(
             .topic,
-            "a gap skips \(OffsetGap.size) offsets, which Kafka's tools count as records and as lag",
+            "a gap skips a million offsets or more, which Kafka's tools count as records and as lag",
             "Let every group read past the gap first. Kafka's retention may delete it, which resets a group that is before it."
         )
         // A coordinator's topic has no readers but the brokers.

@@ -13,7 +13,7 @@ extension PartitionReader {
 
     var needsGaps: Bool {
         guard let position, let logEnd, position.offset < logEnd else { return false }
-        return logEnd.distance(from: max(position.offset, gapsAskedUpTo)) >= OffsetGap.size
+        return logEnd.distance(from: max(position.offset, gapsAskedUpTo)) >= OffsetGap.unit
     }
 }
 

@@ -231,6 +231,7 @@ extension PartitionImage {
             leaderRecoveryState = state
             // Kafka's controllers do not name the details.
             recoveryDetails.hasFlushedRecords = false
+            (recoveryDetails.ceiling, recoveryDetails.lostEnd) = (.zero, .zero)
         }
         if let changed = record.recoveryDetails { recoveryDetails = changed }
         if record.leader != PartitionChangeRecord.unchangedLeader {

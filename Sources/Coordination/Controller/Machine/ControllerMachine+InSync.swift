@@ -36,7 +36,7 @@ extension ControllerMachine {
                     let partition = try self.partition(asked, of: topic.topicId, for: sender)
                     var change = PartitionChange(partition)
                     change.after.isr = try inSyncSet(asked, of: partition)
-                    change.after.use(try recoveryState(asked, of: partition), gapEnd: asked.gapEnd)
+                    change.after.use(try recoveryState(asked, of: partition), asked.recoveryDetails)
                     if let record = change.record(of: topic.topicId, in: image) {
                         records.append(record)
                     }
@@ -125,9 +125,12 @@ extension ControllerMachine {
 }
 
 extension PartitionImage {
-    fileprivate mutating func use(_ state: LeaderRecoveryState, gapEnd: Offset?) {
+    fileprivate mutating func use(_ state: LeaderRecoveryState, _ asked: RecoveryDetails) {
         leaderRecoveryState = state
-        if state == .recovered { recoveryDetails.hasFlushedRecords = false }
-        recoveryDetails.gapEnd = max(recoveryDetails.gapEnd, gapEnd ?? .zero)
+        if state == .recovered {
+            (recoveryDetails.hasFlushedRecords, recoveryDetails.lostEnd) = (false, .zero)
+        }
+        recoveryDetails.gapEnd = max(recoveryDetails.gapEnd, asked.gapEnd)
+        recoveryDetails.ceiling = max(recoveryDetails.ceiling, asked.ceiling)
     }
 }

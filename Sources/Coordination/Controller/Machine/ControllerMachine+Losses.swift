@@ -17,9 +17,9 @@ extension ControllerMachine {
                 let id = TopicIDPartition(topic.id, partition.index)
                 let leaving = loss(of: broker, by: partition)
                 var change = leaving ?? PartitionChange(partition)
-                if known.contains(id) {
+                if let lostEnd = known[id] {
                     if partition.reliesAlone(on: broker) {
-                        change.after.noteLoss(hasFlushedRecords: false)
+                        change.after.noteLoss(hasFlushedRecords: false, upTo: lostEnd)
                     }
                     return change.record(of: topic.id, in: image, .lost(broker))
                 }

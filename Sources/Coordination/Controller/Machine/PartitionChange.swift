@@ -1,5 +1,6 @@
 internal import ApusMetadata
 internal import ApusPrimitives
+internal import ApusRecordFormat
 internal import ApusWireProtocol
 
 /// A change of one partition: what somebody wants of it, and what follows from that.
@@ -48,6 +49,8 @@ struct PartitionChange {
         keepEligible(minimum, passing)
         chooseLeader(of: topic, in: image, passing)
         noteLeadership(minimum, passing)
+        let changesRecovery = after.leaderRecoveryState != before.leaderRecoveryState
+        if changesRecovery, after.leaderRecoveryState == .recovering { nameCeiling(in: image) }
         if after == before { return nil }
         var record = PartitionChangeRecord()
         record.topicId = topic
@@ -63,16 +66,25 @@ struct PartitionChange {
         record.removingReplicas = changed { $0.removingReplicas }
         record.eligibleLeaderReplicas = changed { $0.eligibleLeaderReplicas }
         record.lastKnownElr = changed { $0.lastKnownEligibleLeaderReplicas }
-        if after.leaderRecoveryState != before.leaderRecoveryState {
-            record.leaderRecoveryState = after.leaderRecoveryState.rawValue
-        }
-        if after.recoveryDetails != before.recoveryDetails {
+        if changesRecovery { record.leaderRecoveryState = after.leaderRecoveryState.rawValue }
+        // A change of the state without the details would drop the ceiling.
+        if after.recoveryDetails != before.recoveryDetails
+            || changesRecovery && after.recoveryDetails.ceiling > .zero
+        {
             record.recoveryDetails = after.recoveryDetails
         }
         if image.metadataVersion.recordsDirectories, after.directories != before.directories {
             record.directories = after.directories
         }
         return .partitionChange(record)
+    }
+
+    /// The leader that recovers gets a ceiling only if its predecessors have kept it.
+    private mutating func nameCeiling(in image: MetadataImage) {
+        let details = after.recoveryDetails
+        after.recoveryDetails.ceiling =
+            image.allFollowRecoveryRules
+            ? OffsetGap.ceiling(named: details.ceiling, gapEnd: details.gapEnd) : .zero
     }
 
     private func changed(_ list: (PartitionImage) -> [BrokerID]) -> [Int32]? {
@@ -219,10 +231,15 @@ extension PassingBroker? {
 
 extension PartitionImage {
     /// The next leader may lack committed records. An earlier loss that no leader has dealt with still counts.
-    mutating func noteLoss(hasFlushedRecords: Bool) {
-        recoveryDetails.hasFlushedRecords =
-            hasFlushedRecords
-            && (leaderRecoveryState == .recovered || recoveryDetails.hasFlushedRecords)
+    ///
+    /// - Parameter end: where the lost records end; zero if nobody knows.
+    mutating func noteLoss(hasFlushedRecords: Bool, upTo end: Offset = .zero) {
+        let isFirst = leaderRecoveryState == .recovered || recoveryDetails.hasFlushedRecords
+        if !hasFlushedRecords {
+            let earlier = isFirst ? end : recoveryDetails.lostEnd
+            recoveryDetails.lostEnd = min(earlier, end) == .zero ? .zero : max(earlier, end)
+        }
+        recoveryDetails.hasFlushedRecords = hasFlushedRecords && isFirst
         leaderRecoveryState = .recovering
     }
 

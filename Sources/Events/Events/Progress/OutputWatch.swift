@@ -32,7 +32,7 @@ struct OutputWatch {
         // After a loss a leader skips offsets, so the size no longer says what the topic has.
         let gaps = try? await backend.gaps(of: topic, below: Dictionary(zip(0..., ends)) { $1 })
         let hasGaps = gaps?.values.contains { $0 != .none } == true
-        let isReplaced = id != stored.topicID || hasGaps && size &- stored.size > OffsetGap.size / 2
+        let isReplaced = id != stored.topicID || hasGaps && size &- stored.size > OffsetGap.unit / 2
         if isReplaced, let last = stored.last {
             let mayBeGone = stored.endsWithTombstone ? try? await backend.isCompacted(topic) : false
             if mayBeGone == false {

@@ -22,6 +22,10 @@ package struct RecoveryDetails: Equatable, Sendable {
     package var hasFlushedRecords = false
     /// Where the newest gap in the partition's offsets ends, or will once the next record is written.
     package var gapEnd = Offset.zero
+    /// An offset that no replica's log has reached (`OffsetCeiling`); zero if none is named.
+    package var ceiling = Offset.zero
+    /// While the leader recovers: where the records end that are known to be lost; zero if nobody knows.
+    package var lostEnd = Offset.zero
 
     package init() {}
 
@@ -29,12 +33,17 @@ package struct RecoveryDetails: Equatable, Sendable {
         guard let field, field.count >= 9 else { return nil }
         gapEnd = max(Offset(field.load(at: 0, as: Int64.self)), .zero)
         hasFlushedRecords = field.load(at: 8, as: Int8.self) != 0
+        guard field.count >= 25 else { return }
+        ceiling = max(Offset(field.load(at: 9, as: Int64.self)), .zero)
+        lostEnd = max(Offset(field.load(at: 17, as: Int64.self)), .zero)
     }
 
     fileprivate var field: Bytes {
-        var writer = ByteWriter(capacity: 9)
+        var writer = ByteWriter(capacity: 25)
         writer.write(gapEnd.rawValue)
         writer.write(Int8(hasFlushedRecords ? 1 : 0))
+        writer.write(ceiling.rawValue)
+        writer.write(lostEnd.rawValue)
         return writer.finish()
     }
 }
@@ -55,16 +64,10 @@ extension PartitionChangeRecord {
 }
 
 extension AlterPartitionRequest.PartitionData {
-    /// Where the gap ends that the leader has reserved in its epoch; nil if it has not recovered in it.
-    package var gapEnd: Offset? {
-        get { RecoveryDetails(unknownTaggedFields[apus: 1])?.gapEnd }
-        set {
-            unknownTaggedFields[apus: 1] = newValue.map { end in
-                var details = RecoveryDetails()
-                details.gapEnd = end
-                return details.field
-            }
-        }
+    /// The end of the gap that the leader has reserved in its epoch, and the ceiling that it asks for.
+    package var recoveryDetails: RecoveryDetails {
+        get { RecoveryDetails(unknownTaggedFields[apus: 1]) ?? RecoveryDetails() }
+        set { unknownTaggedFields[apus: 1] = newValue == RecoveryDetails() ? nil : newValue.field }
     }
 }
 
@@ -79,37 +82,47 @@ extension AlterPartitionRequest {
 extension BrokerRegistrationRequest {
     /// Replicas from which a power cut may have taken records that they had confirmed.
     package var replicasWithPossibleLoss: Set<TopicIDPartition> {
-        get { Set(field: unknownTaggedFields[apus: 0]) }
-        set { unknownTaggedFields[apus: 0] = newValue.field }
+        get { Set(replicas(in: unknownTaggedFields[apus: 0], eachWith: 0).map(\.0)) }
+        set { unknownTaggedFields[apus: 0] = field(of: newValue) { _, _ in } }
     }
 
-    /// Replicas that lack records which were on their disk.
-    package var replicasWithKnownLoss: Set<TopicIDPartition> {
-        get { Set(field: unknownTaggedFields[apus: 1]) }
-        set { unknownTaggedFields[apus: 1] = newValue.field }
-    }
-}
-
-extension Set<TopicIDPartition> {
-    /// Empty if the field is absent or malformed.
-    fileprivate init(field: Bytes?) {
-        self.init()
-        guard let field, field.count.isMultiple(of: 20) else { return }
-        for start in stride(from: 0, to: field.count, by: 20) {
-            let topic = UUID128(
-                high: field.load(at: start, as: UInt64.self),
-                low: field.load(at: start + 8, as: UInt64.self))
-            insert(
-                TopicIDPartition(topic, PartitionIndex(field.load(at: start + 16, as: Int32.self))))
+    /// Replicas that lack records which were on their disk, and where those ended; zero if the broker cannot tell.
+    package var replicasWithKnownLoss: [TopicIDPartition: Offset] {
+        get {
+            let entries = replicas(in: unknownTaggedFields[apus: 1], eachWith: 8)
+            return Dictionary(
+                entries.map { ($0, max(Offset($1.load(at: 0, as: Int64.self)), .zero)) },
+                uniquingKeysWith: min)
+        }
+        set {
+            unknownTaggedFields[apus: 1] = field(of: newValue.keys) {
+                $1.write(newValue[$0, default: .zero].rawValue)
+            }
         }
     }
 
-    fileprivate var field: Bytes? {
-        if isEmpty { return nil }
-        var writer = ByteWriter(capacity: 20 * count)
-        for replica in sorted() {
+    /// Each replica and the bytes that follow it. Empty if the field is absent or malformed.
+    private func replicas(in field: Bytes?, eachWith count: Int) -> [(TopicIDPartition, Bytes)] {
+        guard let field, field.count.isMultiple(of: 20 + count) else { return [] }
+        return stride(from: 0, to: field.count, by: 20 + count).map { start in
+            let topic = UUID128(
+                high: field.load(at: start, as: UInt64.self),
+                low: field.load(at: start + 8, as: UInt64.self))
+            let index = PartitionIndex(field.load(at: start + 16, as: Int32.self))
+            return (TopicIDPartition(topic, index), field.slice(start + 20..<start + 20 + count))
+        }
+    }
+
+    private func field(
+        of replicas: some Collection<TopicIDPartition>,
+        each more: (TopicIDPartition, inout ByteWriter) -> Void
+    ) -> Bytes? {
+        if replicas.isEmpty { return nil }
+        var writer = ByteWriter(capacity: 28 * replicas.count)
+        for replica in replicas.sorted() {
             writer.write(replica.topic)
             writer.write(replica.index.rawValue)
+            more(replica, &writer)
         }
         return writer.finish()
     }

@@ -34,9 +34,11 @@ extension Log {
     }
 
     /// The empty batches with which leaders have skipped offsets. It reads a few headers for each.
-    package var offsetGaps: OffsetGaps {
-        get throws(LogError) {
-            try withContents { (contents, _) throws(LogError) in try contents.offsetGaps() }
+    ///
+    /// - Parameter gapEnd: of the cluster's metadata. Beyond it only full gaps are looked for, which takes a hundredth of the reads.
+    package func offsetGaps(gapEnd: Offset = .zero) throws(LogError) -> OffsetGaps {
+        try withContents { (contents, _) throws(LogError) in
+            try contents.offsetGaps(gapEnd: gapEnd)
         }
     }
 

@@ -15,7 +15,7 @@ package struct OffsetGaps: Sendable, Equatable {
     }
 
     /// Whether a log with this end is long enough to have a gap.
-    package static func mayExist(below end: Offset) -> Bool { end.rawValue >= OffsetGap.size }
+    package static func mayExist(below end: Offset) -> Bool { end.rawValue >= OffsetGap.unit }
 
     package func contains(_ offset: Offset) -> Bool { ranges.contains { $0.contains(offset) } }
 

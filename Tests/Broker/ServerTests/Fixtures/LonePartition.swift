@@ -60,7 +60,8 @@ final class LonePartition {
 
     /// Makes broker 1 the leader in epoch 6, alone in sync, as after a loss of records.
     func electAfterLoss(
-        lagging: [Int32] = [], hasFlushedRecords: Bool = false, gapEnd: Int64 = 0, change: Int32 = 0
+        lagging: [Int32] = [], hasFlushedRecords: Bool = false, gapEnd: Int64 = 0,
+        ceiling: Int64 = 0, lostEnd: Int64 = 0, change: Int32 = 0
     )
         throws
     {
@@ -69,6 +70,8 @@ final class LonePartition {
         leadership.isUnclean = true
         leadership.recovery.hasFlushedRecords = hasFlushedRecords
         leadership.recovery.gapEnd = Offset(gapEnd)
+        leadership.recovery.ceiling = Offset(ceiling)
+        leadership.recovery.lostEnd = Offset(lostEnd)
         partition.apply(leadership)
     }
 

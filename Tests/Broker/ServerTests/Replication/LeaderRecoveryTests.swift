@@ -63,9 +63,31 @@ struct LeaderRecoveryTests {
         try lone.electAfterLoss()
         #expect(try partition.highWatermark == Offset(1))
         #expect(try partition.currentLog.logEndOffset == Offset(1))
-        #expect(partition.openProposal?.gapEnd == Offset(1 + OffsetGap.size))
+        #expect(partition.openProposal?.recovery.gapEnd == Offset(1 + OffsetGap.size))
         #expect(try append().firstOffset == Offset(1 + OffsetGap.size))
         #expect(try append().firstOffset == Offset(2 + OffsetGap.size))
+    }
+
+    @Test(
+        "the gap reaches the ceiling, and is a full one if the log has passed that",
+        arguments: [
+            (1_000_000, 1_000_000), (1_000_003, 2_000_000), (250_000_000, 250_000_000),
+            (2, 100_000_000),
+        ] as [(Int64, Int64)])
+    func ceiling(ceiling: Int64, skipped: Int64) throws {
+        for _ in 0..<2 { _ = try append() }
+        try lone.electAfterLoss(ceiling: ceiling)
+        #expect(try append().firstOffset == Offset(2 + skipped))
+        #expect(partition.offsetGaps.count(from: .zero, to: Offset(3 + skipped)) == 3)
+    }
+
+    @Test(
+        "a log that has all that a shortened one has lost needs no gap",
+        arguments: [2, 3] as [Int64])
+    func shortenedElsewhere(lostEnd: Int64) throws {
+        for _ in 0..<2 { _ = try append() }
+        try lone.electAfterLoss(ceiling: OffsetGap.unit, lostEnd: lostEnd)
+        #expect(try append().firstOffset == Offset(lostEnd == 2 ? 2 : 2 + OffsetGap.unit))
     }
 
     @Test("a power cut leaves no gap")
@@ -73,7 +95,7 @@ struct LeaderRecoveryTests {
         _ = try append()
         try lone.electAfterLoss(hasFlushedRecords: true)
         #expect(try append().firstOffset == Offset(1))
-        #expect(partition.openProposal?.gapEnd == .zero)
+        #expect(partition.openProposal?.recovery.gapEnd == .zero)
     }
 
     @Test("a repeated batch and a refused one leave the gap due")

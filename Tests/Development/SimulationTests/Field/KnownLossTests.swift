@@ -12,12 +12,14 @@ import Testing
     private static let log = "/data/\(ClusterField.partition)/"
     private static let notes = "/data/\(EpochNotes.fileName)"
 
-    private func field(isSynced: Bool = true, minimum: Int = 1) throws -> ClusterField {
+    private func field(isSynced: Bool = true, minimum: Int = 1, overrides: [String] = []) throws
+        -> ClusterField
+    {
         let field = try ClusterField(
             of: 5,
             settings: [
                 ("acknowledge.after.flush", "\(isSynced)"), ("min.insync.replicas", "\(minimum)"),
-            ])
+            ], overrides: overrides)
         try field.insist(field.records(0..<3))
         return field
     }
@@ -74,7 +76,7 @@ import Testing
         try field.requireEqualReplicas()
         try stop([field.leader()], field)
         try requireEnd(3, field)
-        #expect(try field.insist(field.records(6..<7)) == 3 + OffsetGap.size)
+        #expect(try field.insist(field.records(6..<7)) == 3 + OffsetGap.unit)
         try field.requireRecords([6], from: 6)
     }
 
@@ -101,7 +103,7 @@ import Testing
         try field.scene.pass(milliseconds: 100)
         try restart { _ in }
         try field.requireWrites(within: 5000)
-        #expect(try field.end(of: topic) == 2 + OffsetGap.size)
+        #expect(try field.end(of: topic) == 2 + OffsetGap.unit)
     }
 
     @Test("a sole replica whose directory was removed after a kill skips the lost offsets")
@@ -120,14 +122,49 @@ import Testing
         }
         node.start()
         try field.requireWrites(within: 5000)
-        #expect(try field.end(of: topic) == 1 + OffsetGap.size)
+        #expect(try field.end(of: topic) == 1 + OffsetGap.unit)
+    }
+
+    @Test("no gap follows if the one whole replica registers before two that were shortened")
+    func wholeReplicaFirst() throws {
+        let field = try field(
+            minimum: 2,
+            overrides: [
+                "log.flush.offset.checkpoint.interval.ms=500", "broker.session.timeout.ms=9000",
+            ])
+        try field.scene.pass(milliseconds: 2000)
+        for node in field.scene.nodes { node.losePower(.everything) }
+        for id: Int32 in [3, 4] {
+            field.node(id).change { $0.replace(Self.log + "00000000000000000000.log", with: []) }
+        }
+        for id: Int32 in [1, 2, 5] { field.node(id).start() }
+        try field.until("5 is up") { field.node(5).isUp }
+        try field.start([3, 4])
+        try field.requireRecords(0..<3)
+        #expect(try field.insist(field.records(3..<4)) == 3)
+    }
+
+    @Test("the notes of a new leader epoch need no more space")
+    func roomForNotes() throws {
+        let field = try field(minimum: 2)
+        try field.scene.pass(milliseconds: 1000)
+        let old = try field.leader()
+        let others = field.replicas.filter { $0 != old }
+        let sizes = { (id: Int32) in
+            [Self.notes, Self.notes + ".2"].map { field.node(id).content.content($0)?.count }
+        }
+        let before = others.map(sizes)
+        try stop([old], field)
+        try field.insist(field.records(3..<4))
+        #expect(others.map(sizes) == before && !before.joined().contains(nil))
     }
 
     @Test("every replica notes a new leader epoch, and loses the note with its log")
     func notes() throws {
         let field = try field(minimum: 2)
         func noted(by id: Int32) -> Bool {
-            let text = field.node(id).content.after(.nothing).content(Self.notes) ?? []
+            let disk = field.node(id).content.after(.nothing)
+            let text = [Self.notes, Self.notes + ".2"].flatMap { disk.content($0) ?? [] }
             return String(decoding: text, as: UTF8.self).contains("\(ClusterField.topicName) 0 ")
         }
         #expect(!field.replicas.contains(where: noted))
