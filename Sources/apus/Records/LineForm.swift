@@ -13,6 +13,8 @@ struct LineForm: LineParser {
     /// Whether lines are taken byte for byte.
     let isRaw: Bool
     let topic: String
+    /// That of `--partition`, which replaces a line's own.
+    let partition: PartitionIndex?
     /// For `--key-schema` and `--schema`.
     var keyEncoder: SubjectEncoder?
     var valueEncoder: SubjectEncoder?
@@ -21,7 +23,6 @@ struct LineForm: LineParser {
     private let separatorBytes: Bytes
     private let null: Bytes?
     private let headers: [RecordHeader]
-    private let partition: PartitionIndex?
 
     init(_ options: Options, topic: String) throws(UsageError) {
         self.topic = topic
@@ -86,6 +87,12 @@ struct LineForm: LineParser {
             record.rawHeaders.append(RecordHeader(key: name, value: try bytes(parts[1])))
         }
         record.rawHeaders += headers
+        if partition == nil, let named = object["partition"], !named.isNull {
+            guard let number = named.int.flatMap({ Int32(exactly: $0) }), number >= -1 else {
+                throw Malformed(reason: "has a partition that is not a partition's number")
+            }
+            record.partition = number < 0 ? nil : number
+        }
         if let time = object["timestamp"] {
             guard case .number(let digits) = time, let milliseconds = Int64(digits),
                 milliseconds >= -1

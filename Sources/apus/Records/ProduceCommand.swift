@@ -17,7 +17,7 @@ struct ProduceCommand: ClusterCommand {
           --null TEXT             a key or value that is TEXT is null, as in a
                                   tombstone
           --from-json             lines are objects as consume --json prints them; key,
-                                  value, headers and timestamp are taken
+                                  value, headers, timestamp and partition are taken
           --schema SUBJECT        the value is JSON, and is encoded with the subject's
                                   latest schema in a registry
           --key-schema SUBJECT    the same for the key
@@ -29,7 +29,7 @@ struct ProduceCommand: ClusterCommand {
                                   UTF-16
           -H, --header NAME=VALUE
                                   for each record; may be repeated
-          -p, --partition N       else the key's own, as Kafka's clients choose it
+          -p, --partition N       else the one in which the topic keeps the key
           -v, --details           prints the partition and offset of each line
           --acks 0|1|all          waits for no replica, the leader, or all in-sync
                                   replicas; default all
@@ -105,8 +105,17 @@ struct ProduceCommand: ClusterCommand {
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
         let form = try await encodingForm(session.shell)
+        let partitioner: Partitioner?
+        do { partitioner = try Partitioner(in: session.clientSettings) } catch {
+            throw UsageError(reason: "\(error)")
+        }
+        var settings = settings
+        settings.partitioner = partitioner ?? .murmur2
         let writer = RecordWriter(session.cluster, settings)
         var run = ProduceRun(writer, form, showsDetails: showsDetails, session)
+        if form.partition == nil {
+            run.placer = RecordPlacer(topic, session.cluster, hasPartitioner: partitioner != nil)
+        }
         await run.sendAll()
         // What was taken is sent, whatever became of the rest.
         write(await run.finish(), session)

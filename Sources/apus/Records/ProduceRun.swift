@@ -20,6 +20,8 @@ struct ProduceRun<Form: LineParser> {
     var sizeLimit: (setting: String, bytes: Int)?
     /// Written to standard output before each wait for input.
     var prompt: String?
+    /// nil leaves each record's partition as its line and the producer choose it.
+    var placer: RecordPlacer?
     private let writer: RecordWriter
     private let showsDetails: Bool
     private let form: Form
@@ -80,7 +82,7 @@ struct ProduceRun<Form: LineParser> {
         var problem: ClientError?
         for line in try ended(by: piece) {
             let record: ProducerRecord?
-            do throws(LineForm.Malformed) { record = try form.record(line) } catch {
+            do { record = try await placedRecord(line) } catch let error as LineForm.Malformed {
                 problem = notSent(error.reason)
                 break
             }
@@ -93,6 +95,14 @@ struct ProduceRun<Form: LineParser> {
         }
         if showsDetails { await writeReceipts(of: deliveries) }
         if let problem { throw problem }
+    }
+
+    private nonisolated(nonsending) mutating func placedRecord(_ line: Bytes) async throws
+        -> ProducerRecord?
+    {
+        guard var record = try form.record(line) else { return nil }
+        try await placer?.place(&record)
+        return record
     }
 
     private mutating func warnIfLarge(_ record: ProducerRecord) {

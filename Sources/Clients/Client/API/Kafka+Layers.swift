@@ -48,11 +48,7 @@ extension Kafka {
 
     /// The partition that this client's producers give a key; nil if the key alone does not decide.
     package func partition(of key: Bytes, among count: Int) -> Int? {
-        switch settings.producer.partitioner.rule {
-        case .murmur2: key.partition(among: count)
-        case .crc32 where !key.isEmpty: Int(key.crc32) % count
-        default: nil
-        }
+        settings.producer.partitioner.partition(of: key, among: count)
     }
 
     /// Keeps this client's producers from creating the topic again once it has been deleted.

@@ -75,12 +75,7 @@ public struct ProducerSettings: Sendable {
         try properties.read("retries", into: &retries)
         try properties.read("delivery.timeout.ms", into: &deliveryTimeout)
         try properties.read("transaction.timeout.ms", into: &transactionTimeout)
-        try properties.read(
-            "partitioner", into: &partitioner,
-            among: [
-                "murmur2_random": .murmur2, "consistent_random": .crc32, "random": .sticky,
-                "round_robin": .roundRobin,
-            ])
+        try properties.read("partitioner", into: &partitioner, among: Partitioner.named)
         try validate()
     }
 

@@ -180,14 +180,13 @@ extension ProducerMachine {
             }
             return topic.partitions[Int(index)]
         }
-        switch (limits.placement, record.key) {
-        case (.roundRobin, _): return topic.nextInTurn()
-        case (.murmur2, let key?): return topic.partitions[key.bytes.partition(among: topic.count)]
-        // librdkafka treats an empty key as no key.
-        case (.crc32, let key?) where !key.bytes.isEmpty:
-            return topic.partitions[Int(key.bytes.crc32) % topic.count]
-        default: return topic.sticky(for: size, batchBytes: limits.batchBytes)
+        if let key = record.key,
+            let index = limits.placement.partition(of: key.bytes, among: topic.count)
+        {
+            return topic.partitions[index]
         }
+        if case .roundRobin = limits.placement { return topic.nextInTurn() }
+        return topic.sticky(for: size, batchBytes: limits.batchBytes)
     }
 
     static func missing(_ index: Int32, of topic: TopicQueue) -> KafkaError {

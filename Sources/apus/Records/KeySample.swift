@@ -1,0 +1,60 @@
+internal import ApusClient
+internal import ApusPrimitives
+internal import ApusRecordFormat
+
+/// Where the keys of a topic's newest records are.
+struct KeySample {
+    /// Of all partitions together.
+    private static let recordLimit = 20_000
+    private static let byteLimit = 32 << 20
+
+    let partitionCount: Int
+    /// The partitions in which each key was seen.
+    var homes: [Bytes: Set<Int>] = [:]
+    /// Whether it has every key of the topic.
+    var isWhole = true
+
+    /// Reads nothing from an empty topic.
+    static func of(_ partitions: [TopicPartition], _ cluster: Cluster) async throws -> KeySample {
+        let admin = Admin(cluster)
+        let share = Int64(max(recordLimit / max(partitions.count, 1), 20))
+        let firsts = try await RecordPlace.query(.earliest).offsets(of: partitions, admin)
+        let starts = try await RecordPlace.last(share).offsets(of: partitions, admin)
+        let ends = try await RecordPlace.query(.latest).offsets(of: partitions, admin)
+        var sample = KeySample(partitionCount: partitions.count, isWhole: starts == firsts)
+        let filled = starts.filter { $0.value < ends[$0.key] ?? .zero }
+        if !filled.isEmpty { try await sample.read(from: filled, to: ends, cluster) }
+        return sample
+    }
+
+    private mutating func read(
+        from starts: [TopicPartition: Offset], to ends: [TopicPartition: Offset], _ cluster: Cluster
+    ) async throws {
+        var settings = KafkaSettings("")
+        // An open transaction would hide what follows it.
+        settings.consumer.readsCommitted = false
+        // Retention may overtake the sample.
+        settings.consumer.resetsOutOfRange = true
+        settings.consumer.outageTimeout = .milliseconds(
+            cluster.deadline.milliseconds(since: cluster.clock.monotonic()))
+        settings.consumer.failsOnMissingTopic = true
+        let places = starts.map { (KafkaPartition($0), ReadStart.offset($1.rawValue)) }
+        let limits = ends.map { (KafkaPartition($0), $1.rawValue) }
+        try await Kafka(cluster, settings: settings).read(
+            Dictionary(uniqueKeysWithValues: places), key: .optional(.bytes),
+            value: .optional(.bytes), until: .offsets(Dictionary(uniqueKeysWithValues: limits))
+        ) { records in
+            var size = 0
+            for try await found in records {
+                let (record, partition) = found.stored
+                size += (record.key?.count ?? 0) + (record.value?.count ?? 0)
+                guard size <= Self.byteLimit else {
+                    isWhole = false
+                    return
+                }
+                guard let key = record.key, !key.isEmpty else { continue }
+                homes[key.detached, default: []].insert(Int(partition.partition.rawValue))
+            }
+        }
+    }
+}

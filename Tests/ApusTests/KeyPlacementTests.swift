@@ -1,0 +1,101 @@
+internal import ApusClient
+internal import ApusPrimitives
+internal import Testing
+
+@testable internal import apus
+
+@Suite("A key stays in its partition") struct KeyPlacementTests {
+    private let keys = (0..<30).map { "key-\($0)" }
+
+    /// Writes keys with a partitioner of the client's settings, or with none.
+    private func write(
+        _ keys: some Sequence<String>, to topic: String, by partitioner: String? = nil, _ desk: Desk
+    ) async throws {
+        let file = try desk.file(.plain, partitioner.map { ["partitioner=\($0)"] } ?? [])
+        await desk("produce \(topic) -K : -F \(file)", input: keys.map { "\($0):v\n" }.joined())
+    }
+
+    private func places(in topic: String, _ desk: Desk) async -> Set<String> {
+        Set(await desk("consume \(topic) -f %k@%p\\n"))
+    }
+
+    @Test(
+        "old and new keys go where the topic's writers put them",
+        arguments: ["murmur2", "consistent_random", "consistent", "fnv1a_random"])
+    func follows(partitioner: String) async throws {
+        let desk = try Desk()
+        for topic in ["theirs", "ours"] { await desk("topic create \(topic) --partitions 6") }
+        try await write(keys, to: "theirs", by: partitioner, desk)
+        try await write(keys.prefix(10), to: "ours", by: partitioner, desk)
+        try await write(keys, to: "ours", desk)
+        #expect(await places(in: "ours", desk) == places(in: "theirs", desk))
+    }
+
+    @Test("FNV-1a is taken as a signed number, as Sarama and librdkafka take it")
+    func fnv1a() {
+        // The hash of "foobar" is 0xbf9cf968.
+        #expect(Partitioner.fnv1a.partition(of: Bytes("foobar"), among: 1 << 31) == 0x4063_0698)
+    }
+
+    @Test("a key stays after partitions are added, and one in two partitions is refused")
+    func withoutPartitioner() async throws {
+        let desk = try Desk()
+        await desk("topic create t --partitions 2")
+        try await write(keys, to: "t", desk)
+        let before = await places(in: "t", desk)
+        await desk("topic alter t --partitions 5")
+        try await write(keys, to: "t", desk)
+        #expect(await places(in: "t", desk) == before)
+        await desk("produce t -K : -p 4", input: "key-0:v\n")
+        let split = await desk.run("produce t -K : --null NULL", input: "key-0:NULL\n")
+        #expect(split.code == .failed && split.errors.contains("is in the partitions"))
+    }
+
+    @Test("a key that older records may have is refused unless the sample tells its partition")
+    func partialSample() throws {
+        func placement(_ place: (Bytes) -> Int?) -> KeyPlacement {
+            let homes = keys.map { (Bytes($0), Set([place(Bytes($0)) ?? 0])) }
+            return KeyPlacement(
+                KeySample(
+                    partitionCount: 12, homes: Dictionary(uniqueKeysWithValues: homes),
+                    isWhole: false))
+        }
+        let librdkafka = placement { Partitioner.crc32.partition(of: $0, among: 12) }
+        #expect(try librdkafka.partition(of: Bytes("order-17")) == 8)
+        let custom = placement { _ in 3 }
+        #expect(try custom.partition(of: Bytes("key-0")) == 3)
+        #expect(throws: LineForm.Malformed.self) { try custom.partition(of: Bytes("order-17")) }
+    }
+
+    @Test("a user who may not read the topic has to name the partitioner")
+    func writeOnly() async throws {
+        let desk = try Desk.secure()
+        await desk("topic create t --partitions 2")
+        await desk("produce t -K :", input: "a:1\n")
+        await desk("acl add --allow User:bob --operation write --topic t")
+        let named = try desk.file(.saslSSL, Desk.bob + ["partitioner=murmur2_random"])
+        await desk("produce t -K : -F \(named)", input: "a:2\n")
+        let plain = try desk.file(.saslSSL, Desk.bob)
+        let refused = await desk.run("produce t -K : -F \(plain)", input: "a:3\n")
+        #expect(refused.code == .failed && refused.errors.contains(KeyPlacement.advice))
+    }
+
+    @Test("saved records return to their partitions, unless the topic has no such place for them")
+    func saved() async throws {
+        let desk = try Desk()
+        for (topic, count) in [("t", 3), ("same", 3), ("java", 3), ("fewer", 2), ("one", 1)] {
+            await desk("topic create \(topic) --partitions \(count)")
+        }
+        try await write(keys, to: "t", by: "consistent_random", desk)
+        try await write((0..<30).map { "other-\($0)" }, to: "java", desk)
+        let saved = await desk.run("consume t --json").output
+        for _ in 0..<2 { await desk("produce same --from-json", input: saved) }
+        #expect(await places(in: "same", desk) == places(in: "t", desk))
+        #expect(await desk("produce one --from-json", input: saved) == ["30 records acknowledged"])
+        for (topic, reason) in [("fewer", "has 2 partitions"), ("java", "keeps its key in")] {
+            let refused = await desk.run("produce \(topic) --from-json", input: saved)
+            #expect(refused.code == .failed && refused.errors.contains(reason), "\(refused.errors)")
+        }
+        await desk("produce fewer --from-json -p 1", input: saved)
+    }
+}
