@@ -22,6 +22,8 @@ struct AvroFromJSON {
     fileprivate var judgesLikeJava = false
     private let schema: AvroSchema
     private var style: Style
+    /// The most that a number has lost in the branch that is being tried. nil unless branches are compared.
+    private var rounding: AvroRounding?
 
     init(_ schema: AvroSchema, _ style: Style, _ budget: SchemaBudget) {
         (self.schema, self.style, self.budget) = (schema, style, budget)
@@ -177,6 +179,9 @@ struct AvroFromJSON {
         var branches: [(Int, AvroSchema.Index)]
         (inner, branches) = try choices(for: json, type)
         let isOnly = branches.count == 1
+        if !isOnly, style == .bare {
+            return try closest(inner, among: branches, type, depth: depth)
+        }
         while let (branch, index) = branches.popLast() {
             do { return .union(branch: branch, try value(inner, as: index, depth: depth)) } catch {
                 if isOnly { throw error }
@@ -184,6 +189,29 @@ struct AvroFromJSON {
             }
         }
         throw mismatch(json, type)
+    }
+
+    /// The value in the first branch that holds its numbers exactly, or else in the one that rounds them least.
+    private mutating func closest(
+        _ json: JSONValue, among branches: [(Int, AvroSchema.Index)], _ union: AvroType, depth: Int
+    ) throws -> AvroValue {
+        let outer = rounding
+        var best: (value: AvroValue, rounding: AvroRounding)?
+        var branches = branches
+        while best?.rounding != .exact, let (branch, index) = branches.popLast() {
+            rounding = .exact
+            do {
+                let found = try value(json, as: index, depth: depth)
+                if let rounding, best.map({ rounding < $0.rounding }) ?? true {
+                    best = (.union(branch: branch, found), rounding)
+                }
+            } catch {
+                try dismiss(error)
+            }
+        }
+        rounding = outer.map { max($0, best?.rounding ?? .exact) }
+        guard let best else { throw mismatch(json, union) }
+        return best.value
     }
 
     /// The JSON of the union's value, and the branches to try with their types, the first one last.
@@ -229,6 +257,9 @@ struct AvroFromJSON {
         try budget.spend(1 + (json.text ?? json.numberText ?? "").utf8.count / 16)
         guard let value = scalar(json, type) else { throw mismatch(json, type) }
         if style == .wrapped, json.text.map(type.looksLikeAmount) == true { sawQuotedAmount = true }
+        if let before = rounding, style == .bare, let text = json.numberText {
+            rounding = max(before, AvroRounding(text, as: value))
+        }
         return value
     }
 

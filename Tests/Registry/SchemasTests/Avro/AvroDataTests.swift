@@ -65,6 +65,27 @@ import Testing
         #expect(try Avro.encode(Avro.decode(digits, money), money) == [0] + digits)
     }
 
+    @Test("a number goes to the first branch that holds it exactly, or else to the closest")
+    func closestBranch() throws {
+        let (narrow, wide) = (Avro.record("v 'float'"), Avro.record("v 'double'", name: "W"))
+        let cases: [(union: String, data: String, branch: UInt8)] = [
+            ("['float','double']", "-1.5", 0), ("['float','double']", "0", 0),
+            ("['float','double']", "0.1", 1), ("['float','double']", "1e-60", 1),
+            ("['float','double']", "16777217", 1), ("['int','float']", "0.1", 1),
+            ("['null','int','float','long']", "1714559400123", 3),
+            ("['double','long']", "7e2", 0), ("['double','long']", "9007199254740993", 1),
+            // The double prints the same digits, but is another number.
+            ("['double','long']", "1714559400123000000", 1),
+            ("['double',\(Self.money)]", "0.25", 0), ("['double',\(Self.money)]", "0.1", 1),
+            ("[\(narrow),\(wide)]", "{'v':0.5}", 0), ("[\(narrow),\(wide)]", "{'v':0.1}", 1),
+            ("['float','double']", "{'float':0.1}", 0),
+        ]
+        for (union, data, branch) in cases {
+            #expect(
+                try Avro.encode(data, Avro.parse(union)).first == 2 * branch, "\(union) \(data)")
+        }
+    }
+
     @Test("JSON that does not fit is refused with its place, and nothing is rounded or dropped")
     func unfit() throws {
         let lines = Avro.record(
