@@ -9,6 +9,10 @@ enum TimeSpan {
 
     /// Milliseconds, more than none; nil for anything else. A number needs its unit.
     static func milliseconds(_ text: String) -> Int64? {
+        // Outside of ISO 8601, `6M` may mean months as well as minutes.
+        if text.first?.isNumber == true, text.split(whereSeparator: \.isNumber).contains("M") {
+            return nil
+        }
         let text = text.lowercased()
         let total = text.hasPrefix("p") ? iso(text.dropFirst()) : plain(text[...])
         return total.flatMap { $0 > 0 ? $0 : nil }

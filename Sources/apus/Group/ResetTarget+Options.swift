@@ -36,7 +36,7 @@ extension ResetTarget {
     /// What `UTCTime` reads, or a date and a time with a zone: `+02`, `+0200` or `+02:00`.
     static func time(_ text: String) -> Timestamp? {
         guard let sign = text.drop(while: { $0 != "T" }).firstIndex(where: "+-".contains) else {
-            return UTCTime.parse(text)
+            return UTCTime.typed(text)
         }
         let zone = text[sign...].dropFirst()
         let minutes = zone.count == 2 ? "00" : zone.dropFirst(2).drop { $0 == ":" }

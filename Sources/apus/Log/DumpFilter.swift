@@ -21,7 +21,7 @@ struct DumpFilter {
             Int64(text).flatMap { $0 >= 0 ? Offset($0) : nil }
         }
         times = try Self.range(
-            options, "time", UTCTime.expected, times, UTCTime.parse)
+            options, "time", UTCTime.expected, times, UTCTime.typed)
         topic = options.text("--topic")
         partition = try options.value("--partition", expecting: "a non-negative number") { text in
             Int32(text).flatMap { $0 >= 0 ? PartitionIndex($0) : nil }

@@ -31,7 +31,7 @@ struct LineForm: LineParser {
         isJSON = options.has("--from-json")
         separator = options.text("--key-separator")
         if separator == "" { throw UsageError(reason: "--key-separator needs some text") }
-        separatorBytes = Bytes(separator ?? "")
+        separatorBytes = try options.unescaped("--key-separator") ?? Bytes("")
         null = options.text("--null").map { Bytes($0) }
         headers = try options.pairs("--header").map { RecordHeader($0.name, Bytes($0.value)) }
         partition = try options.number("--partition", in: 0...Int32.max).map { PartitionIndex($0) }

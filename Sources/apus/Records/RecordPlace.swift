@@ -22,7 +22,7 @@ enum RecordPlace: Equatable {
             self =
                 text.hasPrefix("-")
                 ? .last(Int64(clamping: number.magnitude)) : .offset(Offset(number))
-        } else if let time = UTCTime.parse(text.hasPrefix("s@") ? String(text.dropFirst(2)) : text)
+        } else if let time = UTCTime.typed(text.hasPrefix("s@") ? String(text.dropFirst(2)) : text)
         {
             // kcat writes s@MILLISECONDS.
             self = .query(.time(time))
@@ -41,7 +41,16 @@ enum RecordPlace: Equatable {
             try await admin.offsets(of: partitions, at: query).compactMapValues { try $0.get() }
         }
         switch self {
-        case .offset(let offset): return Dictionary(partitions.map { ($0, offset) }) { $1 }
+        case .offset(let offset):
+            // From eight digits on, a number may be a date, or seconds or milliseconds since 1970.
+            if offset.rawValue >= 10_000_000,
+                try await ask(.latest).values.allSatisfy({ $0 < offset })
+            {
+                throw ClientError.invalid(
+                    "no partition has reached the offset \(offset); write a time as "
+                        + "s@MILLISECONDS or 2024-05-01T10:30:00Z")
+            }
+            return Dictionary(partitions.map { ($0, offset) }) { $1 }
         case .query(.time(let time)):
             // The ends are asked first, so that a record written in between is not passed over.
             return try await ask(.latest).merging(ask(.time(time))) { $1 }

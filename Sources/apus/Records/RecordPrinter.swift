@@ -38,17 +38,14 @@ struct RecordPrinter {
             parts = [.json]
         } else if options.has("--details") {
             parts = [.details]
-        } else if let separator = options.text("--key-separator") {
-            parts = [.field(.key), .text(Bytes(separator)), .field(.value), .text(Bytes("\n"))]
+        } else if let separator = try options.unescaped("--key-separator") {
+            parts = [.field(.key), .text(separator), .field(.value), .text(Bytes("\n"))]
         } else {
             parts = try Self.parse(options.text("--format") ?? "%s\n")
         }
     }
 
     private static func parse(_ format: String) throws(UsageError) -> [Part] {
-        let escapes: [Substring: String] = [
-            "\\n": "\n", "\\r": "\r", "\\t": "\t", "\\\\": "\\", "%%": "%",
-        ]
         let wrong = UsageError(
             reason: "--format \(format): text with %t %p %o %k %K %s %S %T %d or %h expected")
         guard format.contains(where: { $0 == "%" }) else { throw wrong }
@@ -56,14 +53,14 @@ struct RecordPrinter {
         var rest = format[...]
         while let first = rest.first {
             var piece = rest.prefix(2)
-            if let text = escapes[piece] {
-                parts.append(.text(Bytes(text)))
+            if piece == "%%" {
+                parts.append(.text(Bytes("%")))
             } else if first == "%" {
                 guard let field = piece.last.flatMap(Field.init) else { throw wrong }
                 parts.append(.field(field))
             } else {
-                piece = rest[..<rest.dropFirst().prefix { $0 != "%" && $0 != "\\" }.endIndex]
-                parts.append(.text(Bytes(String(piece))))
+                piece = rest.prefix { $0 != "%" }
+                parts.append(.text(try Escapes.bytes(piece, of: "--format")))
             }
             rest = rest[piece.endIndex...]
         }

@@ -1,4 +1,5 @@
 internal import ApusArguments
+internal import ApusJSONText
 internal import ApusPrimitives
 internal import ApusSchemaClient
 internal import ApusSchemas
@@ -22,6 +23,13 @@ struct SchemaFile {
           --import NAME=FILE  the schema refers to FILE as NAME; may be repeated, and
                               each file may refer to those before it
         """
+
+    /// An object with one of these members is meant as a schema.
+    private static let keywords = [
+        "type", "$schema", "$ref", "$defs", "definitions", "properties", "patternProperties",
+        "additionalProperties", "required", "items", "enum", "const", "allOf", "anyOf", "oneOf",
+        "not", "if",
+    ]
 
     let path: String
     private let type: SchemaType?
@@ -47,8 +55,28 @@ struct SchemaFile {
     }
 
     func source(_ shell: Shell) throws(UsageError) -> SchemaSource {
-        let text = try shell.text(ofFile: path)
+        let text = try text(ofFile: path, shell)
         return SchemaSource(type: try chosenType(), text: text, references: references)
+    }
+
+    /// Refuses JSON that is not meant as a schema. JSON Schema ignores unknown members, so such a file would
+    /// allow every value.
+    private func text(ofFile path: String, _ shell: Shell) throws(UsageError) -> String {
+        let text = try shell.text(ofFile: path)
+        guard let json = try? JSONValue(parsing: text, limits: JSONLimits(isLenient: true)),
+            json.members?.isEmpty == false, !Self.keywords.contains(where: { json[$0] != nil })
+        else { return text }
+        if json["schema"] != nil {
+            throw UsageError(
+                reason: "\(path) has its schema inside the member \"schema\", as a registry's "
+                    + "requests do; save the schema alone, as jq -r .schema prints it")
+        }
+        if type == nil, try chosenType() == .json {
+            throw UsageError(
+                reason: "\(path) has no \"type\" or \"$schema\", and does not look like a JSON "
+                    + "Schema; add --type json if it is one")
+        }
+        return text
     }
 
     private func chosenType() throws(UsageError) -> SchemaType {
@@ -74,7 +102,7 @@ struct SchemaFile {
         }
         for (name, path) in imports {
             var imported = source
-            imported.text = try shell.text(ofFile: path)
+            imported.text = try text(ofFile: path, shell)
             parsed.append(try parse(imported, at: path))
             source.references.append(SchemaReference(name: name, subject: name, version: 1))
         }
