@@ -13,9 +13,9 @@ struct BrokerDecommission: ClusterCommand {
         usage: apus broker decommission ID
 
         Removes a broker, running or gone: cordons it, moves its replicas to the other
-        brokers, removes its vote if it has one, and unregisters it once you have
-        stopped it. Shows progress and the time left. If you interrupt the command, the
-        moves go on; run it again to finish.
+        brokers, hands its vote to a controller that has none, and unregisters it once
+        you have stopped it. Shows progress and the time left. If you interrupt the
+        command, the moves go on; run it again to finish.
 
           $ apus broker decommission 3
 
@@ -42,18 +42,17 @@ struct BrokerDecommission: ClusterCommand {
             report("done", "broker \(broker) is not part of the cluster", session)
             return .success
         }
-        if isVoter { try await checkVoteCanGo(session) }
+        if isVoter { _ = try await successor(session) }
         if isRegistered {
             try await session.admin.alter(.broker(broker), [.set(name: Self.cordon, value: "*")])
             report("cordoned", "broker \(broker) gets no new replicas", session)
         }
         guard try await finish(&drain, session) else { return interrupted(session) }
         report("drained", "broker \(broker) has no replicas left", session)
-        if try await votes(session) {
-            try await session.admin.removeVoter(broker)
-            report("voteRemoved", "node \(broker) is no longer a voter", session)
-        }
+        try await handOverVote(session)
         guard try await waitForStop(session) else { return interrupted(session) }
+        // With `controller.quorum.auto.join.enable` it has taken a vote again while it ran.
+        try await handOverVote(session)
         // The wait may have been long. Somebody may have lifted the cordon and given it a replica.
         guard try await finish(&drain, session) else { return interrupted(session) }
         if try await registration(session) != nil {
@@ -73,17 +72,48 @@ struct BrokerDecommission: ClusterCommand {
         try await session.admin.quorum().voters.contains { $0.id == broker }
     }
 
-    private func checkVoteCanGo(_ session: ClusterSession) async throws {
-        let voters = try await session.admin.quorum().voters
-        if voters.count == 1 {
-            throw ClientError.invalid(
-                "node \(broker) is the only voter; add another one first with apus quorum add")
+    /// Adds the successor first, so that the quorum is never smaller than it will be.
+    private func handOverVote(_ session: ClusterSession) async throws {
+        guard try await votes(session) else { return }
+        if let successor = try await successor(session) {
+            try await session.admin.addVoter(successor)
+            report("voteAdded", "node \(successor.id) is now a voter", session)
         }
-        if voters.contains(where: { $0.id == broker && $0.directoryID == .zero }) {
+        try await session.admin.removeVoter(broker)
+        report("voteRemoved", "node \(broker) is no longer a voter", session)
+    }
+
+    /// The controller that gets the broker's vote; nil if the quorum can do without. Throws if the vote cannot go.
+    private func successor(_ session: ClusterSession) async throws -> ControllerAddress? {
+        let quorum = try await session.admin.quorum()
+        let voters = quorum.voters
+        if voters.count > 1, voters.contains(where: { $0.id == broker && $0.directoryID == .zero })
+        {
             throw ClientError.invalid(
                 "node \(broker) votes in a static quorum, whose voters cannot be removed; run "
                     + "apus feature upgrade kraft.version=1 first")
         }
+        // An even number of voters survives no more failures than one voter less.
+        if voters.count.isMultiple(of: 2) { return nil }
+        let brokers = try await session.admin.brokers()
+        for controller in await session.admin.observingControllers(of: quorum) {
+            guard let other = brokers.first(where: { $0.id == controller.id }) else {
+                return controller
+            }
+            if other.isFenced { continue }
+            // A cordoned broker may be waiting for its own stop.
+            let settings = try await session.admin.settings(of: .broker(other.id))
+            if !settings.contains(where: { $0.name == Self.cordon && $0.value == "*" }) {
+                return controller
+            }
+        }
+        if voters.count > 3 { return nil }
+        throw ClientError.invalid(
+            voters.count == 1
+                ? "node \(broker) is the only voter; add another one first with apus quorum add"
+                : "node \(broker) is one of three voters, and no controller was found to take its "
+                    + "vote; add one with apus quorum add, or run apus quorum remove \(broker) to "
+                    + "accept a quorum that stops if either other voter fails")
     }
 
     /// Returns false if it was interrupted.

@@ -16,6 +16,11 @@ package struct ControllerAddress: Sendable {
         self.id = BrokerID(id)
         endpoint = address[0]
     }
+
+    fileprivate init(_ controller: DescribeClusterResponse.DescribeClusterBroker) {
+        id = BrokerID(controller.brokerId)
+        endpoint = Endpoint(host: controller.host, port: UInt16(clamping: controller.port))
+    }
 }
 
 /// Changes of who votes in the metadata quorum (KIP-853).
@@ -74,6 +79,29 @@ extension Admin {
         }
     }
 
+    /// The controllers that follow the quorum without a vote, in the order of their ids.
+    ///
+    /// Only a controller tells their addresses (KIP-919). So there are none if this client cannot use the
+    /// leader's controller listener.
+    package func observingControllers(of quorum: QuorumDescription) async -> [ControllerAddress] {
+        let following = quorum.observers.filter {
+            $0.sinceFetch ?? .max <= QuorumDescription.silence
+        }
+        let ids = Set(following.map(\.id)).subtracting(quorum.voters.map(\.id))
+        let leader = quorum.response.nodes.first { $0.nodeId == quorum.leader.rawValue }
+        guard !ids.isEmpty, let listener = leader?.listeners.first else { return [] }
+        let patience = cluster.clock.monotonic().adding(
+            milliseconds: cluster.configuration.patienceMilliseconds)
+        var request = DescribeClusterRequest()
+        request.endpointType = 2
+        let connection = try? await cluster.connection(
+            to: Endpoint(host: listener.host, port: listener.port), for: .administration,
+            by: patience)
+        let response = try? await connection?.call(request, by: patience)
+        return (response?.brokers ?? []).map { ControllerAddress($0) }
+            .filter { ids.contains($0.id) }.sorted { $0.id < $1.id }
+    }
+
     /// Takes a voter out of the quorum. If it runs, it goes on without a vote.
     package func removeVoter(_ id: BrokerID) async throws {
         let known = try await quorum()
@@ -112,7 +140,7 @@ extension Admin {
 
 extension QuorumDescription {
     /// A voter that has not fetched for so long does not run, or is cut off; it does so twice a second.
-    private static let silence: Int64 = 5000
+    fileprivate static let silence: Int64 = 5000
 
     /// Why the quorum would stop without a voter; nil where it would go on.
     fileprivate func reasonToKeep(_ id: BrokerID) -> String? {

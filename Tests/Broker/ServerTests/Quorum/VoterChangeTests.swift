@@ -5,6 +5,7 @@ import Testing
 
 @testable import ApusServer
 @testable import ApusSettings
+@testable import apus
 
 @Suite("Voters of the metadata quorum come and go", .serialized)
 struct VoterChangeTests {
@@ -131,6 +132,28 @@ struct VoterChangeTests {
         _ = try await cluster.apus("quorum", "add", cluster.address(of: 3), of: 3)
         let now = try await cluster.quorum(asked: 1).voters
         #expect(now[3] != nil && now[3] != before[3])
+    }
+
+    @Test("a broker that is decommissioned hands its vote to an observer that stays")
+    func decommissionedVoter() async throws {
+        let cluster = try ClusterFixture(of: 4, quorum: .found(at: [1, 2, 3]))
+        try cluster.formatWithVoters([1, 2, 3])
+        try cluster.start([1, 2, 3])
+        let first = try #require(cluster.nodes[1])
+        try cluster.format(4, as: first.clusterID, "--no-initial-controllers")
+        try cluster.start([4])
+        // It is interrupted when it waits for the broker to stop.
+        func decommission(_ node: String) async -> (output: String, errors: String) {
+            let stop = StopRequest()
+            stop.make()
+            let result = await cluster.run(
+                ["broker", "decommission", node], at: first.listeners[0].port, stop: stop)
+            return (result.output, result.errors)
+        }
+        try await eventually { await decommission("3").output.contains("stop broker 3 now") }
+        #expect(try await cluster.quorum(asked: 1).voters.keys.sorted() == [1, 2, 4])
+        try await eventually { await decommission("2").errors.contains("is one of three voters") }
+        #expect(try await cluster.quorum(asked: 1).voters.keys.sorted() == [1, 2, 4])
     }
 
     @Test("a leader that is removed hands over, and its broker goes on")

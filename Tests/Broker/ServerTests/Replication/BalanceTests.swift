@@ -102,7 +102,7 @@ import Testing
         #expect(cluster.log.all.contains { $0.contains("to spread its topic evenly") })
     }
 
-    @Test("a broker is drained, loses its vote, and is unregistered after it has stopped")
+    @Test("a broker is drained, and is unregistered after it has stopped")
     func decommission() async throws {
         try await createTopic()
         try await eventually {
@@ -111,6 +111,10 @@ import Testing
         let refused = await run("broker", "decommission", "2")
         #expect(refused.code == .failed && refused.errors.contains("only 1 broker for them"))
         try await setCordon(of: "3", to: "")
+        let needed = await run("broker", "decommission", "2")
+        #expect(needed.code == .failed && needed.errors.contains("is one of three voters"))
+        #expect(needed.output.isEmpty)
+        _ = try await cluster.apus("quorum", "remove", "2", of: 1)
 
         // A run that is interrupted at once only starts the moves.
         let shell = Shell(
