@@ -12,7 +12,8 @@ struct BackupCommand: ClusterCommand {
         group offsets. Every transaction is in the backup as a whole or not at all.
         Run it again to copy what is new. Deleted topics stay in the backup as kept
         copies until apus prune removes them. If it fails or is killed, the directory
-        still holds the last backup. --timeout applies to each request.
+        still holds the last backup. A backup that lacks a chosen topic is kept, but
+        ends with exit code 1. --timeout applies to each request.
 
           -t, --topic TOPIC       only this topic; may be a glob pattern, and repeated
           --exclude-topic TOPIC   leaves this topic out; likewise
@@ -46,18 +47,16 @@ struct BackupCommand: ClusterCommand {
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
         try await location.open(for: .writing, session) { directory in
-            let (backup, copied, hidden) = try await BackupRun.run(
-                into: directory, request, session.forBackups)
-            write(backup, copied: Int64(copied), hidden, session)
-            hidden.warning.map(session.note)
-            return .success
+            let report = try await BackupRun.run(into: directory, request, session.forBackups)
+            write(report, session)
+            report.omissions.forEach(session.note)
+            return report.omissions.isEmpty ? .success : .failed
         }
     }
 
-    private func write(
-        _ backup: ClusterBackup, copied: Int64, _ hidden: HiddenTopics, _ session: ClusterSession
-    ) {
-        let total = backup.byteCount
+    private func write(_ report: BackupRun.Report, _ session: ClusterSession) {
+        let backup = report.backup
+        let (copied, total) = (Int64(report.copiedBytes), backup.byteCount)
         let (topics, secrets) = (backup.userTopics.count, backup.settings.secrets)
         guard session.usesJSON else {
             let sizes = [copied, total].map { Cell.bytes($0).shown(isHuman: true) }
@@ -74,10 +73,8 @@ struct BackupCommand: ClusterCommand {
         object.add("copiedBytes", copied)
         object.add("bytes", total)
         object.add("secrets", Int64(secrets.count))
-        object.add("hiddenTopics", each: hidden.names) { session.output.writeJSON($0) }
-        object.add("warnings", each: [hidden.warning].compactMap { $0 }) {
-            session.output.writeJSON($0)
-        }
+        object.add("hiddenTopics", each: report.hiddenTopics) { session.output.writeJSON($0) }
+        object.add("warnings", each: report.omissions) { session.output.writeJSON($0) }
         object.add(kept: backup.kept, session.output)
         object.end()
     }

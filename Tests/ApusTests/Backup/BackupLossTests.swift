@@ -22,16 +22,18 @@ internal import Testing
         await source("acl add --allow User:bob --operation read --topic a")
         try await eventually { await source("topic list --names").isEmpty }
 
-        let refused = await source.run("backup \(path)")
-        #expect(refused.code == .failed && refused.errors.contains("may not describe"))
+        for flag in ["", "--full", "--accept-loss"] {
+            let refused = await source.run("backup \(path) \(flag)")
+            #expect(refused.code == .failed && refused.errors.contains("may not describe"))
+        }
         #expect(try await checkedRecords(in: path) == 1)
-        let forced = await source.run("backup \(path) --full")
+        let forced = await source.run("backup \(path) --exclude-topic a")
         #expect(forced.code == .success && !forced.errors.contains("was deleted"))
         #expect(try await checkedRecords(in: path) == 0)
         #expect(try await checkedRecords(in: path, "--kept", "1") == 1)
     }
 
-    @Test("a first backup warns of the chosen topics that its user may not see")
+    @Test("a first backup fails if it lacks a chosen topic that its user may not see")
     func neverSeenTopic() async throws {
         let source = try Desk([
             "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -44,7 +46,8 @@ internal import Testing
         try await eventually { await !source("topic list --names").contains("secret") }
 
         let plain = await source.run("backup \(path)")
-        #expect(plain.code == .success)
+        #expect(plain.code == .failed)
+        #expect(try await listed(path) == ["open"])
         #expect(plain.errors.contains("lacks 1 topic that this user may not describe: secret;"))
         let object = try #require(await source.run("backup \(path) --json").objects().first)
         #expect(object["hiddenTopics"] as? [String] == ["secret"])
@@ -53,6 +56,8 @@ internal import Testing
         let excluded = await source.run("backup \(path) --exclude-topic secret --json")
         #expect(excluded.code == .success && excluded.errors.isEmpty)
         #expect(try excluded.objects().first?["warnings"] as? [String] == [])
+        await source("backup \(path) --topic open")
+        #expect(await source.run("backup \(path) --topic *e*").code == .failed)
     }
 
     @Test("a batch larger than its topic's segments is restored, and so are the compaction delays")
@@ -118,6 +123,9 @@ internal import Testing
             try await copier.copy(to: cluster.offsets(of: topic.partitions, at: .latest))
             #expect(copier.topicsThatMayLackTombstones(at: topic.copiedSince).isEmpty)
             #expect(copier.topicsThatMayLackTombstones(at: dayLater) == ["a"])
+            let shortlyBefore = Timestamp(dayLater.rawValue - 60_000)
+            #expect(topic.mayLackTombstones(at: shortlyBefore, isAtStart: true))
+            #expect(!topic.mayLackTombstones(at: shortlyBefore))
         }
     }
 }

@@ -7,7 +7,7 @@ internal import ApusPrimitives
 /// Input: the cluster's topics in each attempt, and at the end the new manifest.
 ///
 /// - A topic that was deleted or replaced, or is no longer chosen, is kept.
-/// - A topic that is hidden from the user fails the run. If the request accepts that, it is kept.
+/// - A topic that is hidden from the user fails the run, unless it is no longer chosen.
 /// - Lost history fails the run. If the request accepts that, the whole last backup is kept, because
 ///   transactions and group offsets tie its topics together.
 /// - If all ACLs, all quotas or all dynamic broker settings are gone, the settings are kept.
@@ -29,10 +29,10 @@ struct BackupLosses {
     ///
     /// - Parameter hidden: the topics of the last backup that the user may not describe.
     mutating func compare(with topics: [ClusterMetadata.Topic], hidden: Set<String>) throws {
-        if let name = hidden.filter(request.wants).min(), !request.acceptsPartialLoss {
+        if let name = hidden.filter(request.wants).min() {
             throw BackupFailure(
                 "the backup has topic \"\(name)\", which this user may not describe; allow that, "
-                    + "or add --accept-loss once, which keeps a copy of the topic")
+                    + "or use --exclude-topic, which keeps a copy of the topic")
         }
         let ids = Dictionary(topics.map { ($0.name, $0.id) }) { $1 }
         let absent = previous.topics.filter { ids[$0.name] != $0.id }.map(\.name)

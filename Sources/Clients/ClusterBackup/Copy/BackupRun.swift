@@ -33,13 +33,23 @@ package struct BackupRun {
             self.transactionWait = transactionWait
         }
 
-        /// Whether to go on although records are lost, or a topic is hidden from the user.
+        /// Whether to go on although records are lost.
         var acceptsPartialLoss: Bool { isFull || acceptsLoss }
 
         /// Group offsets are always copied.
         func wants(_ topic: String) -> Bool {
             topic == ClusterBackup.offsetsTopic || topics.contains(topic)
         }
+    }
+
+    /// What a run has committed.
+    package struct Report {
+        package let backup: ClusterBackup
+        package let copiedBytes: Int
+        /// The chosen topics that the user may not describe, ascending.
+        package let hiddenTopics: [String]
+        /// What the backup lacks or may lack, a sentence each. Empty if it is whole.
+        package let omissions: [String]
     }
 
     /// Why an attempt has to be repeated.
@@ -60,10 +70,9 @@ package struct BackupRun {
     private var copier: RecordCopier
     private var cluster: Cluster { session.cluster }
 
-    /// - Returns: the new manifest, how many bytes were copied, and what the user could not see.
     package static func run(
         into directory: ClusterBackupDirectory, _ request: Request, _ session: BackupSession
-    ) async throws -> (backup: ClusterBackup, copiedBytes: Int, hidden: HiddenTopics) {
+    ) async throws -> Report {
         let metadata = try await session.cluster.describe(topics: nil)
         let clusterID = metadata.clusterID ?? ""
         let previous =
@@ -96,15 +105,17 @@ package struct BackupRun {
         run.copier.backup.settings = try await ClusterSettings(of: Admin(session.cluster))
         try await run.copyConsistently()
         try run.commit()
-        for name in run.copier.topicsThatMayLackTombstones(at: session.cluster.clock.wall()) {
-            session.note(
-                "topic \"\(name)\" was compacted while it was copied, so a restore may bring "
-                    + "deleted keys back; raise its delete.retention.ms, and back up with --full")
+        let compacted = run.copier.topicsThatMayLackTombstones(at: session.cluster.clock.wall()).map
+        {
+            "topic \"\($0)\" was compacted while it was copied, so a restore may bring "
+                + "deleted keys back; raise its delete.retention.ms, and back up with --full"
         }
         let hidden = await HiddenTopics(
             in: session.cluster, besides: run.copier.backup.topics.map(\.name),
             choice: request.topics)
-        return (run.copier.backup, run.copier.copiedBytes, hidden)
+        return Report(
+            backup: run.copier.backup, copiedBytes: run.copier.copiedBytes,
+            hiddenTopics: hidden.names, omissions: compacted + [hidden.warning].compactMap { $0 })
     }
 
     private mutating func commit() throws {
@@ -133,7 +144,8 @@ package struct BackupRun {
             changed.settings = (try? current[topic.name]?.get())?.values { _ in true } ?? [:]
             // Starting again also drops the values that compaction has removed.
             let isStale =
-                request.isFull || [topic, changed].contains { $0.mayLackTombstones(at: now) }
+                request.isFull
+                || [topic, changed].contains { $0.mayLackTombstones(at: now, isAtStart: true) }
             if isStale { copier.backup.topics[index].copiedSince = now }
             for partition in topic.partitions {
                 let lost = try copier.backup[partition].files.first { try !directory.has($0) }

@@ -77,8 +77,12 @@ package struct ClusterBackup: Sendable {
 
         /// Whether the cluster may have removed a tombstone that the backup has never seen. The deleted
         /// key would come back in a restore.
-        func mayLackTombstones(at now: Timestamp) -> Bool {
-            let retention = value(of: "delete.retention.ms").flatMap { Int64($0) } ?? 0
+        ///
+        /// - Parameter isAtStart: leaves a tenth of `delete.retention.ms` for the run that begins. Otherwise
+        ///   a nightly run would often pass the default of one day while it copies.
+        func mayLackTombstones(at now: Timestamp, isAtStart: Bool = false) -> Bool {
+            var retention = value(of: "delete.retention.ms").flatMap { Int64($0) } ?? 0
+            if isAtStart { retention -= retention / 10 }
             return isCompacted
                 && (now < copiedSince || now.rawValue &- copiedSince.rawValue >= retention)
         }

@@ -14,6 +14,13 @@ package struct TopicChoice {
 
     var isEverything: Bool { included.isEmpty && excluded.isEmpty }
 
+    /// The chosen topics, unless only a list of all topics can tell which they are.
+    var names: [String]? {
+        // No topic's name has one of these characters.
+        let hasPattern = included.joined().contains { "*?[".contains($0) }
+        return included.isEmpty || hasPattern ? nil : included
+    }
+
     func contains(_ name: String) -> Bool {
         (included.isEmpty || included.contains { Glob.matches($0, name) })
             && !excluded.contains { Glob.matches($0, name) }
