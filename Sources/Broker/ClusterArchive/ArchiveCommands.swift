@@ -114,6 +114,13 @@ final class ArchiveCommands {
         }
         let fail: (Refusal) -> Void = { done(.init($0)) }
         RestoreSearch(request, context, scope, fail: fail).run { [self] source in
+            let surplus = source.plan.surplusRights(in: context.cluster.image)
+            guard surplus.isEmpty else {
+                let reason =
+                    "This cluster has rights that the catalog lacks: \(surplus.shortList). Remove "
+                    + "them with apus acl remove and apus quota unset, and restore again."
+                return fail(Refusal(.invalidRequest, reason))
+            }
             let check = RestoreCheck(source, request, context, scope, fail: fail)
             run.progress = { [weak check] in check?.progress ?? "" }
             check.run { next(check) }

@@ -11,7 +11,8 @@ struct RestoreCommand: ClusterCommand {
         Checks a backup, and restores it into a cluster without topics. Records keep
         their partitions, order and timestamps. Offsets are new, and every group goes
         on at the same record. If it fails or is killed, run it again to continue.
-        Start clients only after it has finished. --timeout applies to each request.
+        Start clients only after it has finished. A cluster with ACLs or quotas that the
+        backup lacks is refused. --timeout applies to each request.
 
           --check                 only reads and checks the backup; needs no cluster
           --list                  only lists the topics of the backup and of its kept

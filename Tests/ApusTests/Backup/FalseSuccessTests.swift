@@ -2,6 +2,7 @@ internal import ApusArguments
 internal import ApusBrokerHarness
 internal import ApusClient
 internal import ApusPrimitives
+internal import ApusTestSupport
 internal import Testing
 
 @testable internal import ApusClusterBackup
@@ -64,6 +65,35 @@ internal import Testing
                 #expect(settings.values { $0.source == .own }["retention.ms"] == expected)
             }
         }
+    }
+
+    @Test("a cluster with an ACL or a quota that the backup lacks is refused before it changes")
+    func surplusRights() async throws {
+        let (original, standby) = (try Desk.forBackups(), try Desk.forBackups())
+        await original("produce a", input: "1\n")
+        await original("acl add --allow User:stayer --operation read --topic a")
+        await original("quota set --user stayer producer_byte_rate=1000000")
+        try await eventually { await original("quota list").count == 2 }
+        await original("backup \(path)")
+        for user in ["stayer", "leaver"] {
+            await standby("acl add --allow User:\(user) --operation read --topic a")
+            await standby("quota set --user \(user) producer_byte_rate=2000000")
+        }
+        try await eventually { await standby("quota list").count == 3 }
+
+        let refused = await standby.run("restore \(path)")
+        #expect(refused.code == .failed && !refused.errors.contains("stayer"))
+        #expect(refused.errors.contains("ACL allow User:leaver from * to read literal topic a"))
+        #expect(refused.errors.contains("quota producer_byte_rate of user leaver"))
+        #expect(await standby("topic list --names").isEmpty)
+
+        await standby("restore \(path) --topic *")
+        await standby("acl remove --principal User:leaver --execute")
+        await standby("quota unset --user leaver producer_byte_rate")
+        await standby("topic delete a --execute")
+        try await eventually { await standby("topic list --names").isEmpty }
+        await standby("restore \(path)")
+        for line in ["acl list", "quota list"] { #expect(await standby(line) == original(line)) }
     }
 
     @Test("a record that the console's export marked as truncated is not produced")

@@ -64,6 +64,28 @@ struct ArchiveCommandTests {
         try await wait(for: "archive status", at: old, toSay: "active")
     }
 
+    @Test("a cluster with an ACL or a quota that the catalog lacks is not restored")
+    func surplusRights() async throws {
+        let bucket = try TestBucket()
+        let (old, new) = (try bucket.broker(), try bucket.broker())
+        try await fill(old)
+        try await wait(for: "archive restore", at: new, toSay: "groups 1", "orders 1 3 ")
+        for user in ["alice", "leaver"] {
+            try await expect("acl add --allow User:\(user) --producer --topic orders", at: new)
+            try await expect("quota set --user \(user) producer_byte_rate=7777", at: new)
+        }
+        try await wait(for: "quota list", at: new, toSay: "leaver")
+        try await expect(
+            "archive restore --execute", at: new, .failed,
+            says:
+                "lacks: an ACL of User:leaver on orders, the quota producer_byte_rate of user leaver."
+        )
+        try await expect("acl remove --principal User:leaver --execute", at: new)
+        try await expect("quota unset --user leaver producer_byte_rate", at: new)
+        try await wait(for: "archive restore --execute", at: new, toSay: "is restored")
+        try await expect("quota list", at: new, says: "4321")
+    }
+
     @Test("a broker without a bucket is named")
     func withoutBucket() async throws {
         let broker = try TestBroker()

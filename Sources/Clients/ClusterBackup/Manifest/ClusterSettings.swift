@@ -41,12 +41,16 @@ extension ClusterSettings {
             let own = found.values { $0.source == .own }
             if !own.isEmpty { groups.append(Group(id: group.id, settings: own)) }
         }
-        quotas = try await Self.ifSupported { try await admin.quotas(of: [:]) }.map {
-            Quota(entity: $0.entity, name: $0.name, value: $0.value)
-        }
-        acls = try await Self.ifSupported { try await admin.acls(matching: ACL()) }
+        (quotas, acls) = try await Self.rights(of: admin)
         let users = try await Self.ifSupported { try await admin.credentials() }.map(\.user)
         secrets += users.exactSet.sortedTexts.map { "the SCRAM password of user \"\($0)\"" }
+    }
+
+    static func rights(of admin: Admin) async throws -> (quotas: [Quota], acls: [ACL]) {
+        let quotas = try await ifSupported { try await admin.quotas(of: [:]) }.map {
+            Quota(entity: $0.entity, name: $0.name, value: $0.value)
+        }
+        return (quotas, try await ifSupported { try await admin.acls(matching: ACL()) })
     }
 
     /// Empty if the cluster lacks the feature. Missing permission is still an error.

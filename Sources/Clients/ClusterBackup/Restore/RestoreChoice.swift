@@ -39,6 +39,9 @@ package struct RestoreChoice {
             // Reading the backup may take long, so a wrong cluster is refused first.
             _ = try await RestoreMarker.find(
                 for: backup.renamingTopic(to: newName), scope: scope, in: session.cluster)
+            if scope == .cluster {
+                try await SurplusRights.expectNone(in: session.cluster, besides: backup.settings)
+            }
         }
         return try BackupRestorePlan(
             backup, in: directory, scope: scope, newName: newName, now: session.cluster.clock.wall()

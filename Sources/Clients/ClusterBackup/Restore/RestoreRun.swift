@@ -7,7 +7,8 @@ internal import ApusWireProtocol
 /// 1. Create the `RestoreMarker`.
 /// 2. Create the topics, with settings that accept and keep every record.
 /// 3. Write the records, and then the offsets of groups and share groups.
-/// 4. Apply the real settings. Quotas and ACLs are last, since they could hinder the restore.
+/// 4. Check that the cluster has gained no `SurplusRights`, and apply the real settings. Quotas and
+///    ACLs are last, since they could hinder the restore.
 /// 5. Delete the marker, unless the cluster has refused something.
 ///
 /// It writes only to topics that do not exist yet, or that hold only this restore's records.
@@ -65,6 +66,10 @@ package final class RestoreRun {
                 }
             }
             try await setShareStarts()
+            // Before the backup's ACLs, which may not let this user list them.
+            if plan.scope == .cluster {
+                try await SurplusRights.expectNone(in: cluster, besides: plan.backup.settings)
+            }
             try await applySettings(marker)
         } catch {
             session.note("the restore is not finished; run it again to continue")
