@@ -63,7 +63,7 @@ struct GroupRead {
             let batch = try await records.nextBatchToPrint(limit: (limit ?? .max) - shown)
             for sentence in notes.take() { tell(sentence, session) }
             if let batch {
-                try await printer.write(batch, session.output)
+                for record in batch { try await printer.write(record, session.output) }
                 shown += batch.count
                 for partition in batch.nextOffsets.keys { committed[partition] = -1 }
             }

@@ -38,13 +38,11 @@ extension ConsumerRecords {
 
 extension RecordPrinter {
     nonisolated(nonsending) func write(
-        _ batch: ConsumerBatch<KafkaBytes?, KafkaBytes?>, _ output: Output
+        _ record: ConsumerRecord<KafkaBytes?, KafkaBytes?>, _ output: Output
     ) async throws {
-        for record in batch {
-            let (record, partition) = record.stored
-            let decoded = try await decoder?.decode(record, of: partition)
-            write(record, decoded: decoded, of: partition, output)
-        }
+        let (stored, partition) = record.stored
+        let decoded = try await decoder?.decode(stored, of: partition)
+        write(stored, decoded: decoded, of: partition, output)
     }
 }
 

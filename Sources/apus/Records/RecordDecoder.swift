@@ -40,6 +40,15 @@ final class RecordDecoder {
         (self.unions, self.session) = (unions, session)
     }
 
+    /// Throws unless the registry responds, and accepts the login.
+    nonisolated(nonsending) func checkRegistry() async throws {
+        do { _ = try await registry.schema(.id(.max)) } catch let error as SchemaRegistryError
+            where error.code == 403 || error.code == 40301
+        {
+            // A user may be allowed only some schemas.
+        }
+    }
+
     /// Throws if the registry cannot be asked.
     nonisolated(nonsending) func decode(_ record: Record, of partition: TopicPartition) async throws
         -> DecodedRecord

@@ -1,11 +1,15 @@
 internal import ApusClient
 internal import ApusPrimitives
 internal import ApusRecordFormat
+internal import ApusSchemaClient
 
 /// `apus consume --share-group`: prints records as a member of a share group.
 ///
 /// A record is accepted after it was written to standard output, so the group prints each at least
 /// once. A queue has no end: this waits until the limit is reached or it is stopped.
+///
+/// A record that is given back loses one of its deliveries. So this takes none while the schema
+/// registry is unusable at the start, and keeps those that it has through a later outage.
 struct ShareRead {
     let group: String
     let limit: Int?
@@ -14,9 +18,11 @@ struct ShareRead {
     var printer: RecordPrinter
 
     func run(_ topics: [String], _ session: ClusterSession) async throws -> ExitCode {
+        try await printer.decoder?.checkRegistry()
         var warning = await warningOfSkippedRecords(session)
         let notes = Notes()
         var (shown, isLate) = (0, false)
+        var isWaiting = false
         defer { for sentence in notes.take() { tell(sentence, session) } }
         return try await Kafka.reading(session.cluster, committed: false) { kafka in
             try await kafka.takeBatches(
@@ -28,17 +34,39 @@ struct ShareRead {
                     // Only once it has joined, which shows that the cluster has share groups.
                     if let warning = warning.take() { tell(warning, session) }
                 }
-                try await printer.write(batch, session.output)
-                session.output.flush()
-                guard session.output.isOpen else { return (false, false) }
-                shown += batch.count
+                let (count, outage) = try await print(batch, session.output)
+                guard session.output.isOpen else { return (0, false) }
+                if let outage, !isWaiting {
+                    tell(
+                        "keeping its records until they can be decoded: \(outage.sentence)", session
+                    )
+                }
+                isWaiting = outage != nil
+                shown += count
                 isLate = needsLimit && session.cluster.clock.monotonic() > session.deadline
-                return (true, !isLate && !session.shell.stop.isMade)
+                return (count, !isLate && !session.shell.stop.isMade)
             }
             if isLate, shown != limit { throw ClientError.tooFew(shown, of: limit) }
             notes.add("left after \(shown.counted("record"))")
             return .success
         }
+    }
+
+    /// Prints up to the first record for which the registry cannot be asked.
+    private nonisolated(nonsending) func print(
+        _ batch: ConsumerBatch<KafkaBytes?, KafkaBytes?>, _ output: Output
+    ) async throws -> (count: Int, outage: SchemaRegistryError?) {
+        defer { output.flush() }
+        var count = 0
+        do {
+            for record in batch {
+                try await printer.write(record, output)
+                count += 1
+            }
+        } catch let error as SchemaRegistryError {
+            return (count, error)
+        }
+        return (count, nil)
     }
 
     /// Kafka's default surprises people who produce first.

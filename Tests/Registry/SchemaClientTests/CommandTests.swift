@@ -1,5 +1,6 @@
 import ApusBrokerHarness
 import ApusClient
+import ApusHTTP
 import ApusNetworking
 import ApusPrimitives
 import ApusSchemaClient
@@ -232,6 +233,41 @@ private final class Desk {
             "SELECT MAX(amount_cents) a, MIN(amount_cents) b, COUNT(paid) c FROM p; SELECT SUM(amount) d, MAX(day) e FROM a WHERE day >= FROM_UNIXTIME(86400000)"
         #expect(
             await desk.run("sql --csv", input: script) == "0 a,b,c 10000,0,0 d,e 0.30,1970-02-01")
+        await desk.close()
+    }
+
+    @Test("an unusable registry uses up no delivery of a share group")
+    func shareGroup() async throws {
+        let (desk, mock) = (try Desk(), try MockRegistry())
+        _ = try mock.add("'int'", to: "s")
+        _ = try mock.add("'long'", to: "s")
+        await desk.expect([
+            ("topic create t --partitions 1", "0"),
+            ("group reset-offsets w --share --topic t --to-earliest --execute", "0"),
+            ("config set --group w share.delivery.count.limit=2", "0"),
+        ])
+        _ = await desk.run("produce t", input: "\0\0\0\0\u{1}\u{2}\n")
+        let line = "consume t --share-group w --decode --max 2 --registry \(mock.url)"
+        mock.fail(with: (.unauthorized, ""))
+        for _ in 0..<3 { #expect(await desk.run(line).hasPrefix("1 apus: the schema registry")) }
+
+        mock.fail(with: nil)
+        let worker = Task { [address = desk.broker.address] in
+            let shell = Shell(
+                files: PosixFileSystem(), input: Input(.memory([])), output: Output(.memory),
+                errors: Output(.memory), workingDirectory: "/", bootstrapServers: address)
+            let code = await Apus.run(
+                "--timeout 10m \(line)".split(separator: " ").map(String.init), shell)
+            return "\(code.number) \(shell.output.contents.text ?? "")"
+        }
+        // The check at the start, and the first record's schema.
+        await mock.waitForRequests(2)
+        mock.fail(with: (.unauthorized, ""))
+        _ = await desk.run("produce t", input: "\0\0\0\0\u{2}\u{4}\n")
+        // More attempts than the record has deliveries.
+        await mock.waitForRequests(3)
+        mock.fail(with: nil)
+        #expect(await worker.value == "0 1\n2\n")
         await desk.close()
     }
 

@@ -160,10 +160,11 @@ struct HeldRecords: Sendable {
         }.sorted { $0.key < $1.key }
     }
 
-    /// Starts `maxPollInterval` again for a record whose handler has not begun, and for those that
+    /// Starts `maxPollInterval` again for records whose handlers have not begun, and for those that
     /// wait. Otherwise an outage of a schema registry would use up their deliveries.
-    mutating func extendLocks(whilePreparing loan: Loan, now: MonotonicTime) {
-        for (key, entry) in entries where !entry.isRunning || key == loan.key {
+    mutating func extendLocks(whilePreparing loans: [Loan], now: MonotonicTime) {
+        let keys = Set(loans.map(\.key))
+        for (key, entry) in entries where !entry.isRunning || keys.contains(key) {
             entries[key]?.lock?.since = now
         }
     }

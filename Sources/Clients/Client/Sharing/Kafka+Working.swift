@@ -103,32 +103,46 @@ extension Kafka {
     /// says to stop or `limit` records are accepted.
     ///
     /// - Parameter body: is called at least four times a second, with no records if there are none.
-    ///   Returns whether it has finished them, and whether to go on. Otherwise they are released.
+    ///   Returns how many it has finished, from the first on, and whether to go on. It gets the
+    ///   others again. They stay locked meanwhile, because releasing them would use up a delivery.
     package nonisolated(nonsending) func takeBatches(
         of topics: [String], shareGroup: String, limit: Int,
         report: @escaping @Sendable (KafkaEvent) -> Void,
         _ body:
             nonisolated(nonsending) (ConsumerBatch<KafkaBytes?, KafkaBytes?>) async throws -> (
-                isFinished: Bool, goesOn: Bool
+                finished: Int, goesOn: Bool
             )
     ) async throws {
-        let consumer = try join(shareGroup, topics, concurrency: 100, limit: limit, nil, report)
+        var patient = settings.consumer
+        // One call of `body` may wait this much longer for a schema registry.
+        patient.maxPollInterval += patient.outageTimeout ?? .zero
+        let consumer = try join(shareGroup, topics, concurrency: 100, limit: limit, patient, report)
         let codecs = Codecs(RecordCodec<KafkaBytes?>.bytes, RecordCodec<KafkaBytes?>.bytes)
         var (left, failure): (Int, (any Error)?) = (limit, nil)
+        var loans: [Loan] = []
         do {
             while left > 0 {
-                let loans = try await consumer.start(
-                    by: cluster.clock.monotonic().adding(milliseconds: 250))
-                let result = try await body(
+                if loans.isEmpty {
+                    loans = try await consumer.start(
+                        by: cluster.clock.monotonic().adding(milliseconds: 250))
+                }
+                let (finished, goesOn) = try await body(
                     ConsumerBatch(records: loans.map(\.record), codecs: codecs))
-                left = result.goesOn ? left - loans.count : 0
+                left = goesOn ? left - finished : 0
                 // First, so that the acknowledgements do not fetch more.
                 if left == 0 { consumer.stop() }
-                consumer.finish(loans, as: result.isFinished ? .accept : .release)
+                consumer.finish(Array(loans.prefix(finished)), as: .accept)
+                loans.removeFirst(finished)
+                if left > 0, !loans.isEmpty {
+                    consumer.extendLocks(whilePreparing: loans)
+                    await cluster.pause(milliseconds: 200)
+                }
             }
         } catch {
             failure = error
         }
+        consumer.stop()
+        consumer.finish(loans, as: .release)
         // The last batch is acknowledged only now, so this waits as long as for any request.
         await consumer.close(within: settings.consumer.outageTimeout ?? settings.closeTimeout)
         if let failure { throw failure }

@@ -74,12 +74,17 @@ final class ShareConsumer: Sendable {
                 news?.succeed()
             }
             let isRunning = step { state, now in
-                state.machine.held.extendLocks(whilePreparing: loan, now: now)
+                state.machine.held.extendLocks(whilePreparing: [loan], now: now)
                 return state.machine.phase == .running
             }
             if !isRunning { return false }
         }
         return true
+    }
+
+    /// Keeps the locks of records that the program cannot work on yet.
+    func extendLocks(whilePreparing loans: [Loan]) {
+        step { state, now in state.machine.held.extendLocks(whilePreparing: loans, now: now) }
     }
 
     func finish(_ loans: [Loan], as type: AcknowledgeType) {
