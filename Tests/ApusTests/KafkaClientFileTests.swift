@@ -46,15 +46,14 @@ struct KafkaClientFileTests {
     @Test("a setting that would change what is read or written gets a warning with its option")
     func warnings() async throws {
         let desk = try Desk()
-        let file = try desk.file(.plain, ["isolation.level=read_committed", "transactional.id=t"])
+        let file = try desk.file(.plain, ["group.id=g", "transactional.id=t"])
         let produced = await desk.run("produce orders -F \(file)", input: "one\n")
         #expect(produced.errors.contains("transactional.id has no effect\n"))
         let consumed = await desk.run("consume orders --max 1 --from-beginning -F \(file)")
-        #expect(consumed.errors.contains("isolation.level has no effect; use --committed"))
+        #expect(consumed.errors.contains("group.id has no effect; use --group"))
         #expect(consumed.lines == ["one"])
-        let committed = await desk.run(
-            "consume orders --max 1 --from-beginning --committed -F \(file)")
-        #expect(!committed.errors.contains("no effect"))
+        let member = await desk.run("consume orders --max 1 --group g -F \(file)")
+        #expect(!member.errors.contains("no effect"))
         #expect(await !desk.run("topic list -F \(file)").errors.contains("no effect"))
     }
 }

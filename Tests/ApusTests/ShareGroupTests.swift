@@ -80,7 +80,7 @@ internal import Testing
         "options that a share group cannot follow are refused",
         arguments: [
             ("--from earliest", "share.auto.offset.reset"),
-            ("--committed", "share.isolation.level"),
+            ("--committed", "share.isolation.level"), ("--uncommitted", "share.isolation.level"),
             ("--group g", "--group"), ("--partition 0", "--partition"), ("--grep a", "--grep"),
         ])
     func refusals(option: String, expected: String) async {

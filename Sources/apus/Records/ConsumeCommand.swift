@@ -9,8 +9,9 @@ struct ConsumeCommand: ClusterCommand {
     static let help = """
         usage: apus consume TOPIC... [OPTION]...
 
-        Prints record values, one per line, up to the topics' current end. TOPIC
-        may be a glob pattern, which is matched once, at the start.
+        Prints the values of committed records, one per line, up to the topics' current
+        end. It waits for open transactions, and fails after --timeout. TOPIC may be a
+        glob pattern, which is matched once, at the start.
 
           -o, --from PLACE        earliest, latest, an offset, -N for the last N
                                   offsets of each partition, an age such as 15m, or a
@@ -19,11 +20,12 @@ struct ConsumeCommand: ClusterCommand {
           -p, --partition N       only this one; may be repeated
           -c, --max N             stops after N records
           --exactly N             waits for N records, and fails after --timeout
-          --follow                waits for new records, and survives broker outages
-                                  shorter than --timeout
+          --follow                waits for new records and partitions, and survives
+                                  broker outages shorter than --timeout
           --by-time               merges the partitions by their records' timestamps
           --grep TEXT             only records with TEXT in key, value or a header
-          --committed             no records of open or aborted transactions
+          --uncommitted           also records of open and aborted transactions
+          --committed             the default; overrides a client file's isolation.level
           -G, --group NAME        reads as a member of a group, and commits what was
                                   printed. --from is for partitions without a committed
                                   offset, default earliest. SIGINT and SIGTERM let it
@@ -61,7 +63,7 @@ struct ConsumeCommand: ClusterCommand {
             Option("--partition", "N", repeats: true, or: ["-p"]),
             Option("--max", "N", or: ["-c", "--max-messages"]),
             Option("--exactly", "N"), Option("--follow"), Option("-e"), Option("--committed"),
-            Option("--by-time"), Option("--grep", "TEXT"),
+            Option("--uncommitted"), Option("--by-time"), Option("--grep", "TEXT"),
             Option("--group", "NAME", or: ["-G"]), Option("--share-group", "NAME"),
             Option("--details"),
             Option("--format", "FORMAT", or: ["-f"]),
@@ -87,7 +89,8 @@ struct ConsumeCommand: ClusterCommand {
     /// Whether it waits for `limit` records, and fails with fewer.
     private let needsLimit: Bool
     private let follows: Bool
-    private let readsCommitted: Bool
+    /// nil if no option says it.
+    private let readsCommitted: Bool?
     private let mergesByTime: Bool
     private let sought: Bytes?
     private var printer: RecordPrinter
@@ -105,6 +108,7 @@ struct ConsumeCommand: ClusterCommand {
         try options.refuse("--follow", with: "--by-time", "-e")
         try options.refuse("--exactly", with: "--by-time", "-e", "--max", "--follow")
         try options.refuse("--from", with: "--from-beginning")
+        try options.refuse("--committed", with: "--uncommitted")
         topics = try options.operands("TOPIC")
         follows = options.has("--follow")
         // A group that has just begun passes over nothing.
@@ -118,7 +122,8 @@ struct ConsumeCommand: ClusterCommand {
         }
         needsLimit = options.has("--exactly")
         limit = try options.number(needsLimit ? "--exactly" : "--max", in: 1...Int.max)
-        readsCommitted = options.has("--committed")
+        readsCommitted =
+            options.has("--committed") ? true : options.has("--uncommitted") ? false : nil
         mergesByTime = options.has("--by-time")
         sought = options.text("--grep").map { Bytes($0) }
         printer = try RecordPrinter(options)
@@ -142,8 +147,7 @@ struct ConsumeCommand: ClusterCommand {
                     + "reset-offsets moves it elsewhere")
         }
         membership = GroupRead(
-            group: group, start: query, limit: limit, follows: follows,
-            readsCommitted: readsCommitted, printer: printer)
+            group: group, start: query, limit: limit, follows: follows, printer: printer)
     }
 
     private static func checkShareGroup(_ group: String, _ options: Options) throws(UsageError) {
@@ -152,6 +156,7 @@ struct ConsumeCommand: ClusterCommand {
             ("--from", "share.auto.offset.reset=earliest"),
             ("--from-beginning", "share.auto.offset.reset=earliest"),
             ("--committed", "share.isolation.level=read_committed"),
+            ("--uncommitted", "share.isolation.level=read_uncommitted"),
         ] where options.has(option) {
             throw UsageError(
                 reason: "\(option): a share group has a setting for this; use apus config set "
@@ -170,12 +175,34 @@ struct ConsumeCommand: ClusterCommand {
 
     private func read(_ session: ClusterSession) async throws -> ExitCode {
         let topics = try await matchingTopics(session.cluster)
-        if let membership { return try await membership.run(topics.map(\.name), session) }
-        if let sharing { return try await sharing.run(topics.map(\.name), session) }
+        let level = session.clientSettings["isolation.level"].flatMap { $0.isEmpty ? nil : $0 }
+        if let sharing {
+            if level != nil {
+                session.note("isolation.level has no effect; set the group's share.isolation.level")
+            }
+            return try await sharing.run(topics.map(\.name), session)
+        }
+        let readsCommitted = try readsCommitted ?? level.map(Self.isCommitted) ?? true
+        if let membership {
+            return try await membership.run(topics, readsCommitted: readsCommitted, session)
+        }
+        let following: PartitionRead.Extent =
+            partitions.isEmpty ? .followingTopics : .followingPartitions
         return try await PartitionRead.with(
-            topics.flatMap(selectedPartitions), from: start, follows: follows || needsLimit,
-            readsCommitted: readsCommitted, session.admin
+            topics.flatMap(selectedPartitions), from: start,
+            until: follows || needsLimit ? following : .end, readsCommitted: readsCommitted,
+            session.admin
         ) { try await print(&$0, session) }
+    }
+
+    private static func isCommitted(_ level: String) throws -> Bool {
+        switch level.lowercased() {
+        case "read_committed": return true
+        case "read_uncommitted": return false
+        default:
+            throw UsageError(
+                reason: "isolation.level=\(level): read_committed or read_uncommitted expected")
+        }
     }
 
     private func print(_ read: inout PartitionRead, _ session: ClusterSession) async throws
@@ -183,7 +210,7 @@ struct ConsumeCommand: ClusterCommand {
     {
         read.mergesByTime = mergesByTime
         var shown = 0
-        while session.output.isOpen, try await read.fetch() {
+        while session.output.isOpen, try await read.fetch(session) {
             while let (record, partition) = read.next() {
                 let decoded = try await printer.decoder?.decode(record, of: partition)
                 if let sought, !(decoded?.record ?? record).contains(sought) { continue }

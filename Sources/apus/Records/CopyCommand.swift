@@ -2,6 +2,7 @@ internal import ApusArguments
 internal import ApusClient
 internal import ApusPrimitives
 internal import ApusRecordFormat
+internal import ApusWireProtocol
 
 /// `apus copy`: appends the committed records of one topic to another, in any two clusters.
 struct CopyCommand: ClusterCommand {
@@ -13,12 +14,14 @@ struct CopyCommand: ClusterCommand {
         those about replicas, tiered storage, formats and timestamps. Records keep
         their partition if both topics have equally many.
         A new target has its cluster's default replication factor, and at least the
-        source's retention.
+        source's retention. It first waits for open transactions, and fails after
+        --timeout.
 
           --to HOST:PORT          the target's cluster; else the source's
           --to-config FILE        client settings for the target's cluster
           --from PLACE            as for consume; default earliest
-          --follow                keeps copying new records
+          --follow                keeps copying new records, and adds the source's new
+                                  partitions to a target that had equally many
           --append                copies even if the target already has records
           -z, --compression CODEC
                                   none, gzip, snappy, lz4 or zstd; default none
@@ -89,24 +92,34 @@ struct CopyCommand: ClusterCommand {
             )
         }
         return try await PartitionRead.with(
-            partitions, from: start, follows: follows, readsCommitted: true, session.admin
-        ) { await copy(&$0, to: cluster, keepsPartitions: keepsPartitions, session) }
+            partitions, from: start, until: follows ? .followingTopics : .end, readsCommitted: true,
+            session.admin
+        ) {
+            await copy(&$0, to: cluster, keeping: keepsPartitions ? partitions.count : nil, session)
+        }
     }
 
+    /// - Parameter partitionCount: that of both topics; nil if they differ.
     private func copy(
-        _ read: inout PartitionRead, to cluster: Cluster, keepsPartitions: Bool,
+        _ read: inout PartitionRead, to cluster: Cluster, keeping partitionCount: Int?,
         _ session: ClusterSession
     ) async -> ExitCode {
         let writer = RecordWriter(cluster, producer)
         var code = ExitCode.success
+        var partitionCount = partitionCount
         do {
-            while writer.progress.failed == 0, try await read.fetch() {
+            // A copy cannot be continued, so it should not fail after it has begun.
+            try await read.awaitTransactions(session)
+            while writer.progress.failed == 0, try await read.fetch(session) {
                 while let (record, partition) = read.next() {
+                    if let count = partitionCount, partition.partition.rawValue >= count {
+                        partitionCount = try await growTarget(in: cluster, for: partition, session)
+                    }
                     try await writer.enqueue(
                         ProducerRecord(
                             topic: target, key: record.key, value: record.value,
                             rawHeaders: Array(record.headers),
-                            partition: keepsPartitions ? partition.partition : nil,
+                            partition: partitionCount == nil ? nil : partition.partition,
                             timestamp: record.timestamp.rawValue))
                 }
             }
@@ -118,6 +131,25 @@ struct CopyCommand: ClusterCommand {
         return report.failures.sorted { $0.key < $1.key }.reduce(code) {
             $0.combined(with: session.say($1.value))
         }
+    }
+
+    /// Gives the target the partitions that the source has gained, and returns their total.
+    private func growTarget(
+        in cluster: Cluster, for partition: TopicPartition, _ session: ClusterSession
+    ) async throws -> Int {
+        // The broker that responds may not know the partition yet.
+        let count = max(
+            try await session.cluster.describe(topics: [source]).topic(source).partitions.count,
+            Int(partition.partition.rawValue) + 1)
+        do {
+            try await Admin(cluster).setPartitions(of: target, to: Int32(clamping: count))
+            session.note("topic \"\(target)\" now has \(count) partitions, like the source")
+        } catch let error as ClientError where error.code == .invalidPartitions {
+            // Somebody else may have added them.
+            let found = try await cluster.describe(topics: [target]).topic(target)
+            if found.partitions.count < count { throw error }
+        }
+        return count
     }
 
     /// Creates the target if it is missing. Returns how many partitions it has.

@@ -1,6 +1,7 @@
 internal import ApusClient
 internal import ApusPrimitives
 internal import ApusRecordFormat
+internal import Synchronization
 
 /// `apus consume --group`: reads topics as a member of a consumer group, and commits how far they
 /// have been printed.
@@ -13,27 +14,36 @@ struct GroupRead {
     let start: OffsetQuery
     let limit: Int?
     let follows: Bool
-    let readsCommitted: Bool
     var printer: RecordPrinter
 
-    /// Joins, prints until it is enough or `stop` is made, and leaves.
-    func run(_ topics: [String], _ session: ClusterSession) async throws -> ExitCode {
+    /// Joins, prints until it is enough or `stop` is made, and leaves. If records were gone before
+    /// the group had read them, it prints the rest and then fails.
+    func run(_ topics: [ClusterMetadata.Topic], readsCommitted: Bool, _ session: ClusterSession)
+        async throws -> ExitCode
+    {
+        let ends = try await ReadEnds.of(
+            follows ? [] : topics.flatMap(\.partitionIDs), readsCommitted: readsCommitted,
+            session.admin)
         let notes = Notes()
+        let code = Mutex(ExitCode.success)
         let hooks = ConsumerHooks(
             assigned: { notes.add(Self.describe($0)) },
             dataLost: { loss in
+                code.withLock { $0 = .failed }
                 notes.add(
                     "offset \(loss.offset) of partition \(loss.partition) no longer exists; "
                         + "reading from \(loss.resumeOffset)")
             })
         return try await Kafka.reading(session.cluster, committed: readsCommitted) { kafka in
             let shown = try await kafka.consume(
-                .topics(topics), key: .optional(.bytes), value: .optional(.bytes), group: group,
-                until: follows ? .never : .end, settings: settings(from: kafka.settings.consumer),
+                .topics(topics.map(\.name)), key: .optional(.bytes), value: .optional(.bytes),
+                group: group,
+                until: follows ? .never : ends.readEnd,
+                settings: settings(from: kafka.settings.consumer),
                 hooks: hooks
-            ) { try await print($0, notes, session) }
+            ) { try await print($0, until: ends, notes, session) }
             tell("left after \(shown.counted("record"))", session)
-            return .success
+            return code.withLock { $0 }
         }
     }
 
@@ -42,6 +52,7 @@ struct GroupRead {
         // Every cluster and every other client knows these.
         (settings.groupProtocol, settings.assignors) = (.classic, [.range])
         (settings.commitMode, settings.resetsOutOfRange) = (.manual, true)
+        settings.followsPartitions = follows
         settings.start =
             switch start {
             case .earliest: .earliest
@@ -53,9 +64,10 @@ struct GroupRead {
 
     /// - Returns: how many records were printed.
     private nonisolated(nonsending) func print(
-        _ records: ConsumerRecords<KafkaBytes?, KafkaBytes?>, _ notes: Notes,
+        _ records: ConsumerRecords<KafkaBytes?, KafkaBytes?>, until ends: ReadEnds, _ notes: Notes,
         _ session: ClusterSession
     ) async throws -> Int {
+        var ends = ends
         var shown = 0
         // The last offset committed for each partition from which records were printed.
         var committed: [KafkaPartition: Int64] = [:]
@@ -78,7 +90,8 @@ struct GroupRead {
             }
             committed.merge(offsets.mapValues(\.offset)) { $1 }
             try await Self.commit(offsets, of: group, records.consumer, session)
-            if batch == nil { break }
+            guard let batch else { break }
+            if batch.isEmpty { try await ends.checkWait(at: positions, session) }
         }
         return shown
     }

@@ -1,6 +1,6 @@
 extension ConsumeCommand {
     static var ignoredSettings: KeyValuePairs<String, String?> {
-        ["group.id": "--group", "isolation.level": "--committed", "interceptor.classes": nil]
+        ["group.id": "--group", "interceptor.classes": nil]
     }
 }
 

@@ -2,8 +2,16 @@ internal import ApusClient
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// Reads partitions without a group, for `consume` and `copy`.
+/// Reads partitions without a group, for `consume` and `copy`. It returns every record, or throws.
 struct PartitionRead {
+    enum Extent {
+        /// Up to the `ReadEnds`.
+        case end
+        case followingPartitions
+        /// Also reads the partitions that the topics gain.
+        case followingTopics
+    }
+
     /// Records of one partition that have not been returned yet. Never empty.
     private struct Cursor {
         let partition: TopicPartition
@@ -17,7 +25,9 @@ struct PartitionRead {
     var mergesByTime = false
     private let source: ConsumerRecords<KafkaBytes?, KafkaBytes?>
     /// Where reading stops; empty if it goes on.
-    private let ends: [TopicPartition: Offset]
+    private var ends: ReadEnds
+    /// Says which partitions were truncated or replaced.
+    private let losses: Notes
     /// The partitions that have more to come.
     private var unfinished: Set<TopicPartition>
     /// Those of them that have no cursor.
@@ -28,25 +38,30 @@ struct PartitionRead {
 
     /// Runs `body` with a reader that is closed afterwards.
     static func with(
-        _ partitions: [TopicPartition], from start: RecordPlace, follows: Bool,
+        _ partitions: [TopicPartition], from start: RecordPlace, until extent: Extent,
         readsCommitted: Bool, _ admin: Admin,
         _ body: (inout PartitionRead) async throws -> ExitCode
     ) async throws -> ExitCode {
         let positions = try await start.offsets(of: partitions, admin)
-        let ends = try await RecordPlace.query(readsCommitted ? .latestStable : .latest).offsets(
-            of: follows ? [] : partitions, admin)
+        let ends = try await ReadEnds.of(
+            extent == .end ? partitions : [], readsCommitted: readsCommitted, admin)
         let open = positions.filter { partition, position in
-            ends[partition].map { position < $0 } ?? true
+            ends.offsets[partition].map { position < $0 } ?? true
         }
         let starts = open.map { (KafkaPartition($0), ReadStart.offset($1.rawValue)) }
-        let limits = ends.map { (KafkaPartition($0), $1.rawValue) }
+        let losses = Notes()
+        let hooks = ConsumerHooks(dataLost: {
+            losses.add("partition \($0.partition) has changed while it was read: \($0.kind)")
+        })
         return try await Kafka.reading(admin.cluster, committed: readsCommitted) { kafka in
-            try await kafka.read(
+            var settings = kafka.settings.consumer
+            settings.followsPartitions = extent == .followingTopics
+            return try await kafka.read(
                 Dictionary(uniqueKeysWithValues: starts), key: .optional(.bytes),
-                value: .optional(.bytes),
-                until: follows ? .never : .offsets(Dictionary(uniqueKeysWithValues: limits))
+                value: .optional(.bytes), until: extent == .end ? ends.readEnd : .never,
+                settings: settings, hooks: hooks
             ) { records in
-                var read = PartitionRead(records, Set(open.keys), ends: ends)
+                var read = PartitionRead(records, Set(open.keys), ends: ends, losses: losses)
                 return try await body(&read)
             }
         }
@@ -54,18 +69,23 @@ struct PartitionRead {
 
     private init(
         _ source: ConsumerRecords<KafkaBytes?, KafkaBytes?>, _ partitions: Set<TopicPartition>,
-        ends: [TopicPartition: Offset]
+        ends: ReadEnds, losses: Notes
     ) {
-        (self.source, self.ends) = (source, ends)
+        (self.source, self.ends, self.losses) = (source, ends, losses)
         (unfinished, drained) = (partitions, partitions)
     }
 
+    /// Waits for the open transactions that `fetch` would run into.
+    mutating func awaitTransactions(_ session: ClusterSession) async throws {
+        try await ends.awaitTransactions(in: unfinished, session)
+    }
+
     /// Fetches more, once `next` has returned nil. Returns false if all is read.
-    mutating func fetch() async throws -> Bool {
+    mutating func fetch(_ session: ClusterSession) async throws -> Bool {
         if drained.isEmpty { return false }
         // The first fetch waits for all leaders, so that small topics print in the order of their
         // partitions.
-        let gathers = isFirstFetch && !ends.isEmpty
+        let gathers = isFirstFetch && !ends.offsets.isEmpty
         let pauses = gathers || mergesByTime
         isFirstFetch = false
         source.consumer.resume(drained.map(KafkaPartition.init))
@@ -76,6 +96,11 @@ struct PartitionRead {
             if pauses { source.consumer.pause(arrived.keys.map(KafkaPartition.init)) }
             if drained.count == before { break }
         } while gathers && !drained.isEmpty
+        if let loss = losses.take().first { throw ClientError.invalid(loss) }
+        if arrived.isEmpty {
+            let positions = source.consumer.positions.filter { drained.contains($0.key.base) }
+            try await ends.checkWait(at: positions, session)
+        }
         for (partition, records) in arrived.sorted(by: { $0.key > $1.key }) {
             insert(Cursor(partition: partition, records: records[...]))
         }
@@ -93,8 +118,8 @@ struct PartitionRead {
             arrived[partition.base, default: []] += run.map(\.stored.record)
             rest = rest[run.endIndex...]
         }
-        for (partition, position) in ends.isEmpty ? [:] : source.consumer.positions
-        where position.offset >= ends[partition.base]?.rawValue ?? .max {
+        for (partition, position) in ends.offsets.isEmpty ? [:] : source.consumer.positions
+        where position.offset >= ends.offsets[partition.base]?.rawValue ?? .max {
             unfinished.remove(partition.base)
         }
         drained = drained.intersection(unfinished).subtracting(arrived.keys)

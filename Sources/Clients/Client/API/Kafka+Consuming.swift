@@ -131,15 +131,19 @@ extension Kafka {
             $1
         }
         return ConsumerMachine(
-            starts, following: partitions == nil ? name : nil, until: end, settings)
+            starts, following: partitions == nil ? [name] : [], until: end, settings)
     }
 
     private func reader(
         of starts: [KafkaPartition: ReadStart], until end: ReadEnd, _ given: ConsumerSettings?
     ) throws -> ConsumerMachine {
         if !starts.isEmpty { try TopicSubscription.topics(starts.keys.map(\.topic)).validate() }
+        let settings = try completed(given)
         return ConsumerMachine(
-            Dictionary(starts.map { ($0.base, $1) }) { $1 }, until: end, try completed(given))
+            Dictionary(starts.map { ($0.base, $1) }) { $1 },
+            following: settings.followsPartitions
+                ? starts.keys.map(\.topic).exactSet.sortedTexts : [],
+            until: end, settings)
     }
 
     /// Checks the settings, and adds what they take from the client's.
@@ -149,6 +153,9 @@ extension Kafka {
         try result.validate()
         let configuration = cluster.configuration
         result.metadataInterval = .milliseconds(configuration.metadataAgeMilliseconds)
+        if result.followsPartitions {
+            result.metadataInterval = min(result.metadataInterval, .seconds(2))
+        }
         result.commitTimeout = .milliseconds(configuration.timeoutMilliseconds)
         result.retryDelays = configuration.backoffMilliseconds
         return result

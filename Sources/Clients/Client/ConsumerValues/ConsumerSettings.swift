@@ -92,6 +92,8 @@ public struct ConsumerSettings: Sendable {
 
     /// For `apus`: a topic that is missing from the metadata is an error at once.
     package var failsOnMissingTopic = false
+    /// For `apus`: the partitions that a topic gains are read within seconds, with or without a group.
+    package var followsPartitions = false
 
     /// `nextBatch` also returns, with no records, when a position has moved past markers or aborted
     /// records, or has been looked up.

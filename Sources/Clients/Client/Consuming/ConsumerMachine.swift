@@ -30,8 +30,8 @@ struct ConsumerMachine: Sendable {
     var subscription: TopicSubscription?
     /// The subscription's topics, sorted; nil until a pattern has been matched.
     var topics: [String]?
-    /// Without a group: a topic whose new partitions are read, too.
-    private var followed: String?
+    /// Without a group: the topics whose new partitions are read, too.
+    private var followed: [String] = []
 
     var handover = Handover.idle
     var runningHooks = 0
@@ -59,7 +59,7 @@ struct ConsumerMachine: Sendable {
 
     /// A reader of given partitions.
     init(
-        _ starts: [TopicPartition: ReadStart], following topic: String? = nil, until: ReadEnd,
+        _ starts: [TopicPartition: ReadStart], following topics: [String] = [], until: ReadEnd,
         _ settings: ConsumerSettings
     ) {
         self.settings = settings
@@ -67,7 +67,7 @@ struct ConsumerMachine: Sendable {
         fetcher.add(starts.sorted { $0.key < $1.key }.map { ($0, .lookingUp($1.kind)) })
         fetcher.activate()
         hasAssignment = true
-        followed = fetcher.isBounded ? nil : topic
+        followed = fetcher.isBounded ? [] : topics
     }
 
     var isRunning: Bool { if case .running = phase { true } else { false } }
@@ -116,11 +116,9 @@ struct ConsumerMachine: Sendable {
     private static let missingTopicMilliseconds: Int64 = 30_000
 
     private mutating func metadataChanged(now: MonotonicTime) throws(ClientError) {
-        if let followed, let topic = catalog.topics[followed] {
-            fetcher.add(
-                topic.partitions.map {
-                    (TopicPartition(topic: followed, partition: $0.index), .lookingUp(.earliest))
-                })
+        let partitions = followed.flatMap { catalog.topics[$0]?.partitionIDs ?? [] }
+        if !partitions.isEmpty {
+            fetcher.add(partitions.map { ($0, .lookingUp(.earliest)) })
             fetcher.activate()
         }
         fetcher.isOfGroup = group != nil

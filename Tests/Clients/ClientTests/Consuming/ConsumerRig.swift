@@ -48,7 +48,7 @@ final class ConsumerRig {
         let starts = leaders.indices.map { (TopicPartition("t", Int32($0)), ReadStart.offset(0)) }
         self.init(
             ConsumerMachine(
-                Dictionary(uniqueKeysWithValues: starts), following: "t", until: until, settings),
+                Dictionary(uniqueKeysWithValues: starts), following: ["t"], until: until, settings),
             leaders: leaders, topicID: topicID, leaderEpoch: leaderEpoch)
     }
 
