@@ -60,7 +60,7 @@ struct BitnamiImage: Sendable {
                 all[name] = try files.readText(path, limit: ContainerVariables.secretSizeLimit)
                     .trimmed
             } catch {
-                // Going on would let the default password in.
+                // Going on would use other logins than the ones that were meant.
                 throw ConfigurationProblems(lines: ["\(name)_FILE names a file that cannot be read"]
                 )
             }

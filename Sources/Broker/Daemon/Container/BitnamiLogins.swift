@@ -5,21 +5,20 @@ internal import ApusSettings
 /// Turns Bitnami's variables for users and passwords into the settings of the SASL listeners, and
 /// the SCRAM users of a new cluster. It fills in only what is not set.
 ///
-/// Bitnami's default passwords are public, so they are used as little as possible:
-/// - not at all if the container has logins of its own, in a file or a setting;
-/// - not between brokers if the clients have passwords.
+/// Bitnami's default password is public, so there is none here. Where that image would use it, the
+/// start fails, unless:
+/// - the container has logins of its own, in a file or a setting;
+/// - it is the brokers' password, and the clients have passwords.
 struct BitnamiLogins {
-    private static let defaultPassword = "bitnami"
     private static let mechanismsKey = "sasl.enabled.mechanisms"
 
     private(set) var settings: [Property] = []
     private(set) var scramUsers: [InitialUser] = []
     private(set) var warnings: [String] = []
-    /// Password variables that are set, but empty. That is a mistake, not a wish for the default.
-    private var emptyVariables: [String] = []
     private let variables: ContainerVariables
     private let given: GivenSettings
-    private let usesDefaults: Bool
+    /// Whether the variables are the only source of logins. Users then have Bitnami's default names.
+    private let needsVariables: Bool
 
     /// - Parameter hasFile: whether there is a JAAS file or a server.properties.
     init(_ image: BitnamiImage, beside given: GivenSettings, hasFile: Bool)
@@ -27,7 +26,7 @@ struct BitnamiLogins {
     {
         (variables, self.given) = (image.variables, given)
         let hasUsers = variables["KAFKA_CLIENT_USERS"] != nil
-        usesDefaults =
+        needsVariables =
             (image.setsListeners || hasUsers) && !hasFile
             && !given.properties.contains { $0.key.hasSuffix("sasl.jaas.config") }
             && given["sasl.scram.initial.user"] == nil
@@ -42,20 +41,23 @@ struct BitnamiLogins {
         set(Self.mechanismsKey, offered)
         let controllers = ConfigurationText.list(
             given["controller.listener.names"]?.lowercased() ?? "")
-        let hasClients = listeners.contains { !controllers.contains($0) }
+        let hasClients = listeners.contains { listener in
+            let own = given[ListenerSetting.name(Self.mechanismsKey, of: listener)]
+            return !controllers.contains(listener) && Self.takesPasswords(own ?? offered)
+        }
         let clients = hasClients || hasUsers ? try clients() : []
         var hasScram = offered.contains("SCRAM")
         for listener in listeners {
             let key = ListenerSetting.name(Self.mechanismsKey, of: listener)
             if controllers.contains(listener) {
-                addControllers(listener, mechanismsKey: key)
+                try addControllers(listener, mechanismsKey: key)
             } else {
-                addBrokers(listener, ConfigurationText.list(given[key] ?? offered), clients)
+                try addBrokers(listener, ConfigurationText.list(given[key] ?? offered), clients)
                 hasScram = hasScram || given[key]?.contains("SCRAM") == true
             }
         }
         if !isBroker, given["sasl.mechanism.inter.broker.protocol"]?.hasPrefix("SCRAM") == true {
-            scramUsers += [brokerLogin(clients)].compactMap { $0 }
+            scramUsers += [try brokerLogin(clients)].compactMap { $0 }
         }
         if hasScram {
             scramUsers += clients.filter { client in !scramUsers.contains { $0.name == client.name }
@@ -65,9 +67,6 @@ struct BitnamiLogins {
 
     /// Refuses passwords that would not be the ones that were meant.
     func check() throws(ConfigurationProblems) {
-        if let name = emptyVariables.first {
-            throw ConfigurationProblems(lines: ["\(name) is empty: give it a password"])
-        }
         if given["config.providers"] != nil,
             let user = scramUsers.first(where: { ProvidedSettings.hasReference($0.password) })
         {
@@ -78,16 +77,20 @@ struct BitnamiLogins {
         }
     }
 
-    private mutating func clients() throws(ConfigurationProblems) -> [InitialUser] {
+    private static func takesPasswords(_ mechanisms: String) -> Bool {
+        mechanisms.contains("PLAIN") || mechanisms.contains("SCRAM")
+    }
+
+    private func clients() throws(ConfigurationProblems) -> [InitialUser] {
         let (users, secrets) = ("KAFKA_CLIENT_USERS", "KAFKA_CLIENT_PASSWORDS")
-        guard usesDefaults || variables[users] != nil || variables[secrets] != nil else {
+        guard needsVariables || variables[users] != nil || variables[secrets] != nil else {
             return []
         }
         func list(_ text: String) -> [String] {
             text.split { $0.isWhitespace || ",;".contains($0) }.map(String.init)
         }
         let names = list(variables[users] ?? "user")
-        let passwords = list(usesDefaults ? password(secrets) : variables[secrets] ?? "")
+        let passwords = try list(needsVariables ? password(secrets) : variables[secrets] ?? "")
         guard names.count == passwords.count, Set(names).count == names.count else {
             throw ConfigurationProblems(lines: [
                 "\(secrets) must have one password for each of \(users), and no user may be there twice"
@@ -96,46 +99,52 @@ struct BitnamiLogins {
         return zip(names, passwords).map { InitialUser(name: $0, password: $1) }
     }
 
-    private mutating func password(_ variable: String) -> String {
+    private func password(_ variable: String) throws(ConfigurationProblems) -> String {
         if let password = variables[variable] { return password }
-        if variables.all[variable] != nil { emptyVariables.append(variable) }
-        let warning = "\(variable) is not set, so Bitnami's public default password is in use"
-        if !warnings.contains(warning) { warnings.append(warning) }
-        return Self.defaultPassword
+        let problem =
+            variables.all[variable] == nil
+            ? "is not set, and Bitnami's public default password is not accepted" : "is empty"
+        throw ConfigurationProblems(lines: ["\(variable) \(problem): give it a password"])
     }
 
-    private mutating func addControllers(_ listener: String, mechanismsKey: String) {
+    private mutating func addControllers(_ listener: String, mechanismsKey: String)
+        throws(ConfigurationProblems)
+    {
         let mechanism = given["sasl.mechanism.controller.protocol"] ?? "PLAIN"
         set("sasl.mechanism.controller.protocol", mechanism)
         set(mechanismsKey, mechanism)
-        guard usesDefaults || variables["KAFKA_CONTROLLER_PASSWORD"] != nil else { return }
+        guard Self.takesPasswords(mechanism),
+            needsVariables || variables["KAFKA_CONTROLLER_PASSWORD"] != nil
+        else { return }
         let login = InitialUser(
             name: variables["KAFKA_CONTROLLER_USER"] ?? "controller_user",
-            password: password("KAFKA_CONTROLLER_PASSWORD"))
+            password: try password("KAFKA_CONTROLLER_PASSWORD"))
         setModule(listener, mechanism, own: login, users: [login])
     }
 
-    private mutating func brokerLogin(_ clients: [InitialUser]) -> InitialUser? {
+    private func brokerLogin(_ clients: [InitialUser]) throws(ConfigurationProblems)
+        -> InitialUser?
+    {
         let (name, secret) = (
             variables["KAFKA_INTER_BROKER_USER"] ?? "user", "KAFKA_INTER_BROKER_PASSWORD"
         )
         if let password = variables[secret] { return InitialUser(name: name, password: password) }
-        guard usesDefaults else { return nil }
-        return clients.first { $0.name == name }
-            ?? InitialUser(
-                name: name, password: variables["KAFKA_CLIENT_PASSWORDS"] ?? password(secret))
+        guard needsVariables else { return nil }
+        if let client = clients.first(where: { $0.name == name }) { return client }
+        let source = variables["KAFKA_CLIENT_PASSWORDS"] == nil ? secret : "KAFKA_CLIENT_PASSWORDS"
+        return InitialUser(name: name, password: try password(source))
     }
 
     private mutating func addBrokers(
         _ listener: String, _ mechanisms: [String], _ clients: [InitialUser]
-    ) {
+    ) throws(ConfigurationProblems) {
         var own: InitialUser?
         if listener == given.interBrokerListenerName {
             let key = "sasl.mechanism.inter.broker.protocol"
             let mechanism =
                 given[key] ?? (mechanisms.contains("PLAIN") ? "PLAIN" : mechanisms.first ?? "")
             set(key, mechanism)
-            own = brokerLogin(clients)
+            if mechanisms.contains(where: Self.takesPasswords) { own = try brokerLogin(clients) }
             if let own, mechanism.hasPrefix("SCRAM") { scramUsers.append(own) }
             if own == nil, mechanism == "PLAIN", !clients.isEmpty {
                 warnings.append(

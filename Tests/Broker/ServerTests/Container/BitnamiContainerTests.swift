@@ -72,11 +72,11 @@ struct BitnamiContainerTests {
         #expect(broker.image.scramCredentials.map(\.name).sorted() == ["ann", "ann", "bob", "bob"])
     }
 
-    @Test("has the default logins only if it has no others, and is warned of them")
-    func defaultLogins() throws {
-        let fixture = try ContainerFixture([Self.secured])
-        #expect(try users(of: "sasl_plaintext", fixture).option("user_user") == "bitnami")
-        #expect(try fixture.load().warnings.contains { $0.contains("public default password") })
+    @Test("has the default user only if it has no other logins")
+    func defaultUser() throws {
+        let fixture = try ContainerFixture([Self.secured, "KAFKA_CLIENT_PASSWORDS=hush"])
+        #expect(try users(of: "sasl_plaintext", fixture).option("user_user") == "hush")
+        fixture.container.variables["KAFKA_CLIENT_PASSWORDS"] = nil
         try fixture.write(
             "KafkaServer { PlainLoginModule required user_a=b; };", to: "opt/kafka_jaas.conf")
         #expect(try users(of: "sasl_plaintext", fixture).option("user_user") == nil)
@@ -87,6 +87,9 @@ struct BitnamiContainerTests {
     @Test(
         "does not start with a password that was not meant",
         arguments: [
+            ([], "KAFKA_CLIENT_PASSWORDS is not set"),
+            (["KAFKA_CLIENT_USERS=ann"], "KAFKA_CLIENT_PASSWORDS is not set"),
+            (["KAFKA_INTER_BROKER_PASSWORD=b"], "KAFKA_CLIENT_PASSWORDS is not set"),
             (["KAFKA_CLIENT_PASSWORDS="], "is empty"),
             (["KAFKA_CLIENT_PASSWORDS_FILE=/dev/null"], "KAFKA_CLIENT_PASSWORDS"),
             (["KAFKA_OPTS=-Djava.security.auth.login.config=/missing"], "/missing"),
@@ -95,6 +98,14 @@ struct BitnamiContainerTests {
     func unmeantPassword(variables: [String], reason: String) throws {
         let problems = try ContainerFixture([Self.secured] + variables).problems
         #expect(problems.contains { $0.contains(reason) }, "\(problems)")
+    }
+
+    @Test("needs no password for a listener that takes only tokens")
+    func tokensOnly() throws {
+        let problems = try ContainerFixture([
+            Self.secured, "KAFKA_CFG_SASL_ENABLED_MECHANISMS=OAUTHBEARER",
+        ]).problems
+        #expect(!problems.contains { $0.contains("PASSWORD") }, "\(problems)")
     }
 
     @Test("has no default user beside sasl.scram.initial.user")
@@ -125,6 +136,8 @@ struct BitnamiContainerTests {
         }
         #expect(found == [["a"], ["a", "b"], ["c"]])
         #expect(try fixture.load().configuration.initialUsers.map(\.name) == ["node", "ann"])
+        fixture.container.variables["KAFKA_CONTROLLER_PASSWORD"] = nil
+        #expect(fixture.problems.first?.contains("KAFKA_CONTROLLER_PASSWORD is not set") == true)
         fixture.container.variables["KAFKA_CLIENT_USERS"] = "ann,bob"
         #expect(fixture.problems.first?.contains("one password for each") == true)
     }
@@ -133,6 +146,7 @@ struct BitnamiContainerTests {
     func certificates() throws {
         let fixture = try ContainerFixture([
             "KAFKA_CFG_LISTENERS=SSL://:1,SASL_SSL://:2", "KAFKA_CERTIFICATE_PASSWORD=hush",
+            "KAFKA_CLIENT_PASSWORDS=a",
         ])
         #expect(fixture.problems.first?.contains("kafka.keystore.jks is neither in") == true)
         for name in ["keystore.jks", "truststore.jks", "keystore.pem", "keystore.key"] {
