@@ -105,7 +105,9 @@ final class GatewayServer: Sendable {
             ConnectRoutes($0, settings, world) { status.isClusterReachable }
         }
         for (listener, part) in zip(bound, wanted.map(\.part)) {
-            let sources = SourceRules(settings, needsLogin: serving.admission.needsLogin(for: part))
+            let sources = SourceRules(
+                settings, at: listener.endpoint, needsLogin: serving.admission.needsLogin(for: part)
+            )
             let service = GatewayService(
                 part: part, sources: sources, serving: serving, sql: part == .sql ? sqlRoutes : nil,
                 connect: part == .connect ? connectRoutes : nil)

@@ -5,14 +5,16 @@ internal import ApusPrimitives
 /// Keeps out the pages of other sites that run in a user's browser.
 struct SourceRules: Sendable {
     /// Nobody can register a name under these.
-    private static let privateSuffixes = [".local", ".localhost", ".internal", ".svc"]
+    private static let privateSuffixes = [".local", ".internal", ".svc"]
 
     private let hosts: [String]
     private let origins: [String]
     private let checksHost: Bool
+    private let isLoopback: Bool
 
     /// - Parameter needsLogin: a browser does not send a login to another site's name, so any Host will do then.
-    init(_ settings: GatewaySettings, needsLogin: Bool) {
+    init(_ settings: GatewaySettings, at endpoint: Endpoint, needsLogin: Bool) {
+        isLoopback = endpoint.isLoopback
         hosts = settings.allowedHosts
         origins = settings.allowedOrigins.map { $0.lowercased() }.filter {
             $0 != "*" && $0 != "null"
@@ -22,8 +24,7 @@ struct SourceRules: Sendable {
 
     /// Returns the origin that may read the response, if a page has sent the request.
     func check(_ request: HTTPRequest) throws(RegistryError) -> String? {
-        guard
-            !checksHost || request.hasSafeHost(allowing: hosts) || Self.isPrivate(request.hostName)
+        guard !checksHost || request.hasSafeHost(allowing: hosts) || accepts(request.hostName)
         else {
             throw RegistryError(
                 40301, "The gateway does not accept this host name. Add it to allowed.hosts.")
@@ -36,9 +37,13 @@ struct SourceRules: Sendable {
         return allowed
     }
 
-    /// Such as a service's name in a compose file or in Kubernetes.
-    private static func isPrivate(_ name: String) -> Bool {
-        !name.utf8.contains(UInt8(ascii: ".")) || privateSuffixes.contains { name.hasSuffix($0) }
+    /// A listener for the network accepts private names, such as a service's in a compose file or in
+    /// Kubernetes. One on loopback does not, because a neighbor can point such a name at 127.0.0.1.
+    private func accepts(_ name: String) -> Bool {
+        if name.isEmpty || name.hasSuffix(".localhost") { return true }
+        if isLoopback { return false }
+        return !name.utf8.contains(UInt8(ascii: "."))
+            || Self.privateSuffixes.contains { name.hasSuffix($0) }
     }
 
     /// The answer to a browser that asks whether it may send a request.

@@ -214,7 +214,8 @@ import Testing
             }
             let cases = [
                 ("Host: rebound.example.com:8082", 403), ("Host: Kafka.Example.com:1", 200),
-                ("Host: rest-proxy:8082", 200), ("Host: [::1]:1", 200), ("Origin: null", 403),
+                ("Host: rest-proxy:8082", 403), ("Host: [::1]:1", 200), ("Origin: null", 403),
+                ("Host: printer.local", 403), ("Host: app.localhost:8082", 200),
                 ("Origin: http://localhost", 403), ("Origin: https://app.example.com", 200),
             ]
             for (field, status) in cases {
