@@ -17,7 +17,10 @@ auth:
   secret: ""
 
 tls:
-  # A Secret with the keys tls-combined.pem (the certificate and its private key) and ca.crt. If empty, there is no TLS.
+  # Whether all ports but the metrics' use TLS. If it is not set, they do with auth or with a Secret, but a release that
+  # was installed with auth and without TLS stays as it is.
+  enabled: null
+  # A Secret with the keys tls-combined.pem (the certificate and its private key) and ca.crt. If empty, the chart generates one.
   secret: ""
 
 # The nodes' service account, by which a cloud can give them a role for their bucket.
@@ -61,6 +64,8 @@ storage:
   # If empty, the cluster's default.
   className: ""
 
+# Whether a pod waits rather than put too many nodes on one machine. That takes three machines, unless controllers is 1.
+separateMachines: true
 # The node label that pods are spread over, and the pod label that becomes broker.rack.
 zoneLabel: topology.kubernetes.io/zone
 clusterDomain: cluster.local

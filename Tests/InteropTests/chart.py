@@ -189,6 +189,7 @@ class Trial:
         return [
             self.lint,
             self.bucket,
+            self.encryption,
             self.install,
             self.roll,
             self.evict,
@@ -271,18 +272,27 @@ class Trial:
         unused = "--set=serviceAccount.annotations.a=b"
         self.api.helm("install", "bad", CHART, unused, refused_with="needs serviceAccount.create")
 
+    def encryption(self) -> None:
+        """a release keeps its own Secret or its lack of TLS in an upgrade, and its pods are spread"""
+        space = "/api/v1/namespaces/other"
+        self.api.helm("install", "plain", CHART, "--set=tls.enabled=false", "-n", "other")
+        self.api.helm("upgrade", "plain", CHART, "--reset-values", "-n", "other")
+        settings = self.api.call("GET", f"{space}/configmaps/plain")["data"]["server.properties"]
+        assert "BROKER:SASL_PLAINTEXT" in settings, settings
+        self.api.helm("upgrade", "plain", CHART, "--set=tls.secret=own", "-n", "other")
+        nodes = self.api.call("GET", "/apis/apps/v1/namespaces/other/statefulsets/plain")
+        pod = nodes["spec"]["template"]["spec"]
+        assert pod["volumes"][-1]["secret"]["secretName"] == "own", pod
+        machines = pod["topologySpreadConstraints"][-1]
+        assert (machines["whenUnsatisfiable"], machines["minDomains"]) == ("DoNotSchedule", 3), machines
+
     def install(self):
         """pods wait for a late one without being ready or killed, then form a cluster with zones as racks"""
-        public, key = certificate(self.folder, "nodes", f"DNS:*.{DOMAIN},DNS:{DOMAIN}")
-        files = {
-            "tls-combined.pem": key.read_text() + public.read_text(),
-            "ca.crt": public.read_text(),
-        }
-        self.api.call(
-            "POST", f"{SPACE}/secrets", {"metadata": {"name": "tls"}, "stringData": files}
-        )
         self.kubelet.held.add("kafka-2")
-        self.api.helm("install", "kafka", CHART, "--set", "tls.secret=tls")
+        self.api.helm("install", "kafka", CHART)
+        public = self.folder / "nodes.crt"
+        authority = self.api.call("GET", f"{SPACE}/secrets/kafka-certificate")["data"]["ca.crt"]
+        public.write_bytes(base64.b64decode(authority))
         self._until("two pods start", lambda: len(self.kubelet.pods) == 2)
         early = list(self.kubelet.pods.values())
         first = [pod.live.due for pod in early]

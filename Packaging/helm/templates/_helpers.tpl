@@ -14,8 +14,18 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{ .Release.Name }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
+{{/* Empty without TLS. Nodes that differ in TLS cannot talk to each other, so an upgrade does not turn it on by itself. */}}
+{{- define "apus.tlsSecret" -}}
+{{- $isOn := .Values.tls.enabled }}
+{{- if kindIs "invalid" $isOn }}
+{{- $installed := dig "data" "server.properties" "" (lookup "v1" "ConfigMap" .Release.Namespace .Release.Name) }}
+{{- $isOn = or .Values.tls.secret (and .Values.auth.enabled (not (contains "BROKER:SASL_PLAINTEXT" $installed))) }}
+{{- end }}
+{{- if $isOn }}{{ .Values.tls.secret | default (printf "%s-certificate" .Release.Name) }}{{ end }}
+{{- end }}
+
 {{- define "apus.protocol" -}}
-{{ if .Values.auth.enabled }}SASL_{{ end }}{{ if .Values.tls.secret }}SSL{{ else }}PLAINTEXT{{ end }}
+{{ if .Values.auth.enabled }}SASL_{{ end }}{{ if include "apus.tlsSecret" . }}SSL{{ else }}PLAINTEXT{{ end }}
 {{- end }}
 
 {{- define "apus.loginSecret" -}}
@@ -64,7 +74,7 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
   "super.users" "User:admin;User:node"
 ) }}
 {{- end }}
-{{- if .Values.tls.secret }}
+{{- if include "apus.tlsSecret" . }}
 {{- $_ := set $settings "ssl.keystore.location" "/etc/apus/tls/tls-combined.pem" }}
 {{- $_ := set $settings "ssl.truststore.location" "/etc/apus/tls/ca.crt" }}
 {{- end }}

@@ -4,7 +4,8 @@
 {{- if ne (empty $gateway.user) (empty $gateway.secret) }}
 {{- fail "gateway.user and gateway.secret go together" }}
 {{- end }}
-{{- $scheme := empty .Values.tls.secret | ternary "http" "https" }}
+{{- $tls := include "apus.tlsSecret" . }}
+{{- $scheme := empty $tls | ternary "http" "https" }}
 {{- $name := printf "%s-gateway" .Release.Name }}
 {{- $settings := dict
   "bootstrap.servers" (printf "%s:9092" (include "apus.domain" .))
@@ -19,7 +20,7 @@
 {{- $_ := set $settings "kafkastore.sasl.username" ($gateway.user | default "admin") }}
 {{- $_ := set $settings "super.users" "User:admin" }}
 {{- end }}
-{{- if .Values.tls.secret }}
+{{- if $tls }}
 {{- $_ := set $settings "kafkastore.ssl.truststore.location" "/etc/apus/tls/ca.crt" }}
 {{- $_ := set $settings "ssl.keystore.location" "/etc/apus/tls/tls-combined.pem" }}
 {{- end }}
@@ -110,14 +111,14 @@ spec:
           volumeMounts:
             - {name: state, mountPath: /var/lib/apus-gateway}
             - {name: temporary, mountPath: /tmp}
-            {{- if .Values.tls.secret }}
+            {{- if $tls }}
             - {name: tls, mountPath: /etc/apus/tls}
             {{- end }}
       volumes:
         - {name: state, emptyDir: {}}
         - {name: temporary, emptyDir: {}}
-        {{- if .Values.tls.secret }}
+        {{- if $tls }}
         - name: tls
-          secret: {secretName: {{ .Values.tls.secret | quote }}}
+          secret: {secretName: {{ quote $tls }}}
         {{- end }}
 {{- end }}

@@ -1,4 +1,5 @@
 {{- $bucket := .Values.bucket | default dict }}
+{{- $tls := include "apus.tlsSecret" . }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -40,7 +41,14 @@ spec:
         {{- range list .Values.zoneLabel "kubernetes.io/hostname" }}
         - topologyKey: {{ . }}
           maxSkew: 1
+          {{- if and $.Values.separateMachines (eq . "kubernetes.io/hostname") }}
+          whenUnsatisfiable: DoNotSchedule
+          minDomains: {{ min 3 (int $.Values.controllers) }}
+          # Machines that take none of these pods do not count as empty ones.
+          nodeTaintsPolicy: Honor
+          {{- else }}
           whenUnsatisfiable: ScheduleAnyway
+          {{- end }}
           labelSelector:
             matchLabels: {{- include "apus.selector" $ | nindent 14 }}
         {{- end }}
@@ -102,7 +110,7 @@ spec:
             {{- if .Values.auth.enabled }}
             - {name: logins, mountPath: /etc/apus/logins}
             {{- end }}
-            {{- if .Values.tls.secret }}
+            {{- if $tls }}
             - {name: tls, mountPath: /etc/apus/tls}
             {{- end }}
       volumes:
@@ -112,9 +120,9 @@ spec:
         - name: logins
           secret: {secretName: {{ include "apus.loginSecret" . | quote }}}
         {{- end }}
-        {{- if .Values.tls.secret }}
+        {{- if $tls }}
         - name: tls
-          secret: {secretName: {{ .Values.tls.secret | quote }}}
+          secret: {secretName: {{ quote $tls }}}
         {{- end }}
   volumeClaimTemplates:
     - metadata:
