@@ -25,8 +25,10 @@ int apus_open(const char *path, int mode) {
         [APUS_OPEN_REPLACE] = O_RDWR | O_CREAT | O_TRUNC,
         [APUS_OPEN_OUTPUT] = O_WRONLY | O_CREAT | O_TRUNC,
         [APUS_OPEN_DIRECTORY] = O_RDONLY | O_DIRECTORY,
+        [APUS_OPEN_EXPORT] = O_RDWR | O_CREAT,
     };
-    return RETRIED(open(path, flags[mode] | O_CLOEXEC, 0644));
+    _Bool is_for_user = mode == APUS_OPEN_OUTPUT || mode == APUS_OPEN_EXPORT;
+    return RETRIED(open(path, flags[mode] | O_CLOEXEC, is_for_user ? 0666 : 0640));
 }
 
 // The descriptor is free whatever close returns, so it is never called twice.
@@ -106,7 +108,7 @@ int apus_path_status(const char *path, struct apus_file_status *status) {
 }
 
 // These five are not repeated: on a network file system an interrupted one may have taken effect.
-int apus_create_directory(const char *path) { return CHECKED(mkdir(path, 0755)); }
+int apus_create_directory(const char *path) { return CHECKED(mkdir(path, 0750)); }
 int apus_rename(const char *path, const char *target) { return CHECKED(rename(path, target)); }
 int apus_link(const char *path, const char *target) { return CHECKED(link(path, target)); }
 int apus_remove(const char *path) { return CHECKED(unlink(path)); }
@@ -116,6 +118,20 @@ int apus_set_modified(const char *path, int64_t milliseconds) {
     struct timespec moment = {.tv_sec = milliseconds / 1000, .tv_nsec = milliseconds % 1000 * 1000000};
     struct timespec read_and_modified[] = {moment, moment};
     return RETRIED(utimensat(AT_FDCWD, path, read_and_modified, 0));
+}
+
+int apus_close_to_others(const char *path) {
+    int descriptor = RETRIED(open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+    if (descriptor < 0) return descriptor;
+    struct stat found;
+    int result = RETRIED(fstat(descriptor, &found));
+    if (result == 0 && (found.st_mode & S_IRWXO)) {
+        // The sticky bit marks a directory that is meant to be shared, such as /tmp.
+        _Bool is_own = found.st_uid == geteuid() && !(found.st_mode & S_ISVTX);
+        result = is_own ? RETRIED(fchmod(descriptor, found.st_mode & 07770)) : -EPERM;
+    }
+    close(descriptor);
+    return result;
 }
 
 int apus_check_access(const char *path) { return RETRIED(access(path, R_OK | W_OK)); }

@@ -20,7 +20,7 @@ struct AppendedFile: Sendable {
     func append(_ lines: Bytes) throws -> Bool {
         let allowed = try host.allowedPath(path)
         _ = try host.hasRegularFile(allowed)
-        let file = try files.open(allowed, .create)
+        let file = try files.openExport(allowed)
         guard let lock = try files.lock(opened: file) else { return false }
         defer { withExtendedLifetime(lock) {} }
         // The path leads to another file if a rotation came between opening and locking.

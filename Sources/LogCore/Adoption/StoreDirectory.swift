@@ -4,7 +4,7 @@ internal import ApusPrimitives
 /// What any owner of a log directory has to do for a store that may have had it before.
 package enum StoreDirectory {
     /// For `LogDirectory.open`. They finish an interrupted backup to the directory, and remove the
-    /// `TransactionNote` at a clean stop.
+    /// `TransactionNote` at a clean stop. They also make the directory private.
     ///
     /// They refuse a store whose restore has not finished, and one that has evicted records.
     package static var hooks: LogDirectory.Hooks { hooks(readsArchive: false) }
@@ -13,6 +13,7 @@ package enum StoreDirectory {
     static func hooks(readsArchive: Bool) -> LogDirectory.Hooks {
         var hooks = LogDirectory.Hooks()
         hooks.didLock = { (path, files) throws(LogError) in
+            makePrivate(path, files)
             try ArchiveLedger.read(in: path, files)?
                 .requireUsable(in: path, files, readsArchive: readsArchive)
             try BackupDirectory(path: path, files: files).prepareForOpening()

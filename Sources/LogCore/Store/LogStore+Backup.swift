@@ -74,6 +74,7 @@ extension LogStore {
         }
         defer { withExtendedLifetime(lock) {} }
         let last = try claim(target, for: id)
+        StoreDirectory.makePrivate(target.path, world.files)
         do {
             return try replace(last, in: target, id) {
                 try changes.withLock { (_) throws(LogStoreError) in try snapshot() }

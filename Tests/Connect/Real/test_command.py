@@ -35,6 +35,14 @@ class Command(Lab):
                 done = self.broker.apus("connect", "run", path, "--until-end")
                 self.assertEqual((done.returncode, self.lines()), (0, ["Zoë"] * number), done.stderr)
 
+    def test_the_umask_alone_decides_who_reads_the_output(self):
+        self.broker.produce("t", [(None, b"a")])
+        done = self.run_to_end(self.sink | STRINGS)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        plain = self.folder() / "plain"
+        plain.touch()
+        self.assertEqual(self.out.stat().st_mode, plain.stat().st_mode)
+
     def test_all_problems_are_named_before_anything_starts(self):
         done = self.run_to_end(self.sink | {"flie": "x", "errors.tolerance": "s3cret"})
         self.assertEqual(done.returncode, 2)

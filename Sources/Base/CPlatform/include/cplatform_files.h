@@ -15,6 +15,8 @@
 // As APUS_OPEN_REPLACE, for writing only.
 #define APUS_OPEN_OUTPUT 4
 #define APUS_OPEN_DIRECTORY 5
+// As APUS_OPEN_CREATE, for a file that other programs read.
+#define APUS_OPEN_EXPORT 6
 
 // The most vectors that one write takes.
 #define APUS_MOST_VECTORS 1024
@@ -33,7 +35,8 @@ struct apus_capacity {
 
 // MARK: Open files
 
-// Returns a descriptor. `mode` is one of APUS_OPEN_*.
+// Returns a descriptor. `mode` is one of APUS_OPEN_*. A new file has no rights for others, except that the umask
+// alone decides with APUS_OPEN_OUTPUT and APUS_OPEN_EXPORT.
 int apus_open(const char *path, int mode);
 void apus_close(int descriptor);
 int apus_descriptor_status(int descriptor, struct apus_file_status *status);
@@ -95,6 +98,9 @@ int apus_link(const char *path, const char *target);
 int apus_set_modified(const char *path, int64_t milliseconds);
 int apus_remove(const char *path);
 int apus_remove_directory(const char *path);
+
+// Removes the rights of others from a directory of this user that is not sticky. It does not follow a link.
+int apus_close_to_others(const char *path);
 
 // Returns 0 if this process may read and write the file or directory.
 int apus_check_access(const char *path);

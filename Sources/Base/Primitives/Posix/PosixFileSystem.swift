@@ -41,7 +41,8 @@ extension FileError {
     }
 }
 
-/// The machine's own files.
+/// The machine's own files. The files and directories that it creates have no rights for other users,
+/// except that the group may read them if the umask allows it.
 ///
 /// A Mac's Finder leaves `.DS_Store` in any directory that it shows, also in one that a container has mounted. That
 /// file is not listed, and does not keep an otherwise empty directory from being removed.

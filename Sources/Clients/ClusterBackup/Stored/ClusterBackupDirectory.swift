@@ -30,6 +30,7 @@ package struct ClusterBackupDirectory: Sendable {
         try files.createDirectoryDurably(path)
         let names = try files.list(path).filter { $0 != "lost+found" }
         try Self.expectOwn(names, in: path)
+        (files as? PosixFileSystem)?.closeToOthers(path + "/.")
         self.files = DirectoryFiles(
             path: path, files: files, lock: try Self.takeLock(in: path, files))
         try files.createDirectoryDurably("\(path)/\(ClusterBackup.RecordFile.folder)")
