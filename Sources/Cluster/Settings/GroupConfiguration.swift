@@ -89,19 +89,22 @@ extension ConfigurationKey {
             """),
         bounded(.assignmentInterval, "The minimum time in milliseconds between assignments."),
         share(
-            .offsetReset, .string, default: "latest", limit: .offsetReset,
+            .offsetReset, .string, default: "earliest", limit: .offsetReset,
             """
             Where the group starts in a partition that it has not read yet. by_duration:PT1H starts \
-            with the records of the last hour.
+            with the records of the last hour. Kafka's default is latest.
             """),
         bounded(
             .deliveryLimit, limit: .between(2, 25),
             "The number of deliveries after which a record is archived."),
         bounded(.heartbeatInterval, "Milliseconds between a member's heartbeats."),
         share(
-            .isolationLevel, .string, default: "read_uncommitted",
+            .isolationLevel, .string, default: "read_committed",
             limit: .oneOf(["read_committed", "read_uncommitted"]),
-            "With read_committed, records of open and aborted transactions are not delivered."),
+            """
+            With read_committed, records of open and aborted transactions are not delivered. \
+            Kafka's default is read_uncommitted.
+            """),
         bounded(.maximumLocks, "The number of records in flight in one partition."),
         bounded(.lockDuration, "Milliseconds that a member may hold a record."),
         share(

@@ -43,7 +43,7 @@ extension ShareGroupSettings {
         case .deliveryLimit: deliveryLimit = number(2...25).map { Int16($0) } ?? deliveryLimit
         case .maximumLocks: maximumLocks = number(100...10_000) ?? maximumLocks
         case .offsetReset: offsetReset = OffsetReset(text) ?? offsetReset
-        case .isolationLevel: readsCommitted = text == "read_committed"
+        case .isolationLevel: readsCommitted = text != "read_uncommitted"
         case .allowsRenewal: allowsRenewal = text.lowercased() != "false"
         case .deadLetterTopic: deadLetterTopic = text.isEmpty ? nil : text
         case .copiesDeadLetters: copiesDeadLetters = text.lowercased() == "true"

@@ -24,9 +24,9 @@ package struct ShareGroupSettings: Equatable, Sendable {
     // These can be set only for a single group.
 
     /// `share.auto.offset.reset`
-    package var offsetReset = OffsetReset.latest
+    package var offsetReset = OffsetReset.earliest
     /// `share.isolation.level`
-    package var readsCommitted = false
+    package var readsCommitted = true
     /// `share.renew.acknowledge.enable`
     package var allowsRenewal = true
     /// `errors.deadletterqueue.topic.name`

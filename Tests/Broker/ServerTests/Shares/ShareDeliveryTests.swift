@@ -97,7 +97,6 @@ import Testing
     @Test("aborted batches do not end a response, and are not sent")
     func abortedBetween() throws {
         let queue = try ShareQueue()
-        try queue.set("share.isolation.level", "read_committed")
         let producer = TransactionalClient { _ in try queue.fixture.connect() }
         #expect(try producer.begin() == 0)
         for commits in [true, false, true, false, true] {

@@ -152,6 +152,7 @@ import Testing
     @Test("the offset reset is stored at once, and altered offsets are not served from memory")
     func offsets() throws {
         let queue = try Queue([["a"], ["b"]], start: -1)
+        try queue.set("share.auto.offset.reset", "latest")
         let worker = try queue.worker("1")
         let receive = try worker.park()
         try eventually { try queue.storedStart() == 2 }
@@ -159,6 +160,34 @@ import Testing
         #expect(try receive().acquired == ["2-2×1"])
         _ = try ShareWorker.initialize("t", at: 1, stateEpoch: 2, through: queue.admin)
         #expect(try queue.worker("2").fetch().acquired == ["1-2×1"])
+    }
+
+    @Test("a new group takes the records that wait for it")
+    func newGroup() throws {
+        let queue = try Queue([["a"], ["b"]], start: -1)
+        #expect(try queue.worker("1").fetch().acquired == ["0-1×1"])
+    }
+
+    @Test("a group that has started at the end keeps its position under earliest")
+    func startedGroup() throws {
+        let queue = try Queue([["a"], ["b"]], start: -1)
+        try queue.set("share.auto.offset.reset", "latest")
+        let worker = try queue.worker("1")
+        #expect(try worker.call(worker.request()).acquired == [])
+        try eventually { try queue.storedStart() == 2 }
+        try queue.set("share.auto.offset.reset", "earliest")
+        try queue.restart()
+        try queue.produce(["c"])
+        #expect(try queue.worker("2").fetch().acquired == ["2-2×1"])
+    }
+
+    @Test("read_uncommitted delivers the records of an open transaction")
+    func uncommitted() throws {
+        let queue = try Queue()
+        try queue.set("share.isolation.level", "read_uncommitted")
+        let producer = TransactionalClient { _ in try queue.fixture.connect() }
+        #expect(try producer.begin() == 0 && producer.send(["open"], to: "t") == 0)
+        #expect(try queue.worker("1").fetch().acquired == ["0-0×1"])
     }
 
     @Test("by_duration starts at the first record that is recent enough")

@@ -36,15 +36,15 @@ import Testing
                 "share.session.timeout.ms": " 50000 ", "share.heartbeat.interval.ms": "6000",
                 "share.assignment.interval.ms": "0", "share.record.lock.duration.ms": "20000",
                 "share.delivery.count.limit": "99999", "share.partition.max.record.locks": "300",
-                "share.auto.offset.reset": "earliest", "share.isolation.level": "read_committed",
+                "share.auto.offset.reset": "latest", "share.isolation.level": "read_uncommitted",
                 "share.renew.acknowledge.enable": "FALSE",
                 "errors.deadletterqueue.topic.name": "dlq.g",
                 "errors.deadletterqueue.copy.record.enable": "true",
             ]))
         (expected.sessionTimeout, expected.heartbeatInterval) = (50_000, 6000)
         (expected.assignmentInterval, expected.lockDuration) = (0, 20_000)
-        (expected.maximumLocks, expected.offsetReset) = (300, .earliest)
-        (expected.readsCommitted, expected.allowsRenewal) = (true, false)
+        (expected.maximumLocks, expected.offsetReset) = (300, .latest)
+        (expected.readsCommitted, expected.allowsRenewal) = (false, false)
         (expected.deadLetterTopic, expected.copiesDeadLetters) = ("dlq.g", true)
         #expect(settings == expected && settings.deliveryLimit == 3)
     }
