@@ -229,7 +229,8 @@ extension GroupSettings {
         initialRebalanceDelay = values.int32("group.initial.rebalance.delay.ms")
         maximumSize = values.int32("group.max.size")
         offsetMetadataLimit = values.int32("offset.metadata.max.bytes")
-        offsetRetention = values.int64("offsets.retention.minutes") * 60_000
+        offsetRetention =
+            values.optionalInt64("offsets.retention.minutes").map { $0 * 60_000 } ?? .max
         offsetExpiryInterval = values.int64("offsets.retention.check.interval.ms")
         consumer = ConsumerGroupSettings(values)
         share = ShareGroupSettings(values)

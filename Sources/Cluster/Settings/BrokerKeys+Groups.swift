@@ -24,11 +24,12 @@ extension ConfigurationKey {
             "offset.metadata.max.bytes", .int, default: "4096", limit: .atLeast(0), .high,
             "The maximum size in bytes of the metadata committed with an offset."),
         .init(
-            "offsets.retention.minutes", .int, default: "10080", limit: .atLeast(1), .high,
+            "offsets.retention.minutes", .int, default: nil, limit: .atLeast(1), .high,
             """
             Minutes that committed offsets are kept after a group becomes empty. For standalone \
             consumers, and for topics that the group no longer subscribes to, the time counts from \
-            the last commit.
+            the last commit. If it is not set, offsets stay until their group or topic is deleted, \
+            or until the groups' memory runs short. Kafka's default is 10080.
             """),
         .init(
             "offsets.retention.check.interval.ms", .long, default: "600000", limit: .atLeast(1),

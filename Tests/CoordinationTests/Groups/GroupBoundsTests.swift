@@ -79,7 +79,7 @@ import Testing
     @Test("members of all groups share the memory for what they say, and give it back")
     func sharedMemory() throws {
         let memory = MemoryAllowance(limit: 50_000)
-        let world = GroupScenario(memory: memory)
+        let world = GroupScenario(memory: GroupMemory(memory))
         let long = (0..<3000).map { "topic-of-a-long-name-\($0)" }
         let first = world.join { $0.topics = long }
         world.pass(milliseconds: 0)

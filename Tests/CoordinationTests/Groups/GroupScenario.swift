@@ -30,12 +30,16 @@ final class GroupScenario: CustomStringConvertible {
     /// Wall-clock time at the start.
     static let epoch: Int64 = 1_700_000_000_000
 
+    /// The scenarios' `offsets.retention.minutes`, unless they change it.
+    static let retention: Int64 = 7 * 24 * 3_600_000
+
     init(
-        seed: UInt64 = 1, memory: MemoryAllowance = MemoryAllowance(limit: .max),
+        seed: UInt64 = 1, memory: GroupMemory = GroupMemory(MemoryAllowance(limit: .max)),
         _ change: (inout GroupSettings) -> Void = { _ in }
     ) {
         var settings = GroupSettings()
         settings.initialRebalanceDelay = 0
+        settings.offsetRetention = Self.retention
         change(&settings)
         self.settings = settings
         random = SeededRandom(seed: seed)

@@ -99,7 +99,7 @@ struct ShareGroupTests {
         #expect(world.recordTypes(from: logged) == [-14, -13, -10, 11])
         try world.beat(&a)
         #expect(a.assigned.count == 6)
-        world.pass(milliseconds: world.groups.settings.offsetRetention + 3_600_000)
+        world.pass(milliseconds: GroupScenario.retention + 3_600_000)
         #expect(try world.listed() == ["g share Empty"])
     }
 
@@ -236,7 +236,7 @@ struct ShareGroupTests {
     @Test("share groups count against the groups' memory until they are deleted")
     func memory() throws {
         let memory = MemoryAllowance(limit: 100)
-        let groups = GroupScenario(memory: memory)
+        let groups = GroupScenario(memory: GroupMemory(memory))
         func beat(_ group: String, epoch: Int32) throws -> Int16? {
             var request = ShareGroupHeartbeatRequest()
             (request.groupId, request.memberId, request.memberEpoch) = (group, "a", epoch)

@@ -119,7 +119,7 @@ struct StreamsAdministrationTests {
 
     @Test("offsets expire only in an empty group, which then ends")
     mutating func expiry() throws {
-        world.groups.skip(milliseconds: world.groups.settings.offsetRetention)
+        world.groups.skip(milliseconds: GroupScenario.retention)
         try world.beat(&member)
         world.pass(milliseconds: 1)
         #expect(try world.groups.offset() == 7)

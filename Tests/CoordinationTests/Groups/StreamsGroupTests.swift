@@ -209,7 +209,7 @@ struct StreamsGroupTests {
 
     @Test("topologies count towards the memory limit, until their groups are deleted")
     func memory() throws {
-        let groups = GroupScenario(memory: MemoryAllowance(limit: 50_000))
+        let groups = GroupScenario(memory: GroupMemory(MemoryAllowance(limit: 50_000)))
         var client = StreamsClient("a")
         client.topology = [.init("0", reads: (0..<300).map { "topic-\($0)" })]
         func send(to group: String, epoch: Int32 = 0) throws -> Int16? {

@@ -29,7 +29,7 @@ struct UnservedGroupTests {
     func kept() throws {
         let (world, type) = (try scenario([record(99)]), "unknown")
         let logged = world.logged
-        world.pass(milliseconds: world.groups.settings.offsetRetention + 3_600_000)
+        world.pass(milliseconds: GroupScenario.retention + 3_600_000)
         #expect(try world.groups.offset() == 7)
         #expect(try world.listed(types: [type]) == ["g \(type) Empty"])
         #expect(

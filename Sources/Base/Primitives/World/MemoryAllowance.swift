@@ -2,7 +2,7 @@ internal import Synchronization
 
 /// Bytes of memory that several owners take together, each on its own thread.
 public final class MemoryAllowance: Sendable {
-    private let limit: Int
+    package let limit: Int
     private let taken = Atomic<Int>(0)
 
     public init(limit: Int) { self.limit = limit }
@@ -11,5 +11,6 @@ public final class MemoryAllowance: Sendable {
     /// can do with less asks `isUsedUp` before.
     public func take(_ bytes: Int) { taken.add(bytes, ordering: .relaxed) }
 
-    public var isUsedUp: Bool { taken.load(ordering: .relaxed) > limit }
+    package var used: Int { taken.load(ordering: .relaxed) }
+    public var isUsedUp: Bool { used > limit }
 }

@@ -42,6 +42,7 @@ package struct GroupShard: CoordinatorShard, ~Copyable {
     }
     package private(set) var topics: TopicHistory
     var expiry = OffsetExpiry()
+    let idleGroups: GroupMemory.Shard
     var searches = PatternSearches()
     /// The highest epoch that a deleted share group had, as far as the log still shows it. New share
     /// groups start above it, so that a leader with state of an earlier group of the id is fenced.
@@ -53,16 +54,17 @@ package struct GroupShard: CoordinatorShard, ~Copyable {
     package private(set) var isActive = false
 
     /// - Parameters:
-    ///   - memory: what members of all groups of the broker may say of themselves.
+    ///   - memory: what all groups of the broker may take for their members and offsets.
     ///   - cluster: the metadata when the loading begins.
     package init(
         settings: GroupSettings, random: any RandomSource,
-        memory: MemoryAllowance = MemoryAllowance(limit: .max),
+        memory: GroupMemory = GroupMemory(MemoryAllowance(limit: .max)),
         cluster: MetadataImage = MetadataImage(clusterID: "")
     ) {
         self.settings = settings
         self.random = random
-        groups = GroupTable(memory: memory)
+        groups = GroupTable(memory: memory.allowance)
+        idleGroups = GroupMemory.Shard(of: memory)
         self.cluster = cluster
         topics = TopicHistory(loaded: cluster.topicIDs)
     }
@@ -169,14 +171,19 @@ extension GroupShard {
     }
 
     private mutating func change(_ group: String, _ change: (inout GroupOffsets) -> Void) {
+        var growth = 0
+        defer { groups.take(growth) }
         let isEmpty = offsets.update(group) { offsets in
+            growth -= offsets.byteCount(in: group)
             change(&offsets)
+            growth += offsets.byteCount(in: group)
             return offsets.isEmpty
         }
         if isEmpty == nil {
             var first = GroupOffsets()
             change(&first)
             if first.isEmpty { return }
+            growth = first.byteCount(in: group)
             offsets[group] = first
             makeGroupOfOffsets(group)
         } else if isEmpty == true {

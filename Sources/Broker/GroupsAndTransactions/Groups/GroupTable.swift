@@ -4,6 +4,7 @@ package import ApusPrimitives
 ///
 /// What the members of classic groups say of themselves is counted as it changes, for all groups of a
 /// broker share the memory: whoever joins may say megabytes, and is kept for half an hour after it has gone.
+/// The shard adds what the groups' offsets take.
 package struct GroupTable: ~Copyable {
     package private(set) var all = SharedMap<ExactString, CoordinatedGroup>()
     private let memory: MemoryAllowance
@@ -39,7 +40,7 @@ package struct GroupTable: ~Copyable {
         }
     }
 
-    private mutating func take(_ bytes: Int) {
+    mutating func take(_ bytes: Int) {
         if bytes == 0 { return }
         taken += bytes
         memory.take(bytes)

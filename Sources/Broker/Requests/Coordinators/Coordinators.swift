@@ -27,7 +27,7 @@ package struct Coordinators: LeadershipObserver {
         _ configuration: BrokerConfiguration, view: CurrentView, network: PeerNetwork, world: World,
         controller: any ControllerAccess, memory: MemoryShares?, damage: DamageWatch
     ) {
-        let groupMemory = MemoryAllowance(limit: memory?.groups ?? .max)
+        let groupMemory = GroupMemory(MemoryAllowance(limit: memory?.groups ?? .max))
         let idMemory = MemoryAllowance(limit: memory?.transactions ?? .max)
         let (loops, settings) = (network.loops, configuration.groups)
         let shardWorld = world.withNarrowedLoading

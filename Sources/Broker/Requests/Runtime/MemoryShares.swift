@@ -17,7 +17,7 @@ package struct MemoryShares: Sendable {
     package let answer: Int
     /// What the compressed batches of one request may expand to.
     package let opened: Int
-    /// What members say of themselves to their groups.
+    /// What members say of themselves to their groups, and the groups' offsets.
     package let groups: Int
     /// Transactional ids, and the partitions of their transactions.
     package let transactions: Int

@@ -8,8 +8,9 @@ package struct GroupSettings: Equatable, Sendable {
     package var maximumSize: Int32 = .max
     /// `offset.metadata.max.bytes`
     package var offsetMetadataLimit: Int32 = 4_096
-    /// `offsets.retention.minutes`, in milliseconds.
-    package var offsetRetention: Int64 = 7 * 24 * 3_600_000
+    /// `offsets.retention.minutes`, in milliseconds. If it is not set, this is `.max`, and offsets
+    /// expire only for lack of memory.
+    package var offsetRetention = Int64.max
     /// `offsets.retention.check.interval.ms`
     package var offsetExpiryInterval: Int64 = 600_000
     /// Of the groups of the new protocol.

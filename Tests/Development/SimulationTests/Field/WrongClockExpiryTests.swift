@@ -15,6 +15,7 @@ struct WrongClockExpiryTests {
             settings: settings,
             overrides: [
                 "log.retention.check.interval.ms=1000", "offsets.retention.check.interval.ms=500",
+                "offsets.retention.minutes=10080",
                 "log.cleaner.backoff.ms=500", "transaction.state.log.num.partitions=1",
                 "transaction.abort.timed.out.transaction.cleanup.interval.ms=500",
                 "transaction.remove.expired.transaction.cleanup.interval.ms=500",

@@ -27,6 +27,9 @@ package struct CommittedOffset: Equatable, Sendable {
         self.position = position
     }
 
+    /// What it takes in memory, with its place in a table.
+    var byteCount: Int { 150 + metadata.utf8.count }
+
     package var value: OffsetCommitValue {
         var value = OffsetCommitValue()
         value.offset = offset.rawValue

@@ -8,10 +8,15 @@ package struct GroupOffsets: Equatable, Sendable {
     private var pending: [ProducerID: [TopicPartition: CommittedOffset]] = [:]
     /// How many open transactions hold an offset of the partition. No entry is zero.
     private var unstable: [TopicPartition: Int] = [:]
+    /// What the offsets take in memory, by estimate.
+    private var entryBytes = 0
 
     package var isEmpty: Bool { topics.isEmpty && pending.isEmpty }
     /// Whether a transaction that has not ended holds an offset.
     var hasPending: Bool { !pending.isEmpty }
+
+    /// What counts against the groups' memory: the offsets, and the group that is kept for their sake.
+    func byteCount(in group: String) -> Int { isEmpty ? 0 : 1_000 + group.utf8.count + entryBytes }
 
     package subscript(partition: TopicPartition) -> CommittedOffset? {
         topics[partition.topic]?[partition.partition]
@@ -55,12 +60,8 @@ package struct GroupOffsets: Equatable, Sendable {
 
     /// Takes in a commit; nil takes the partition's offset away, pending ones included.
     package mutating func replay(_ offset: CommittedOffset?, of partition: TopicPartition) {
-        guard let offset else {
-            topics[partition.topic]?[partition.partition] = nil
-            if topics[partition.topic]?.isEmpty == true { topics[partition.topic] = nil }
-            return dropPending(of: partition)
-        }
-        topics[partition.topic, default: [:]][partition.partition] = offset
+        store(offset, of: partition)
+        if offset == nil { dropPending(of: partition) }
     }
 
     /// Takes in a commit that counts when the producer's transaction does.
@@ -68,6 +69,7 @@ package struct GroupOffsets: Equatable, Sendable {
         _ offset: CommittedOffset, of partition: TopicPartition, pendingFor producer: ProducerID
     ) {
         let previous = pending[producer, default: [:]].updateValue(offset, forKey: partition)
+        entryBytes += Self.pendingBytes(offset, partition) - Self.pendingBytes(previous, partition)
         if previous == nil { unstable[partition, default: 0] += 1 }
     }
 
@@ -76,15 +78,39 @@ package struct GroupOffsets: Equatable, Sendable {
         guard let offsets = pending.removeValue(forKey: producer) else { return }
         for (partition, offset) in offsets {
             release(partition)
+            entryBytes -= Self.pendingBytes(offset, partition)
             // A plain commit that came after the transaction's stands.
             if isCommit, self[partition].map({ $0.position < offset.position }) ?? true {
-                topics[partition.topic, default: [:]][partition.partition] = offset
+                store(offset, of: partition)
             }
         }
     }
 
+    private mutating func store(_ offset: CommittedOffset?, of partition: TopicPartition) {
+        let topicCount = topics.count
+        let previous: CommittedOffset?
+        if let offset {
+            previous = topics[partition.topic, default: [:]].updateValue(
+                offset, forKey: partition.partition)
+        } else {
+            previous = topics[partition.topic]?.removeValue(forKey: partition.partition)
+            if topics[partition.topic]?.isEmpty == true { topics[partition.topic] = nil }
+        }
+        entryBytes += (offset?.byteCount ?? 0) - (previous?.byteCount ?? 0)
+        entryBytes += (topics.count - topicCount) * CoordinatedGroup.topicBytes
+    }
+
+    /// A pending offset has the name of its topic to itself.
+    private static func pendingBytes(_ offset: CommittedOffset?, _ partition: TopicPartition) -> Int
+    {
+        offset.map { $0.byteCount + partition.topic.utf8.count } ?? 0
+    }
+
     private mutating func dropPending(of partition: TopicPartition) {
         guard unstable.removeValue(forKey: partition) != nil else { return }
+        for offsets in pending.values {
+            entryBytes -= Self.pendingBytes(offsets[partition], partition)
+        }
         pending = pending.compactMapValues { offsets in
             var rest = offsets
             rest[partition] = nil
