@@ -109,6 +109,30 @@ import Testing
         #expect(try cluster.imageOfReader() == cluster.image)
     }
 
+    @Test("only a partition that has had a ceiling from its beginning recovers with one")
+    func ceilings() throws {
+        var cluster = try Scenario(brokers: 1)
+        cluster.create(Scenario.topic("old", assignments: [(0, [0])]))
+        func register(incarnation: UInt64, hasLoss: Bool) throws {
+            var request = Scenario.registration(broker: 0, incarnation: incarnation)
+            request.features.append(
+                .with { ($0.name, $0.maxSupportedVersion) = (BrokerImage.recoveryFeature, 1) })
+            for topic in cluster.image.topics.values where hasLoss {
+                request.replicasWithKnownLoss[TopicIDPartition(topic.id, PartitionIndex(0))] = .zero
+            }
+            let epoch = cluster.commit(cluster.machine.registerBroker(request, cluster.context))
+                .brokerEpoch
+            cluster.commit(
+                try cluster.machine.unfenceBroker(BrokerID(0), epoch: BrokerEpoch(epoch)))
+        }
+        try register(incarnation: 2, hasLoss: false)
+        cluster.create(Scenario.topic("new", assignments: [(0, [0])]))
+        try register(incarnation: 3, hasLoss: true)
+        #expect(try cluster.partition("old").recoveryDetails.ceiling == .zero)
+        #expect(try cluster.partition("new").recoveryDetails.ceiling == Offset(OffsetGap.unit))
+        #expect(try cluster.imageOfReader() == cluster.image)
+    }
+
     @Test("an election without a replica's log is a known loss")
     func uncleanElection() throws {
         var cluster = try cluster()

@@ -202,9 +202,7 @@ package struct ReplicaMachine: Sendable {
         case .recovered: if role?.recovered() != nil { effects.insert(.propose) }
         case .lagCheckDue:
             guard isLeading else { break }
-            if role?.proposeLeaving(at: now) != nil || proposeCeiling(at: now) {
-                effects.insert(.propose)
-            }
+            if role?.proposeLeaving(at: now) != nil { effects.insert(.propose) }
             advanceHighWatermark(at: now, mayJoin)
         case .followersSilent(let silent):
             guard isLeading else { break }

@@ -28,11 +28,14 @@ extension Partition {
         var details = leadership.recovery
         var loss: LeaderRecovery.Loss?
         if leadership.isUnclean {
-            // This log may be whole although others were shortened. Its open transactions could lack markers all the same.
+            // The shortened replica knows only its last checkpoint, and a longer log shows that it had more. Open
+            // transactions could lack markers all the same.
             let isWhole =
-                details.lostEnd > .zero && logEnd >= details.lostEnd
+                details.lostEnd > .zero && logEnd == details.lostEnd && state.log.loss?.end == nil
                 && (try? state.log.openTransactions.isEmpty) == true
             loss = details.hasFlushedRecords || isWhole ? .unflushed : .committed
+            // The lost records have passed it.
+            if details.lostEnd > details.ceiling { details.ceiling = .zero }
         }
         if hasLostEndAlone(&state), let end = state.log.loss?.end?.upperBound {
             loss = .committed

@@ -1,5 +1,6 @@
 internal import ApusMetadata
 internal import ApusPrimitives
+internal import ApusRecordFormat
 internal import ApusWireProtocol
 
 /// What creating a topic and adding partitions to one have in common.
@@ -10,6 +11,7 @@ extension ControllerMachine {
     ) throws(Refusal) -> [MetadataRecord] {
         var records: [MetadataRecord] = []
         records.reserveCapacity(assignments.count)
+        let keepsCeilings = image.allFollowRecoveryRules
         for (position, replicas) in assignments.enumerated() {
             let inSync = replicas.filter { image.isActive($0) }
             guard let leader = inSync.first else {
@@ -26,6 +28,7 @@ extension ControllerMachine {
             record.leader = leader.rawValue
             record.leaderEpoch = 0
             record.partitionEpoch = 0
+            if keepsCeilings { record.recoveryDetails.ceiling = Offset(OffsetGap.unit) }
             if image.metadataVersion.recordsDirectories {
                 record.directories = replicas.map { directoryOfNewReplica(on: $0) }
             }

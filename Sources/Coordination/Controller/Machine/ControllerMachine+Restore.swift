@@ -92,6 +92,8 @@ extension ControllerMachine {
                 else { return part }
                 let gap = ForcedQuorum.leaderEpochGap
                 new.leaderEpoch = min(max(old.leaderEpoch, 0), .max - 2 * gap) + gap
+                // Its offsets go on from the archive, so the first ceiling does not hold.
+                new.recoveryDetails = RecoveryDetails()
                 return .partition(new)
             }
     }

@@ -83,7 +83,7 @@ struct PartitionChange {
     private mutating func nameCeiling(in image: MetadataImage) {
         let details = after.recoveryDetails
         after.recoveryDetails.ceiling =
-            image.allFollowRecoveryRules
+            image.allFollowRecoveryRules && details.ceiling > .zero
             ? OffsetGap.ceiling(named: details.ceiling, gapEnd: details.gapEnd) : .zero
     }
 

@@ -22,7 +22,7 @@ package struct RecoveryDetails: Equatable, Sendable {
     package var hasFlushedRecords = false
     /// Where the newest gap in the partition's offsets ends, or will once the next record is written.
     package var gapEnd = Offset.zero
-    /// An offset that no replica's log has reached (`OffsetCeiling`); zero if none is named.
+    /// An offset that no replica's log has reached (`OffsetCeiling`); zero if nobody knows one.
     package var ceiling = Offset.zero
     /// While the leader recovers: where the records end that are known to be lost; zero if nobody knows.
     package var lostEnd = Offset.zero

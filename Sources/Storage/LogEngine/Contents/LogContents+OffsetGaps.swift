@@ -21,7 +21,13 @@ extension LogContents {
         var start: Offset?
         for index in (0..<count).reversed() {
             var end = end(ofSegment: index)
-            let gaps = try offsetGaps(inSegment: index, ofAtLeast: OffsetGap.unit)
+            let gaps: [Range<Offset>]
+            do throws(LogError) {
+                gaps = try offsetGaps(inSegment: index, ofAtLeast: OffsetGap.unit)
+            } catch .corrupt {
+                // Damage must not keep an expired segment.
+                break
+            }
             for gap in gaps.reversed() where gap.upperBound == end {
                 end = gap.lowerBound
                 start = end

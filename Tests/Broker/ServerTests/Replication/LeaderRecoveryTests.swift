@@ -82,8 +82,8 @@ struct LeaderRecoveryTests {
     }
 
     @Test(
-        "a log that has all that a shortened one has lost needs no gap",
-        arguments: [2, 3] as [Int64])
+        "a log that ends where a shortened one did needs no gap",
+        arguments: [1, 2, 3] as [Int64])
     func shortenedElsewhere(lostEnd: Int64) throws {
         for _ in 0..<2 { _ = try append() }
         try lone.electAfterLoss(ceiling: OffsetGap.unit, lostEnd: lostEnd)
