@@ -34,6 +34,7 @@ func runService(_ kafka: Kafka, _ server: MailServer) async throws {
 
 /// The same service as a queue, for any number of processes on one partition.
 func runWorker(_ kafka: Kafka, _ server: MailServer) async throws {
+    try await kafka.admin.alterSettings(ofGroup: "mailers", ["share.auto.offset.reset": "earliest"])
     try await kafka.work(on: mails, shareGroup: "mailers", concurrency: 16) { record in
         if record.deliveryCount > 1 { try await Task.sleep(for: .seconds(1)) }
         try await server.deliver(record.value, to: record.key)
