@@ -90,6 +90,19 @@ internal import Testing
         }
     }
 
+    @Test("a read that has waited for a transaction gets the rest of it")
+    func growingTransaction() async throws {
+        let address = desk.broker.address
+        try await besideOpenTransaction { producer in
+            let member = Task { await apus("consume", "a", "--group", "g", at: address) }
+            try await eventually { try await desk.offsets(of: "g")["a-0"]?.offset == Offset(1) }
+            try await producer.send("rest", to: "a")
+            try await producer.end()
+            let printed = await member.value
+            #expect(printed.code == .success && printed.lines == ["1", "open", "2", "rest"])
+        }
+    }
+
     @Test("a member that follows a topic reads the partitions that it gains")
     func groupFollowsPartitions() async throws {
         let address = desk.broker.address

@@ -90,7 +90,11 @@ struct GroupRead {
             }
             committed.merge(offsets.mapValues(\.offset)) { $1 }
             try await Self.commit(offsets, of: group, records.consumer, session)
-            guard let batch else { break }
+            guard let batch else {
+                let moved = try await ends.move(records.consumer, session)
+                if moved.isEmpty { break }
+                continue
+            }
             if batch.isEmpty { try await ends.checkWait(at: positions, session) }
         }
         return shown

@@ -48,7 +48,10 @@ struct PartitionRead {
         let open = positions.filter { partition, position in
             ends.offsets[partition].map { position < $0 } ?? true
         }
-        let starts = open.map { (KafkaPartition($0), ReadStart.offset($1.rawValue)) }
+        let assigned = positions.filter { partition, position in
+            open[partition] != nil || (ends.mayMove && ends.offsets[partition] == position)
+        }
+        let starts = assigned.map { (KafkaPartition($0), ReadStart.offset($1.rawValue)) }
         let losses = Notes()
         let hooks = ConsumerHooks(dataLost: {
             losses.add("partition \($0.partition) has changed while it was read: \($0.kind)")
@@ -82,7 +85,12 @@ struct PartitionRead {
 
     /// Fetches more, once `next` has returned nil. Returns false if all is read.
     mutating func fetch(_ session: ClusterSession) async throws -> Bool {
-        if drained.isEmpty { return false }
+        if drained.isEmpty {
+            let moved = try await ends.move(source.consumer, session)
+            if moved.isEmpty { return false }
+            unfinished = Set(moved.keys.map(\.base))
+            drained = unfinished
+        }
         // The first fetch waits for all leaders, so that small topics print in the order of their
         // partitions.
         let gathers = isFirstFetch && !ends.offsets.isEmpty

@@ -5,11 +5,14 @@ internal import ApusPrimitives
 ///
 /// An open transaction hides every record after its first from a reader of committed records, also
 /// those of other producers. So the read waits for it, and fails if it stays open for `--timeout`.
+/// The transaction may have written more meanwhile, to any partition, so the ends then move once.
 struct ReadEnds {
     /// Most transactions end sooner, and need no note.
     private static let silentMilliseconds: Int64 = 1000
 
-    let offsets: [TopicPartition: Offset]
+    private(set) var offsets: [TopicPartition: Offset]
+    /// Whether `move` is still due. The consumer then also needs the partitions that are at their ends.
+    private(set) var mayMove = false
     /// The last stable offsets, as last seen, of the partitions in which they are before the end.
     private var stable: [TopicPartition: Offset] = [:]
     /// Since when nothing but open transactions has held up the read.
@@ -21,6 +24,7 @@ struct ReadEnds {
     {
         var ends = ReadEnds(try await RecordPlace.query(.latest).offsets(of: partitions, admin))
         if readsCommitted { ends.stable = try await ends.stableOffsets(of: partitions, admin) }
+        ends.mayMove = !ends.stable.isEmpty
         return ends
     }
 
@@ -42,6 +46,30 @@ struct ReadEnds {
         if stable.isEmpty { return }
         let all = Dictionary(uniqueKeysWithValues: positions.map { ($0.base, Offset($1.offset)) })
         try await checkWait(at: all.filter { $1 < offsets[$0] ?? $1 }, session)
+    }
+
+    /// To be called when the consumer has reached the ends. If a transaction was open at the start, the
+    /// last stable offsets become the ends.
+    ///
+    /// - Parameter lastOffset: no end moves beyond the record at this offset.
+    /// - Returns: the new ends of the consumer's partitions that have more to read.
+    nonisolated(nonsending) mutating func move(
+        _ consumer: KafkaConsumer, lastOffset: Int64 = .max, _ session: ClusterSession
+    ) async throws -> [KafkaPartition: Int64] {
+        guard mayMove else { return [:] }
+        mayMove = false
+        let found = try await RecordPlace.query(.latestStable).offsets(
+            of: Array(offsets.keys), Admin(session.cluster))
+        var moved: [KafkaPartition: Int64] = [:]
+        for (partition, offset) in found {
+            let end = lastOffset < offset.rawValue ? lastOffset + 1 : offset.rawValue
+            guard let before = offsets[partition], before.rawValue < end else { continue }
+            offsets[partition] = Offset(end)
+            moved[KafkaPartition(partition)] = end
+        }
+        consumer.moveEnds(to: moved)
+        let owned = Set(consumer.assignment)
+        return moved.filter { owned.contains($0.key) }
     }
 
     /// Returns once no open transaction hides a record of these partitions.

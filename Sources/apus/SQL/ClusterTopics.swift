@@ -68,7 +68,8 @@ struct ClusterTopics: SQLTopics {
             let earliest = (firsts[partition] ?? end).rawValue
             let start = min(max(earliest, scan.firstOffset), end.rawValue)
             let stop = scan.lastOffset < end.rawValue ? scan.lastOffset + 1 : end.rawValue
-            guard scan.follows || start < stop else { continue }
+            let mayGetMore = written.mayMove && start == stop && scan.firstOffset <= start
+            guard scan.follows || start < stop || mayGetMore else { continue }
             // Retention may move the start before it is read.
             let isEarliest = first == .earliest && !scan.startsAtEnd && start == earliest
             starts[KafkaPartition(partition)] = isEarliest ? .earliest : .offset(start)
@@ -90,7 +91,7 @@ struct ClusterTopics: SQLTopics {
     ) async throws -> Bool {
         let clock = session.cluster.clock
         var (count, hasGrown) = (0, false)
-        var written = written
+        var (written, stops) = (written, stops)
         var nextCheck = clock.monotonic().adding(milliseconds: Self.checkMilliseconds)
         let kafka = Kafka.reader(session.cluster, committed: true)
         var settings = kafka.settings.consumer
@@ -103,9 +104,15 @@ struct ClusterTopics: SQLTopics {
                 starts, key: .optional(.bytes), value: .optional(.bytes),
                 until: stops.map { .offsets($0) } ?? .never, settings: settings
             ) { source in
-                while !hasGrown,
-                    let batch = try await source.nextBatchToPrint(limit: Self.blockRecords)
-                {
+                while !hasGrown {
+                    guard let batch = try await source.nextBatchToPrint(limit: Self.blockRecords)
+                    else {
+                        let moved = try await written.move(
+                            source.consumer, lastOffset: scan.lastOffset, session)
+                        if moved.isEmpty { return }
+                        for (partition, end) in moved { stops?[partition] = end }
+                        continue
+                    }
                     // The consumer reports a cluster that stays away, or a topic that is gone.
                     if scan.follows, clock.monotonic() >= nextCheck {
                         let soon = clock.monotonic().adding(milliseconds: Self.checkMilliseconds)

@@ -62,6 +62,11 @@ public struct KafkaConsumer: Sendable {
         driver.step { state, _ in state.machine.fetcher.setPaused(false, partitions.map(\.base)) }
     }
 
+    /// Moves the `ReadEnd` of these partitions forward, also after the loop has reached it.
+    package func moveEnds(to offsets: [KafkaPartition: Int64]) {
+        driver.step { state, _ in state.machine.fetcher.moveEnds(to: offsets) }
+    }
+
     /// Reads other topics from the next rebalance on. This call starts that rebalance.
     public func subscribe(to subscription: TopicSubscription) throws {
         try subscription.validate()

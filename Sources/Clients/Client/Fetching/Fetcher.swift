@@ -124,6 +124,14 @@ struct Fetcher: Sendable {
         readers[place].backoff = RetryPauses()
     }
 
+    /// For a bounded read. A partition that was finished is read again from its position.
+    mutating func moveEnds(to offsets: [KafkaPartition: Int64]) {
+        for (partition, offset) in offsets {
+            ends[partition.base] = Offset(offset)
+            if let place = places[partition.base] { readers[place].end = Offset(offset) }
+        }
+    }
+
     /// What was read ahead is kept, so that pausing for a moment is cheap.
     mutating func setPaused(_ isPaused: Bool, _ partitions: [TopicPartition]) {
         for place in partitions.compactMap({ places[$0] })
