@@ -92,10 +92,30 @@ internal import Testing
         for _ in 0..<2 { await desk("produce same --from-json", input: saved) }
         #expect(await places(in: "same", desk) == places(in: "t", desk))
         #expect(await desk("produce one --from-json", input: saved) == ["30 records acknowledged"])
-        for (topic, reason) in [("fewer", "has 2 partitions"), ("java", "keeps its key in")] {
-            let refused = await desk.run("produce \(topic) --from-json", input: saved)
+        let last = await desk.run("consume t -p 2 --json").output
+        for (topic, input, reason) in [
+            ("fewer", last, "has 2 partitions"), ("java", saved, "keeps its key in"),
+        ] {
+            let refused = await desk.run("produce \(topic) --from-json", input: input)
             #expect(refused.code == .failed && refused.errors.contains(reason), "\(refused.errors)")
         }
         await desk("produce fewer --from-json -p 1", input: saved)
+    }
+
+    @Test(
+        "saved records keep their partitions in a larger topic only if a partitioner is set",
+        arguments: [1, 3])
+    func savedFromSmallerTopic(count: Int) async throws {
+        let desk = try Desk()
+        for (topic, partitions) in [("t", count), ("more", 6), ("kept", 6)] {
+            await desk("topic create \(topic) --partitions \(partitions)")
+        }
+        try await write(keys, to: "t", desk)
+        let saved = await desk.run("consume t --json").output
+        let refused = await desk.run("produce more --from-json", input: saved)
+        #expect(refused.code == .failed && refused.errors.contains("where no client puts its key"))
+        let file = try desk.file(.plain, ["partitioner=murmur2_random"])
+        await desk("produce kept --from-json -F \(file)", input: saved)
+        #expect(await places(in: "kept", desk) == places(in: "t", desk))
     }
 }
