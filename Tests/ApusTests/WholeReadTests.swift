@@ -133,13 +133,16 @@ internal import Testing
         #expect(await copy.value.code == .failed)
     }
 
-    @Test("a member that finds its next records deleted prints the rest, and fails once")
-    func overtakenGroup() async throws {
+    @Test(
+        "a member that finds its next records deleted prints the rest, and fails once",
+        arguments: [2, 3])
+    func overtakenGroup(start: Int) async throws {
         await desk("produce a", input: "1\n2\n3\n")
         await desk("consume a --group g --max 1")
-        await desk("topic delete-records a --before 2 --execute")
+        await desk("topic delete-records a --before \(start) --execute")
         let outcome = await desk.run("consume a --group g")
-        #expect(outcome.code == .failed && outcome.lines == ["3"])
+        let rest: [String] = start == 2 ? ["3"] : []
+        #expect(outcome.code == .failed && outcome.lines == rest)
         #expect(outcome.errors.contains("offset 1 of partition a-0 no longer exists"))
         #expect(await desk("consume a --group g").isEmpty)
     }

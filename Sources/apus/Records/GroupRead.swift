@@ -9,6 +9,15 @@ internal import Synchronization
 /// Offsets are committed after the records before them were written to standard output, so the group
 /// prints each record at least once. What happens to the group is reported on standard error.
 struct GroupRead {
+    /// The partitions whose positions the consumer has moved after a loss.
+    private final class Resets: Sendable {
+        private let partitions = Mutex<[KafkaPartition]>([])
+
+        func add(_ partition: KafkaPartition) { partitions.withLock { $0.append(partition) } }
+
+        func take() -> [KafkaPartition] { partitions.withLock { exchange(&$0, with: []) } }
+    }
+
     let group: String
     /// Where the group has committed nothing.
     let start: OffsetQuery
@@ -26,10 +35,12 @@ struct GroupRead {
             session.admin)
         let notes = Notes()
         let code = Mutex(ExitCode.success)
+        let resets = Resets()
         let hooks = ConsumerHooks(
             assigned: { notes.add(Self.describe($0)) },
             dataLost: { loss in
                 code.withLock { $0 = .failed }
+                resets.add(loss.partition)
                 notes.add(
                     "offset \(loss.offset) of partition \(loss.partition) no longer exists; "
                         + "reading from \(loss.resumeOffset)")
@@ -41,7 +52,7 @@ struct GroupRead {
                 until: follows ? .never : ends.readEnd,
                 settings: settings(from: kafka.settings.consumer),
                 hooks: hooks
-            ) { try await print($0, until: ends, notes, session) }
+            ) { try await print($0, until: ends, notes, resets, session) }
             tell("left after \(shown.counted("record"))", session)
             return code.withLock { $0 }
         }
@@ -65,11 +76,11 @@ struct GroupRead {
     /// - Returns: how many records were printed.
     private nonisolated(nonsending) func print(
         _ records: ConsumerRecords<KafkaBytes?, KafkaBytes?>, until ends: ReadEnds, _ notes: Notes,
-        _ session: ClusterSession
+        _ resets: Resets, _ session: ClusterSession
     ) async throws -> Int {
         var ends = ends
         var shown = 0
-        // The last offset committed for each partition from which records were printed.
+        // The last offset committed for each partition that was reset, or from which records were printed.
         var committed: [KafkaPartition: Int64] = [:]
         while session.output.isOpen, !session.shell.stop.isMade, shown != limit {
             let batch = try await records.nextBatchToPrint(limit: (limit ?? .max) - shown)
@@ -79,6 +90,8 @@ struct GroupRead {
                 shown += batch.count
                 for partition in batch.nextOffsets.keys { committed[partition] = -1 }
             }
+            // No record may follow, and the next run would meet the same loss.
+            for partition in resets.take() { committed[partition] = -1 }
             session.output.flush()
             guard session.output.isOpen else { break }
             // Positions, because they also pass the transaction markers after the last record. The
