@@ -1,8 +1,9 @@
 internal import ApusBrokerHarness
 internal import ApusPrimitives
 internal import Foundation
-internal import LogCore
 internal import Testing
+
+@testable internal import LogCore
 
 @Suite("The rights of files", .timeLimit(.minutes(5))) struct FileRightsTests {
     private let place: Place
@@ -41,6 +42,14 @@ internal import Testing
         try store.backup(to: try prepare("copy", 0o755))
         try store.close()
         #expect(try rights("store") == 0o750 && rights("copy") == 0o750)
+    }
+
+    @Test("the directory that an unclean stop leaves in place of the marker is nobody else's")
+    func afterUncleanStop() throws {
+        let path = try prepare("data", 0o755)
+        try prepare("data/.kafka_cleanshutdown", 0o755)
+        StoreDirectory.makePrivate(path, PosixFileSystem())
+        #expect(try rights("data") == 0o750)
     }
 
     @Test(

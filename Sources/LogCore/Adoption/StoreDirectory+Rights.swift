@@ -12,7 +12,7 @@ extension StoreDirectory {
         let machine = PosixFileSystem()
         guard let names = try? machine.list(path) else { return }
         let isShared = names.contains { name in
-            !holdsRecords(name) && name != "lost+found"
+            !holdsRecords(name) && name != "lost+found" && name != CleanShutdownMarker.fileName
                 && (try? machine.attributes("\(path)/\(name)"))?.kind == .directory
         }
         if !isShared, machine.closeToOthers(path + "/.") { return }

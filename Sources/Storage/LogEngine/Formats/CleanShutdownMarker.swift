@@ -5,7 +5,7 @@ package import ApusPrimitives
 /// While there is a journal, a directory has the marker's name: the *barrier*. A release that does not know the
 /// journal takes it for the marker, and removes the marker before it opens any log. That fails, so it stops there.
 package enum CleanShutdownMarker {
-    static let fileName = ".kafka_cleanshutdown"
+    package static let fileName = ".kafka_cleanshutdown"
     /// An empty file in the barrier, for the operator who looks into it.
     private static let hint = "start-apus-0.4-or-later-to-replay-the-journal"
 
