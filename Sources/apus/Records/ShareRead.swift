@@ -9,7 +9,8 @@ internal import ApusSchemaClient
 /// once. A queue has no end: this waits until the limit is reached or it is stopped.
 ///
 /// A record that is given back loses one of its deliveries. So this takes none while the schema
-/// registry is unusable at the start, and keeps those that it has through a later outage.
+/// registry is unusable at the start, and keeps those that it has through a later outage. A refusal
+/// ends the command, because waiting would keep the records from members that may read them.
 struct ShareRead {
     let group: String
     let limit: Int?
@@ -23,6 +24,7 @@ struct ShareRead {
         let notes = Notes()
         var (shown, isLate) = (0, false)
         var isWaiting = false
+        var refusal: SchemaRegistryError?
         defer { for sentence in notes.take() { tell(sentence, session) } }
         return try await Kafka.reading(session.cluster, committed: false) { kafka in
             try await kafka.takeBatches(
@@ -34,28 +36,40 @@ struct ShareRead {
                     // Only once it has joined, which shows that the cluster has share groups.
                     if let warning = warning.take() { tell(warning, session) }
                 }
-                let (count, outage) = try await print(batch, session.output)
+                let (count, failure) = try await print(batch, session.output)
                 guard session.output.isOpen else { return (0, false) }
-                if let outage, !isWaiting {
+                if let failure, !Self.isOutage(failure) {
+                    // It is thrown once the printed records are accepted.
+                    refusal = failure
+                    return (count, false)
+                }
+                if let failure, !isWaiting {
                     tell(
-                        "keeping its records until they can be decoded: \(outage.sentence)", session
+                        "keeping its records until they can be decoded: \(failure.sentence)",
+                        session
                     )
                 }
-                isWaiting = outage != nil
+                isWaiting = failure != nil
                 shown += count
                 isLate = needsLimit && session.cluster.clock.monotonic() > session.deadline
                 return (count, !isLate && !session.shell.stop.isMade)
             }
+            if let refusal { throw refusal }
             if isLate, shown != limit { throw ClientError.tooFew(shown, of: limit) }
             notes.add("left after \(shown.counted("record"))")
             return .success
         }
     }
 
+    /// The registry has responded at the start, so a page that is not its own comes from a proxy.
+    private static func isOutage(_ error: SchemaRegistryError) -> Bool {
+        error.kind == .unavailable || error.kind == .malformedResponse
+    }
+
     /// Prints up to the first record for which the registry cannot be asked.
     private nonisolated(nonsending) func print(
         _ batch: ConsumerBatch<KafkaBytes?, KafkaBytes?>, _ output: Output
-    ) async throws -> (count: Int, outage: SchemaRegistryError?) {
+    ) async throws -> (count: Int, failure: SchemaRegistryError?) {
         defer { output.flush() }
         var count = 0
         do {

@@ -262,12 +262,18 @@ private final class Desk {
         }
         // The check at the start, and the first record's schema.
         await mock.waitForRequests(2)
-        mock.fail(with: (.unauthorized, ""))
+        mock.fail(with: (.notFound, "a proxy's page"))
         _ = await desk.run("produce t", input: "\0\0\0\0\u{2}\u{4}\n")
         // More attempts than the record has deliveries.
         await mock.waitForRequests(3)
         mock.fail(with: nil)
         #expect(await worker.value == "0 1\n2\n")
+
+        // Waiting would not help a user who may not read the schema.
+        mock.fail(with: (.forbidden, json("{'error_code':40301,'message':'denied'}")))
+        _ = await desk.run("produce t", input: "\0\0\0\0\u{1}\u{2}\n")
+        let refused = await desk.run(line)
+        #expect(refused.hasPrefix("1 ") && refused.contains("error 40301"), "\(refused)")
         await desk.close()
     }
 
