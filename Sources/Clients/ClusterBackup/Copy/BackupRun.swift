@@ -107,8 +107,9 @@ package struct BackupRun {
         try run.commit()
         let compacted = run.copier.topicsThatMayLackTombstones(at: session.cluster.clock.wall()).map
         {
-            "topic \"\($0)\" was compacted while it was copied, so a restore may bring "
-                + "deleted keys back; raise its delete.retention.ms, and back up with --full"
+            "topic \"\($0)\" may have lost tombstones while it was copied, so a restore may bring "
+                + "deleted keys back; raise its delete.retention.ms to ten times the duration of a "
+                + "backup and back up with --full, or use --exclude-topic"
         }
         let hidden = await HiddenTopics(
             in: session.cluster, besides: run.copier.backup.topics.map(\.name),
