@@ -13,7 +13,7 @@ struct SecondHistoryTests {
     /// Unlike the fixture, the launcher ends a start when the node fails.
     private func launch(
         _ number: Int, of cluster: ClusterFixture, _ key: String, _ controllers: String
-    ) throws -> RunningNode {
+    ) throws -> any RunningNode {
         let settings = [
             "node.id": "\(number)", "log.dirs": "\(cluster.directory)/\(number)",
             "listeners":
