@@ -50,13 +50,10 @@ struct ClusterTopics: SQLTopics {
         if partitions.isEmpty, scan.follows {
             throw ClientError.invalid("\(scan.topic) has no partition that WHERE allows")
         }
+        let written =
+            scan.follows ? [:] : try await RecordPlace.query(.latest).offsets(of: partitions, admin)
         // The ends come first, so that no start is beyond them for a reason other than the scan's bounds.
-        let written = try await ReadEnds.of(
-            scan.follows ? [] : partitions, readsCommitted: true, admin)
-        let ends =
-            scan.follows
-            ? try await RecordPlace.query(.latestStable).offsets(of: partitions, admin)
-            : written.offsets
+        let ends = try await RecordPlace.query(.latestStable).offsets(of: partitions, admin)
         let first: OffsetQuery = scan.firstTime.map { .time(Timestamp($0)) } ?? .earliest
         let firsts =
             scan.startsAtEnd
@@ -68,8 +65,7 @@ struct ClusterTopics: SQLTopics {
             let earliest = (firsts[partition] ?? end).rawValue
             let start = min(max(earliest, scan.firstOffset), end.rawValue)
             let stop = scan.lastOffset < end.rawValue ? scan.lastOffset + 1 : end.rawValue
-            let mayGetMore = written.mayMove && start == stop && scan.firstOffset <= start
-            guard scan.follows || start < stop || mayGetMore else { continue }
+            guard scan.follows || start < stop else { continue }
             // Retention may move the start before it is read.
             let isEarliest = first == .earliest && !scan.startsAtEnd && start == earliest
             starts[KafkaPartition(partition)] = isEarliest ? .earliest : .offset(start)
@@ -77,21 +73,26 @@ struct ClusterTopics: SQLTopics {
             total += max(stop - start, 0)
         }
         while !starts.isEmpty,
-            try await read(
-                scan, &starts, until: scan.follows ? nil : stops, written, total, id, take)
+            try await read(scan, &starts, until: scan.follows ? nil : stops, total, id, take)
         {}
         try Self.require(try await describe(scan).id, toBe: id, scan)
+        let hiding = ends.filter { $1 < written[$0] ?? $1 && $1.rawValue <= scan.lastOffset }
+        if let held = hiding.keys.min() {
+            progress.clear()
+            session.note(
+                "warning: an open transaction hides the last records of \(held); see apus transaction list"
+            )
+        }
     }
 
     /// Returns true if the topic has new partitions. `starts` then says where to go on.
     private nonisolated(nonsending) func read(
         _ scan: SQLScan, _ starts: inout [KafkaPartition: ReadStart],
-        until stops: [KafkaPartition: Int64]?, _ written: ReadEnds,
+        until stops: [KafkaPartition: Int64]?,
         _ total: Int64, _ id: TopicID, _ take: Take
     ) async throws -> Bool {
         let clock = session.cluster.clock
         var (count, hasGrown) = (0, false)
-        var (written, stops) = (written, stops)
         var nextCheck = clock.monotonic().adding(milliseconds: Self.checkMilliseconds)
         let kafka = Kafka.reader(session.cluster, committed: true)
         var settings = kafka.settings.consumer
@@ -104,15 +105,9 @@ struct ClusterTopics: SQLTopics {
                 starts, key: .optional(.bytes), value: .optional(.bytes),
                 until: stops.map { .offsets($0) } ?? .never, settings: settings
             ) { source in
-                while !hasGrown {
-                    guard let batch = try await source.nextBatchToPrint(limit: Self.blockRecords)
-                    else {
-                        let moved = try await written.move(
-                            source.consumer, lastOffset: scan.lastOffset, session)
-                        if moved.isEmpty { return }
-                        for (partition, end) in moved { stops?[partition] = end }
-                        continue
-                    }
+                while !hasGrown,
+                    let batch = try await source.nextBatchToPrint(limit: Self.blockRecords)
+                {
                     // The consumer reports a cluster that stays away, or a topic that is gone.
                     if scan.follows, clock.monotonic() >= nextCheck {
                         let soon = clock.monotonic().adding(milliseconds: Self.checkMilliseconds)
@@ -123,13 +118,6 @@ struct ClusterTopics: SQLTopics {
                             (starts[partition], hasGrown) = (.earliest, true)
                         }
                         nextCheck = clock.monotonic().adding(milliseconds: Self.checkMilliseconds)
-                    }
-                    if batch.isEmpty, let stops {
-                        progress.clear()
-                        let waiting = source.consumer.positions.filter {
-                            $1.offset < stops[$0] ?? 0
-                        }
-                        try await written.checkWait(at: waiting, session)
                     }
                     let block = try FetchedBlock(batch, before: stops, isDeclared: scan.isDeclared)
                     guard try await take(block) else {

@@ -28,7 +28,9 @@ final class LeaderAppendCheck: @unchecked Sendable {
     init(of topic: String, in scene: ClusterScene) {
         (self.topic, judge, nodes) = (topic, scene.judge, scene.nodes)
         for node in nodes {
-            node.whenAppending = { [weak self, id = node.id] in self?.check($1, to: $0, on: id) }
+            node.whenAppending = { [weak self, weak node] in
+                if let node { self?.check($1, to: $0, on: node) }
+            }
         }
         scene.afterEachStep = { [weak self] in self?.readMetadata() }
     }
@@ -53,13 +55,15 @@ final class LeaderAppendCheck: @unchecked Sendable {
         }
     }
 
-    private func check(_ bytes: Bytes, to path: String, on node: Int) {
+    private func check(_ bytes: Bytes, to path: String, on node: SimulatedNode) {
+        // A process can end, and the next one replay its journal, within one step.
         guard path.hasSuffix(".log"), let directory = path.split(separator: "/").dropLast().last,
-            let epoch = known[node]?.epochs[directory],
+            let knowledge = known[node.id], knowledge.run == node.runs,
+            let epoch = knowledge.epochs[directory],
             let batch = StoredLog.Batch.all(in: bytes).first
         else { return }
         judge.require(
             batch.epoch >= epoch,
-            "node \(node) leads \(directory) in epoch \(epoch), and appends \(batch.text)")
+            "node \(node.id) leads \(directory) in epoch \(epoch), and appends \(batch.text)")
     }
 }
