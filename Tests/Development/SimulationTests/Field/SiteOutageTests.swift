@@ -139,6 +139,13 @@ struct SiteOutageTests {
         try field.until("an offset is committed") {
             try field.commit(1, at: field.coordinator()) == .noError
         }
+        // New logs are listed as synced in the background. Until then, an election waits for all replicas.
+        try field.until("the offsets' log is listed on every disk") {
+            field.scene.nodes.allSatisfy {
+                let list = $0.content.after(.nothing).content("/data/apus-synced") ?? []
+                return String(decoding: list, as: UTF8.self).contains(CoordinatorTopic.offsets)
+            }
+        }
         try require(transactor.write(1), "the second one begins")
         try cutPower(field, starting: [1, 2])
         try field.until("the coordinator has the offset") {
