@@ -48,13 +48,12 @@ internal import Testing
 
     @Test(
         "a transaction that stays open fails the read",
-        arguments: ["consume a", "consume a --by-time", "consume a --group g", "copy a b", "sql"])
+        arguments: ["consume a", "consume a --by-time", "consume a --group g", "copy a b"])
     func openTransaction(line: String) async throws {
         try await besideOpenTransaction { _ in
             // On a busy machine, a request may use up the short timeout first.
             try await eventually {
-                let outcome = await desk.run(
-                    "\(line) --timeout 1s", input: "SELECT COUNT(*) FROM a")
+                let outcome = await desk.run("\(line) --timeout 1s")
                 try #require(outcome.code != .success, "\(outcome.output)")
                 return outcome.errors.contains("an open transaction in a-0 at offset 1 hides")
             }

@@ -51,10 +51,9 @@ struct ReadEnds {
     /// To be called when the consumer has reached the ends. If a transaction was open at the start, the
     /// last stable offsets become the ends.
     ///
-    /// - Parameter lastOffset: no end moves beyond the record at this offset.
     /// - Returns: the new ends of the consumer's partitions that have more to read.
     nonisolated(nonsending) mutating func move(
-        _ consumer: KafkaConsumer, lastOffset: Int64 = .max, _ session: ClusterSession
+        _ consumer: KafkaConsumer, _ session: ClusterSession
     ) async throws -> [KafkaPartition: Int64] {
         guard mayMove else { return [:] }
         mayMove = false
@@ -62,10 +61,9 @@ struct ReadEnds {
             of: Array(offsets.keys), Admin(session.cluster))
         var moved: [KafkaPartition: Int64] = [:]
         for (partition, offset) in found {
-            let end = lastOffset < offset.rawValue ? lastOffset + 1 : offset.rawValue
-            guard let before = offsets[partition], before.rawValue < end else { continue }
-            offsets[partition] = Offset(end)
-            moved[KafkaPartition(partition)] = end
+            guard let before = offsets[partition], before < offset else { continue }
+            offsets[partition] = offset
+            moved[KafkaPartition(partition)] = offset.rawValue
         }
         consumer.moveEnds(to: moved)
         let owned = Set(consumer.assignment)
