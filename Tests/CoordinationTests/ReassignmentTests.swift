@@ -221,10 +221,10 @@ import Testing
         var request = CreateTopicsRequest()
         request.topics = [Scenario.topic(name, partitions: 2, factor: 1)]
         cluster.commit(cluster.machine.createTopics(request, cluster.context))
-        #expect(cluster.machine.growInternalTopics().records.isEmpty)
+        #expect(cluster.machine.growTopics().records.isEmpty)
         try cluster.start(broker: 1, rack: "a")
         try cluster.start(broker: 2, rack: "b")
-        #expect(cluster.commit(cluster.machine.growInternalTopics()) == [name])
+        #expect(cluster.commit(cluster.machine.growTopics()) == [name])
         // More partitions it gets from nobody.
         #expect(cluster.addPartitions(name, to: 99) == ErrorCode.invalidRequest.rawValue)
         for index in 0..<2 as Range<Int32> {
@@ -234,7 +234,7 @@ import Testing
             #expect(cluster.machine.callsForUpkeep(try #require(cluster.log.last)))
             #expect(try cluster.partition(name, index).layout == [[0, 2], [], [], [0, 2]])
         }
-        #expect(cluster.machine.growInternalTopics().records.isEmpty)
+        #expect(cluster.machine.growTopics().records.isEmpty)
 
         #expect(cluster.reassign(name, [(0, [0, 2, 1])]) == [0])
         #expect(cluster.reassign(name, [(0, nil)]) == [0])

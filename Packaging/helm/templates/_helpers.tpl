@@ -41,7 +41,6 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{/* server.properties. It does not depend on the number of replicas, so adding brokers restarts none. */}}
 {{- define "apus.properties" -}}
 {{- $protocol := include "apus.protocol" . }}
-{{- $copies := min 3 (int .Values.controllers) }}
 {{- $servers := list }}
 {{- range until (int .Values.controllers) }}
 {{- $servers = append $servers (printf "%s-%d.%s:9093" $.Release.Name . (include "apus.domain" $)) }}
@@ -54,8 +53,6 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
   "controller.quorum.bootstrap.servers" (join "," $servers)
   "controller.quorum.auto.join.enable" "true"
   "metrics.listener" ":9404"
-  "default.replication.factor" $copies
-  "min.insync.replicas" (max 1 (sub $copies 1))
 }}
 {{- if .Values.auth.enabled }}
 {{- $password := "${secrets:/etc/apus/logins:node-password}" }}

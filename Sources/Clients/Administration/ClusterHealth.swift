@@ -50,6 +50,7 @@ package struct ClusterHealth {
             if facts.unloaded.isEmpty { stranded = await session.strandedGroups(in: metadata) }
         }
         facts.fencedBrokers = brokers.filter(\.isFenced).map(\.id)
+        facts.brokerCount = brokers.count - facts.fencedBrokers.count
         for topic in metadata.topics {
             for partition in topic.partitions {
                 facts.addPartition(

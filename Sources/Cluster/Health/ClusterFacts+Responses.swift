@@ -4,6 +4,7 @@ package import ApusWireProtocol
 /// Reads facts from Kafka's responses.
 extension ClusterFacts {
     package mutating func addPartitions(of metadata: MetadataResponse) {
+        brokerCount = metadata.brokers.count
         for topic in metadata.topics {
             for partition in topic.partitions {
                 addPartition(

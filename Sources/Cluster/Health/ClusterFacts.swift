@@ -43,6 +43,8 @@ package struct ClusterFacts: Sendable {
     }
 
     package var hasController = true
+    /// Those that are not fenced.
+    package var brokerCount = 1
     package var voters: [QuorumMember] = []
     package var observers: [QuorumMember] = []
     package var fencedBrokers: [BrokerID] = []
@@ -61,6 +63,7 @@ package struct ClusterFacts: Sendable {
 
     private var offline = AffectedPartitions()
     private var underReplicated = AffectedPartitions()
+    private var unreplicated = AffectedPartitions()
 
     package init() {}
 
@@ -68,6 +71,7 @@ package struct ClusterFacts: Sendable {
     package mutating func addPartition(
         of topic: String, hasLeader: Bool, replicas: Int, inSync: Int
     ) {
+        if replicas == 1 { unreplicated.add(topic) }
         if !hasLeader {
             offline.add(topic)
         } else if inSync < replicas {
@@ -82,6 +86,7 @@ package struct ClusterFacts: Sendable {
         found += offline.findings("no leader", "without a leader")
         found += minimumFindings
         found += underReplicated.findings("under-replicated", "under-replicated")
+        if brokerCount > 1 { found += unreplicated.singleReplicaFindings(brokers: brokerCount) }
         found += GroupTrouble.merged(groupTroubles).map(\.finding)
         return found.filter { $0.severity == .problem } + found.filter { $0.severity == .warning }
     }
@@ -93,10 +98,26 @@ private struct AffectedPartitions {
 
     private var count = 0
     private var topics: [String] = []
+    private var hasMoreTopics = false
 
     mutating func add(_ topic: String) {
         count += 1
-        if topics.count < Self.topicLimit, topics.last != topic { topics.append(topic) }
+        if topics.last == topic { return }
+        if topics.count < Self.topicLimit { topics.append(topic) } else { hasMoreTopics = true }
+    }
+
+    /// Only a warning: somebody may have chosen it.
+    func singleReplicaFindings(brokers: Int) -> [Finding] {
+        guard let first = topics.first else { return [] }
+        let names = topics.joined(separator: ", ") + (hasMoreTopics ? " and more" : "")
+        let sentence =
+            "one disk holds the only replica of \(count) partition\(count == 1 ? "" : "s") of \(names); "
+            + "add replicas with apus topic alter \(first) --replicas \(min(brokers, 3)) --execute"
+        return [
+            Finding(
+                severity: .warning, label: "one replica", subject: "", sentence: sentence,
+                topics: topics)
+        ]
     }
 
     func findings(_ label: String, _ state: String) -> [Finding] {

@@ -52,7 +52,8 @@ package struct BrokerConfiguration: Sendable {
 
     // Topics and clients.
     package let defaultPartitions: Int32
-    package let defaultReplicationFactor: Int16
+    /// nil if it is not set: the number of brokers decides then.
+    package let defaultReplicationFactor: Int16?
     package let autoCreateTopics: Bool
     package let deleteTopicsEnabled: Bool
     package let maxDescribedPartitions: Int
@@ -117,7 +118,9 @@ package struct BrokerConfiguration: Sendable {
         memoryMax = values.optionalInt64("memory.max").map { Int($0) }
 
         defaultPartitions = Int32(values.int("num.partitions"))
-        defaultReplicationFactor = Int16(values.int("default.replication.factor"))
+        defaultReplicationFactor = layers.atStart["default.replication.factor"].map { _ in
+            Int16(values.int("default.replication.factor"))
+        }
         autoCreateTopics = values.bool("auto.create.topics.enable")
         deleteTopicsEnabled = values.bool("delete.topic.enable")
         maxDescribedPartitions = values.int("max.request.partition.size.limit")

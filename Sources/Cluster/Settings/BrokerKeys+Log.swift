@@ -181,7 +181,8 @@ extension ConfigurationKey {
             update: .clusterWide,
             """
             The number of in-sync replicas that a produce request with acks=all requires, or all \
-            replicas if a topic has fewer. If the controllers first start with a value above 1, \
+            replicas if a topic has fewer. If it is set nowhere, a topic gets 2 once it has three \
+            replicas in sync. If the controllers first start with a value above 1, \
             the cluster stores it and ignores the file from then on; change it with apus config \
             set --all-brokers.
             """),

@@ -59,8 +59,11 @@ extension ConfigurationKey {
             "num.partitions", .int, default: "1", limit: .atLeast(1), .medium,
             "The default number of partitions of a new topic."),
         .init(
-            "default.replication.factor", .int, default: "1", limit: .between(1, 32767), .medium,
-            "The default replication factor of a new topic."),
+            "default.replication.factor", .int, default: "3", limit: .between(1, 32767), .medium,
+            """
+            The replicas of a topic that is created without a count. If this is not set, a smaller \
+            cluster gives it one on each broker, and more as brokers join.
+            """),
         .init(
             "auto.create.topics.enable", .boolean, default: "true", .high,
             "Whether a topic is created when a client first asks for it."),

@@ -9,12 +9,12 @@ package struct ConfigurationEntry: Sendable {
 
     package let name: String
     /// nil where there is none, or where it must not be shown.
-    package let value: String?
+    package private(set) var value: String?
     package let source: ConfigurationSource
     package let isReadOnly: Bool
     package let isSensitive: Bool
     /// Every value given, the one that counts first.
-    package let synonyms: [Synonym]
+    package private(set) var synonyms: [Synonym]
     package let kind: ConfigurationKey.Kind
     package let documentation: String
 
@@ -36,6 +36,15 @@ package struct ConfigurationEntry: Sendable {
         (name, value, source) = (logger, level, .dynamicLogger)
         (isReadOnly, isSensitive, synonyms) = (false, false, [])
         (kind, documentation) = (.string, "The least severe level that is logged.")
+    }
+
+    /// For a setting whose default depends on the cluster. Any other entry stays as it is.
+    package func withDefault(_ number: Int, of setting: String) -> Self {
+        guard name == setting, source == .defaultValue else { return self }
+        var entry = self
+        entry.value = "\(number)"
+        entry.synonyms = [Synonym(name: name, value: entry.value, source: source)]
+        return entry
     }
 
     /// Kafka's tools take every rate that a broker describes for a throttle in force.

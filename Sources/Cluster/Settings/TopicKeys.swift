@@ -203,7 +203,8 @@ extension ConfigurationKey {
             "min.insync.replicas", from: "min.insync.replicas",
             """
             The number of in-sync replicas that a produce request with acks=all requires, or all \
-            replicas if the topic has fewer.
+            replicas if the topic has fewer. If it is set nowhere, the topic gets 2 once it has three \
+            replicas in sync.
             """),
         topic(
             "unclean.leader.election.enable", from: "unclean.leader.election.enable",

@@ -27,7 +27,7 @@ package struct ControllerIntervals: Sendable {
 /// - Partitions that have lost all replicas in sync get another leader, where their topics accept the loss of records
 ///   (`unclean.leader.election.enable`). That waits for as long as a broker's session: one that is back by then saves them.
 /// - Partitions without an in-sync or eligible replica get the one with the best log (`ComparedElections`).
-/// - Internal topics get more replicas when there are more brokers.
+/// - Topics get more replicas when there are more brokers, and a minimum once they have three in sync.
 /// - Internal topics become as durable as the synced topics that depend on them.
 /// - Replicas move to even out the brokers, where the operator wants that (`BalanceDriver`).
 /// - Records without content are written, where the operator wants them (`metadata.max.idle.interval.ms`).
@@ -73,8 +73,8 @@ final class ClusterUpkeep {
         let check = leadership.signal { [self] in
             isCheckScheduled = false
             controller?.submit({ machine, _ in machine.recordMinimumInSync() }, answer: { _ in })
-            growInternalTopics()
-            controller?.syncInternalTopics()
+            growTopics()
+            controller?.updateDurability()
             awaitUncleanElection()
             elections?.check()
             balancer?.wake()
@@ -93,9 +93,9 @@ final class ClusterUpkeep {
         }
     }
 
-    private func growInternalTopics() {
+    private func growTopics() {
         controller?.submit(
-            { machine, _ in machine.growInternalTopics() },
+            { machine, _ in machine.growTopics() },
             answer: { [log] result in
                 for topic in (try? result.get()) ?? [] {
                     log(

@@ -290,14 +290,15 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
         if records.contains(where: { state.machine?.callsForUpkeep($0) == true }) {
             state.upkeep?.scheduleCheck()
         }
-        guard records.contains(where: \.mayChangeSyncs) else { return decision.response }
-        syncInternalTopics()
+        guard records.contains(where: \.mayChangeDurability) else { return decision.response }
+        updateDurability()
         return state.phase == .active(epoch) ? decision.response : nil
     }
 
     /// Follows a decision at once, so that its response waits for these records too. If the log refuses them, the next
     /// upkeep tries again.
-    func syncInternalTopics() {
+    func updateDurability() {
+        _ = try? carryOut { machine, _ in machine.implyMinimums() }
         let lines = try? carryOut { machine, _ in machine.syncInternalTopics() }
         for line in lines ?? [] { world.log(.info, line) }
     }

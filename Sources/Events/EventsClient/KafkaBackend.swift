@@ -68,7 +68,10 @@ package struct KafkaBackend: EventBackend {
                 theirs?["cleanup.policy"] == "compact" ? "-1" : theirs?["retention.ms"]
             let info = try await translating { try await session.kafka.admin.describeTopic(model) }
             // A partition that is being moved has more.
-            replicas = replicas ?? info.partitions.map(\.replicas.count).min()
+            if replicas == nil, let count = info.partitions.map(\.replicas.count).min() {
+                replicas = await Admin(try session.kafka.cluster)
+                    .replicationFactor(atLeast: count, ofNew: request.name)
+            }
         }
         if request.usesAppendTime { own["message.timestamp.type"] = "LogAppendTime" }
         own["segment.bytes"] = request.segmentBytes.map { "\($0)" }

@@ -251,7 +251,7 @@ package final class PartitionSet: Sendable {
     func configurations(
         of topic: TopicImage, _ image: MetadataImage, _ settings: BrokerConfiguration
     ) -> (topic: TopicConfiguration, log: LogConfiguration) {
-        let own = image.configuration(of: ConfigResource(.topic, topic.name)).dictionary
+        let own = image.settingsInForce(of: topic)
         let configuration = TopicConfiguration(overrides: own, broker: settings)
         var log = LogConfiguration(configuration, broker: settings)
         // Only Trims and eviction delete the records of a tiered topic.

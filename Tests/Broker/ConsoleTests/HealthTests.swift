@@ -134,4 +134,19 @@ struct HealthTests {
             facts.findings[1].sentence
                 == "3 partitions under-replicated; start with apus topic describe b")
     }
+
+    @Test("topics with one replica are named if there are more brokers")
+    func oneReplica() {
+        var facts = ClusterFacts()
+        for (topic, replicas) in [("a", 1), ("a", 1), ("b", 2), ("c", 1)] {
+            facts.addPartition(of: topic, hasLeader: true, replicas: replicas, inSync: replicas)
+        }
+        #expect(facts.findings.isEmpty)
+        facts.brokerCount = 5
+        #expect(facts.findings.map(\.severity) == [.warning])
+        #expect(
+            facts.findings.first?.sentence
+                == "one disk holds the only replica of 3 partitions of a, c; add replicas with "
+                + "apus topic alter a --replicas 3 --execute")
+    }
 }

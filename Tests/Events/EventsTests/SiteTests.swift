@@ -108,8 +108,19 @@ struct SiteTests {
             ]
             nodes.append(
                 try await Node.start(Site.settings.merging(own) { $1 }, options: Site.options))
+            guard index == 0 else { continue }
+            // Its topics are created on one broker.
+            let later = try await Counting(nodes[0].log, "later")
+            try await later.log.run(later.job, until: .end)
         }
         try await withKafka(nodes[0].bootstrapServers) { kafka in
+            for name in ["job-state", "later-state"] {
+                try await eventually {
+                    try await kafka.admin.describeTopic(name).partitions.allSatisfy {
+                        $0.inSyncReplicas.count == 3
+                    }
+                }
+            }
             // The state leaves the node that was the store.
             let moves = (0..<2).map {
                 (

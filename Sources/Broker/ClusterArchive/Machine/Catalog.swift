@@ -154,11 +154,12 @@ extension ConfigRecord {
 }
 
 extension PartitionImage {
-    /// Only the number of replicas and the leader epoch mean something to another cluster.
+    /// Only the number of replicas, its growth and the leader epoch mean something to another cluster.
     fileprivate func unplaced(in topic: TopicID) -> MetadataRecord {
         var record = PartitionRecord()
         (record.topicId, record.partitionId) = (topic, index.rawValue)
-        record.replicas = Array(0..<Int32(clamping: max(replicas.count - addingReplicas.count, 1)))
+        record.replicas = Array(0..<Int32(clamping: max(targetReplicaCount, 1)))
+        record.grows = grows
         record.leaderEpoch = leaderEpoch.rawValue
         return .partition(record)
     }

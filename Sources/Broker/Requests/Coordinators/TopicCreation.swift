@@ -50,8 +50,7 @@ struct TopicCreation: Sendable {
         var topic = CreateTopicsRequest.CreatableTopic()
         topic.name = name
         topic.numPartitions = settings.isSet("num.partitions") ? settings.defaultPartitions : -1
-        topic.replicationFactor =
-            settings.isSet("default.replication.factor") ? settings.defaultReplicationFactor : -1
+        topic.replicationFactor = settings.defaultReplicationFactor ?? -1
         return topic
     }
 

@@ -73,16 +73,23 @@ struct DescribeConfigsHandler: RequestHandler {
             if let problem = TopicName.problem(with: name) {
                 throw Refusal(.invalidTopicException, problem)
             }
-            guard image.topic(named: name) != nil else {
+            guard let topic = image.topic(named: name) else {
                 throw Refusal(.unknownTopicOrPartition, "there is no topic '\(name)'")
             }
             let own = image.configuration(of: ConfigResource(.topic, name)).dictionary
-            return TopicConfiguration.entries(overrides: own, broker: settings)
+            let minimum = image.configuredMinimumInSync(of: topic.id)
+            return TopicConfiguration.entries(overrides: own, broker: settings).map {
+                $0.withDefault(minimum, of: MetadataImage.minimumSetting)
+            }
         case .broker where name.isEmpty:
             return settings.clusterDefaultEntries
         case .broker:
             try requireThisBroker(name)
-            return settings.entries
+            // Programs such as Debezium read the default, and ask for that many replicas.
+            let replicas = image.defaultReplicaCount
+            return settings.entries.map {
+                $0.withDefault(replicas, of: "default.replication.factor")
+            }
         case .brokerLogger:
             try requireThisBroker(name)
             return logger.map { [ConfigurationEntry(logger: RootLogger.name, level: $0.level)] }

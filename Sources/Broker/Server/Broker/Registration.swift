@@ -196,6 +196,10 @@ struct Registration: Sendable {
         request.features = configuration.supportedFeatures.map { .init($0) }
         request.features.append(
             .with { ($0.name, $0.maxSupportedVersion) = (BrokerImage.recoveryFeature, 1) })
+        if configuration.isSet(MetadataImage.minimumSetting) {
+            let name = ReplicationDefaults.ownMinimumFeature
+            request.features.append(.with { ($0.name, $0.maxSupportedVersion) = (name, 1) })
+        }
         if configuration.sendsKeepAlives {
             request.features.append(
                 .with { ($0.name, $0.maxSupportedVersion) = (BrokerSilences.featureName, 1) })

@@ -12,7 +12,7 @@ extension Node {
     ///
     /// - Parameters:
     ///   - partitions: nil for the cluster's `num.partitions`.
-    ///   - replicationFactor: nil for its `default.replication.factor`.
+    ///   - replicationFactor: nil for its default: three, or one on each broker and more as brokers join.
     ///   - settings: Kafka's topic settings, such as `min.insync.replicas`.
     /// - Returns: false if the topic existed, which is then left as it is. If the controller changes during
     ///   the call, a topic that this call created may count as existing.

@@ -30,7 +30,6 @@ public final class TemporaryCluster: Sendable {
             settings["listeners"] = "PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:\(port)"
             settings["controller.listener.names"] = "CONTROLLER"
             settings["controller.quorum.voters"] = voters
-            settings["default.replication.factor"] = "\(min(count, 3))"
             // A test that stalls, on a busy machine or in a debugger, should keep its leaders.
             settings["broker.session.timeout.ms"] = "9000"
             return settings.merging(given) { $1 }

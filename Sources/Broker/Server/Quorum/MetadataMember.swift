@@ -181,7 +181,8 @@ extension ControllerSettings {
         self.init(
             defaultPartitionCount: configuration.defaultPartitions,
             defaultReplicationFactor: configuration.defaultReplicationFactor,
-            minimumInSync: configuration.topicDefaults.minInSyncReplicas,
+            minimumInSync: configuration.isSet(MetadataImage.minimumSetting)
+                ? configuration.topicDefaults.minInSyncReplicas : nil,
             topicDeletionEnabled: configuration.deleteTopicsEnabled,
             internalTopics: configuration.coordinatorTopics,
             initialMetadataVersion: features.metadataVersion, initialFeatures: features.others,

@@ -31,7 +31,16 @@ package struct CreatedTopic: Sendable {
 }
 
 extension Admin {
-    package func create(_ topic: NewTopic) async throws -> CreatedTopic {
+    /// The count to ask for so that a new topic gets at least so many replicas. nil if the cluster's default does, because
+    /// on Apus only such a topic grows as brokers join.
+    package func replicationFactor(atLeast count: Int, ofNew name: String) async -> Int? {
+        if count >= 3 { return count }
+        let planned = try? await create(NewTopic(name: name, partitions: 1), validatesOnly: true)
+        return Int(planned?.replicationFactor ?? 0) >= count ? nil : count
+    }
+
+    package func create(_ topic: NewTopic, validatesOnly: Bool = false) async throws -> CreatedTopic
+    {
         try await change { timeout in
             var wanted = CreateTopicsRequest.CreatableTopic()
             wanted.name = topic.name
@@ -52,6 +61,7 @@ extension Admin {
             var request = CreateTopicsRequest()
             request.topics = [wanted]
             request.timeoutMs = timeout
+            request.validateOnly = validatesOnly
             return request
         } _: { response in
             let answer = response.topics.first

@@ -153,13 +153,13 @@ package final class RestoreRun {
     // MARK: Topics and records
 
     private func create(
-        _ name: String, partitions: Int32, replicas: Int, _ settings: [String: String]
+        _ name: String, partitions: Int32, replicas: Int?, _ settings: [String: String]
     ) async throws {
         do {
             _ = try await admin.create(
                 NewTopic(
                     name: name, partitions: partitions,
-                    replicationFactor: Int16(clamping: replicas),
+                    replicationFactor: replicas.map { Int16(clamping: $0) },
                     settings: settings.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }))
         } catch let error as ClientError where error.isExistingTopic {}
     }
@@ -178,10 +178,15 @@ package final class RestoreRun {
         let defaults = try await allSettings(of: marker.topic)
         let tiersNewTopics = defaults[Self.tiering] == "true"
         canSync = defaults[KafkaAdmin.syncSetting] != nil
+        let isOfSingleNode = topics.allSatisfy { $0.replicationFactor == 1 }
         var created: [String: ClusterMetadata.Topic] = [:]
         for topic in topics {
             let (name, count) = (topic.name, topic.partitionCount)
-            let replicas = min(Int(topic.replicationFactor), brokerCount)
+            var replicas: Int? = min(Int(topic.replicationFactor), brokerCount)
+            // The number of brokers has chosen that count, and not a user.
+            if let count = replicas, count == brokerCount || isOfSingleNode {
+                replicas = await admin.replicationFactor(atLeast: count, ofNew: name)
+            }
             var loading = Self.loadingSettings
             // It is created as `delete`, and a tiered topic could not be compacted afterwards.
             if tiersNewTopics, topic.isCompacted { loading[Self.tiering] = "false" }

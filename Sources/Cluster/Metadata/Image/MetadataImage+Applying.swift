@@ -163,7 +163,12 @@ extension MetadataImage {
         }
         let resource = ConfigResource(type, record.resourceName)
         var configuration = configuration(of: resource)
-        configuration[record.name] = record.value
+        var value = record.value
+        if type == .topic, record.name == Self.minimumSetting, let id = topicIDs[resource.name] {
+            topics.update(id) { $0.hasImpliedMinimum = record.isImplied }
+            if record.isImplied { value = nil }
+        }
+        configuration[record.name] = value
         configurations[resource] = configuration.isEmpty ? nil : configuration
     }
 }
@@ -203,6 +208,7 @@ extension PartitionImage {
         leader = BrokerID(record.leader)
         leaderRecoveryState = recovery
         recoveryDetails = record.recoveryDetails
+        grows = record.grows
         leaderEpoch = LeaderEpoch(record.leaderEpoch)
         partitionEpoch = PartitionEpoch(record.partitionEpoch)
         eligibleLeaderReplicas = (record.eligibleLeaderReplicas ?? []).map { BrokerID($0) }
@@ -234,6 +240,7 @@ extension PartitionImage {
             (recoveryDetails.ceiling, recoveryDetails.lostEnd) = (.zero, .zero)
         }
         if let changed = record.recoveryDetails { recoveryDetails = changed }
+        if let changed = record.grows { grows = changed }
         if record.leader != PartitionChangeRecord.unchangedLeader {
             leader = BrokerID(record.leader)
             leaderEpoch = LeaderEpoch(leaderEpoch.rawValue + 1)

@@ -60,7 +60,9 @@ extension MetadataImage {
 
     /// The topic's `min.insync.replicas`, or else the cluster's, or else `fallback`.
     package func configuredMinimumInSync(of topic: TopicID, or fallback: Int = 1) -> Int {
-        let own = topics[topic].map { configuration(of: ConfigResource(.topic, $0.name)) }
+        let topic = topics[topic]
+        if topic?.hasImpliedMinimum == true { return ReplicationDefaults.minimumInSync }
+        let own = topic.map { configuration(of: ConfigResource(.topic, $0.name)) }
         let text =
             own?[Self.minimumSetting] ?? configuration(of: .clusterDefault)[Self.minimumSetting]
         return text.flatMap { Int($0) } ?? fallback
@@ -74,6 +76,9 @@ extension PartitionImage {
     /// The number of replicas without those that a reassignment is adding. acks=all never needs more
     /// than these in sync.
     package var originalReplicaCount: Int { max(replicas.count - addingReplicas.count, 1) }
+
+    /// The number of replicas without those that a reassignment is removing.
+    package var targetReplicaCount: Int { replicas.count - removingReplicas.count }
 }
 
 extension AlterPartitionRequest.PartitionData {

@@ -37,6 +37,9 @@ extension MetadataImage {
                 try body(.config(record))
             }
         }
+        for topic in topicsByName where topic.hasImpliedMinimum {
+            try body(ReplicationDefaults.minimumRecord(of: topic.name))
+        }
         try clientQuotas.forEachRecord(body)
         try forEachRetained([.clientQuota], body)
         if nextProducerID > ProducerID(0) {
@@ -103,6 +106,7 @@ extension PartitionImage {
         (record.leader, record.leaderEpoch) = (leader.rawValue, leaderEpoch.rawValue)
         record.leaderRecoveryState = leaderRecoveryState.rawValue
         record.recoveryDetails = recoveryDetails
+        record.grows = grows
         record.partitionEpoch = partitionEpoch.rawValue
         if withDirectories { record.directories = directories }
         if !eligibleLeaderReplicas.isEmpty {

@@ -10,6 +10,8 @@ package struct TopicImage: Equatable, Sendable {
     package private(set) var partitions: [PartitionImage] = []
     /// nil unless the topic is tiered.
     package internal(set) var archive: TopicArchive?
+    /// It has the minimum of `ReplicationDefaults`, which is not among its own settings.
+    package internal(set) var hasImpliedMinimum = false
 
     package func has(_ index: PartitionIndex) -> Bool { position(of: index) != nil }
 
@@ -83,6 +85,8 @@ package struct PartitionImage: Equatable, Sendable {
     /// `BrokerID.none` while no replica may lead.
     package var leader: BrokerID
     package var leaderRecoveryState: LeaderRecoveryState
+    /// Nobody has chosen the number of replicas, and it is below that of `ReplicationDefaults`.
+    package var grows = false
     package var recoveryDetails = RecoveryDetails()
     package var leaderEpoch: LeaderEpoch
     package var partitionEpoch: PartitionEpoch

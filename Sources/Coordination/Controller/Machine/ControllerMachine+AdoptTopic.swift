@@ -26,7 +26,7 @@ package struct FoundTopic: Sendable {
 
 extension ControllerMachine {
     /// Makes a topic known whose logs a broker has found, under the id that these bear. Each
-    /// partition has its one replica there. It takes the place of another topic of its name.
+    /// partition has its first replica there. It takes the place of another topic of its name.
     ///
     /// - Precondition: the broker is live, and no topic has the id.
     package func adoptTopic(_ topic: FoundTopic, on broker: BrokerID) -> Decision<Void> {
@@ -46,6 +46,7 @@ extension ControllerMachine {
             (record.partitionId, record.topicId) = (Int32(index), topic.id)
             (record.replicas, record.isr) = ([broker.rawValue], [broker.rawValue])
             (record.leader, record.leaderEpoch) = (broker.rawValue, epoch.rawValue)
+            record.grows = self.settings.defaultReplicationFactor == nil
             if image.metadataVersion.recordsDirectories {
                 record.directories = [topic.directory]
             }

@@ -70,9 +70,7 @@ extension ControllerMachine {
                 .policyViolation,
                 "One request can add at most \(Self.recordLimit) partitions.")
         }
-        // Not those that a reassignment is about to take away.
-        let factor =
-            topic.partitions.first.map { $0.replicas.count - $0.removingReplicas.count } ?? 1
+        let factor = topic.partitions.first?.targetReplicaCount ?? 1
         let placement: [[BrokerID]]
         if let assignments = request.assignments {
             placement = assignments.map { $0.brokerIds.map { BrokerID($0) } }
@@ -83,6 +81,8 @@ extension ControllerMachine {
         } else {
             placement = try place(partitions: added, replicationFactor: factor, context)
         }
-        return try partitionRecords(of: topic.id, from: existing, on: placement)
+        return try partitionRecords(
+            of: topic.id, from: existing, on: placement,
+            mayGrow: topic.partitions.first?.grows == true)
     }
 }

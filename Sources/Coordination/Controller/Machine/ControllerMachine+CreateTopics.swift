@@ -178,8 +178,21 @@ extension ControllerMachine {
         let overrides = image.configuration(of: ConfigResource(.topic, topic.name))
         return TopicPlan(
             id: topic.id, assignments: topic.partitions.map(\.replicas),
-            effectiveSettings: schema.effectiveTopicSettings(overrides: overrides, in: image),
+            effectiveSettings: effectiveSettings(
+                overrides, hasImpliedMinimum: topic.hasImpliedMinimum),
             records: [])
+    }
+
+    private func effectiveSettings(_ overrides: ResourceConfiguration, hasImpliedMinimum: Bool)
+        -> [EffectiveSetting]
+    {
+        schema.effectiveTopicSettings(overrides: overrides, in: image).map { setting in
+            guard hasImpliedMinimum, setting.name == MetadataImage.minimumSetting else {
+                return setting
+            }
+            return EffectiveSetting(
+                name: setting.name, value: "\(ReplicationDefaults.minimumInSync)", source: .builtIn)
+        }
     }
 
     private func plan(
@@ -203,10 +216,15 @@ extension ControllerMachine {
         if let tiering = try tieringRecord(of: topic.name, id, with: overrides, context) {
             records.append(tiering)
         }
-        records += try partitionRecords(of: id, from: 0, on: assignments)
+        let hasMinimum = impliesMinimum(forNew: assignments, with: overrides)
+        if hasMinimum { records.append(ReplicationDefaults.minimumRecord(of: topic.name)) }
+        let mayGrow =
+            topic.assignments.isEmpty && topic.replicationFactor == -1
+            && settings.defaultReplicationFactor == nil
+        records += try partitionRecords(of: id, from: 0, on: assignments, mayGrow: mayGrow)
         return TopicPlan(
             id: id, assignments: assignments,
-            effectiveSettings: schema.effectiveTopicSettings(overrides: overrides, in: image),
+            effectiveSettings: effectiveSettings(overrides, hasImpliedMinimum: hasMinimum),
             records: records)
     }
 
@@ -252,7 +270,9 @@ extension ControllerMachine {
         let factor =
             topic.replicationFactor == -1
             ? settings.defaultReplicationFactor : topic.replicationFactor
-        return try place(partitions: Int(count), replicationFactor: Int(factor), context)
+        return try place(
+            partitions: Int(count),
+            replicationFactor: factor.map { Int($0) } ?? image.defaultReplicaCount, context)
     }
 
     private func checkedAssignments(

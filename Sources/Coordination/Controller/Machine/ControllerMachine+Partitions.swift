@@ -6,8 +6,10 @@ internal import ApusWireProtocol
 /// What creating a topic and adding partitions to one have in common.
 extension ControllerMachine {
     /// The records of new partitions, numbered from `first` on, that lie on `assignments`.
+    ///
+    /// - Parameter mayGrow: nobody has chosen the number of replicas.
     func partitionRecords(
-        of topic: TopicID, from first: Int, on assignments: [[BrokerID]]
+        of topic: TopicID, from first: Int, on assignments: [[BrokerID]], mayGrow: Bool
     ) throws(Refusal) -> [MetadataRecord] {
         var records: [MetadataRecord] = []
         records.reserveCapacity(assignments.count)
@@ -28,6 +30,7 @@ extension ControllerMachine {
             record.leader = leader.rawValue
             record.leaderEpoch = 0
             record.partitionEpoch = 0
+            record.grows = mayGrow && replicas.count < ReplicationDefaults.replicas
             if keepsCeilings { record.recoveryDetails.ceiling = Offset(OffsetGap.unit) }
             if image.metadataVersion.recordsDirectories {
                 record.directories = replicas.map { directoryOfNewReplica(on: $0) }

@@ -46,8 +46,12 @@ extension ControllerMachine {
                             replicas, of: partition,
                             mayResize: request.allowReplicationFactorChange)
                         change.after = reassigned(partition, to: replicas)
+                        if replicas.count != partition.targetReplicaCount {
+                            change.after.grows = false
+                        }
                     } else {
                         change.after = try cancelled(partition, of: topic)
+                        if partition.removingReplicas.isEmpty { change.after.grows = false }
                     }
                     if let record = change.record(of: topic.id, in: image) {
                         records.append(record)
@@ -66,7 +70,7 @@ extension ControllerMachine {
         try checkAssignment(
             replicas, of: partition.index.rawValue, replicationFactor: replicas.count,
             current: partition.replicas)
-        let count = partition.replicas.count - partition.removingReplicas.count
+        let count = partition.targetReplicaCount
         guard mayResize || replicas.count == count else {
             throw Refusal(
                 .invalidReplicationFactor,

@@ -82,12 +82,16 @@ extension ControllerMachine {
             let factor = former.map(\.replicas.count).min(), factor > 0,
             parts.allSatisfy({ $0.isPart(of: topic) })
         else { throw Self.unrestorable("the records of topic '\(topic.name)' are not valid") }
+        let wanted = former.contains(where: \.grows) ? ReplicationDefaults.replicas : factor
         let assignments = try place(
-            partitions: former.count, replicationFactor: min(factor, image.placeableBrokerCount),
+            partitions: former.count, replicationFactor: min(wanted, image.placeableBrokerCount),
             context)
-        var placed = try partitionRecords(of: topic.topicId, from: 0, on: assignments)[...]
+        var placed = try partitionRecords(
+            of: topic.topicId, from: 0, on: assignments,
+            mayGrow: wanted >= ReplicationDefaults.replicas)[...]
+        // The upkeep gives it the minimum that suits its new replicas.
         return recordsReviving(parts) + [.topic(topic)]
-            + parts.map { part in
+            + parts.filter { !$0.isImpliedSetting }.map { part in
                 guard case .partition(let old) = part, case .partition(var new)? = placed.popFirst()
                 else { return part }
                 let gap = ForcedQuorum.leaderEpochGap
@@ -124,12 +128,6 @@ extension TopicImage {
             return record.headVersion > head.version && record.head.end == head.end
                 && record.head.start >= head.start
         }
-    }
-}
-
-extension MetadataImage {
-    fileprivate var placeableBrokerCount: Int {
-        brokers.values.count { !isCordoned($0) }
     }
 }
 

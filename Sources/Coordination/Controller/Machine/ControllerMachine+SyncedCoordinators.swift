@@ -31,7 +31,9 @@ extension ControllerMachine {
         let asking = synced.first {
             image.configuration(of: ConfigResource(.topic, $0.name))[Self.syncSetting] != nil
         }
-        let needingTwo = synced.first { image.configuredMinimumInSync(of: $0.id) > 1 }
+        let needingTwo = synced.first {
+            !$0.hasImpliedMinimum && image.configuredMinimumInSync(of: $0.id) > 1
+        }
         guard let cause = asking ?? needingTwo else { return Decision([]) }
         var (lines, records): ([String], [MetadataRecord]) = ([], [])
         for topic in internalTopics {
@@ -63,11 +65,11 @@ extension ControllerMachine {
 }
 
 extension MetadataRecord {
-    /// Whether `syncInternalTopics` may have something to do after this record.
-    var mayChangeSyncs: Bool {
+    /// Whether `implyMinimums` or `syncInternalTopics` may have something to do after this record.
+    var mayChangeDurability: Bool {
         switch self {
         case .topic(let topic): TopicName.isInternal(topic.name)
-        case .config(let setting):
+        case .config(let setting) where !setting.isImplied:
             setting.name.hasSuffix(ControllerMachine.syncSetting)
                 || setting.name == MetadataImage.minimumSetting
         default: false

@@ -58,10 +58,12 @@ package struct ControllerMachine: Sendable {
 package struct ControllerSettings: Sendable {
     /// `num.partitions`
     package let defaultPartitionCount: Int32
-    /// `default.replication.factor`
-    package let defaultReplicationFactor: Int16
+    /// `default.replication.factor`; nil if it is not set (`ReplicationDefaults`).
+    package let defaultReplicationFactor: Int16?
     /// `min.insync.replicas`
     package let minimumInSync: Int
+    /// Whether that is set, and not only the default.
+    package let setsMinimum: Bool
     /// `delete.topic.enable`
     package let topicDeletionEnabled: Bool
     /// The cluster is one process, which no other node can reach.
@@ -81,18 +83,18 @@ package struct ControllerSettings: Sendable {
 
     /// - Precondition: both defaults are at least 1.
     package init(
-        defaultPartitionCount: Int32 = 1, defaultReplicationFactor: Int16 = 1,
-        minimumInSync: Int = 1, topicDeletionEnabled: Bool = true,
+        defaultPartitionCount: Int32 = 1, defaultReplicationFactor: Int16? = 1,
+        minimumInSync: Int? = nil, topicDeletionEnabled: Bool = true,
         internalTopics: [CoordinatorTopic] = [],
         initialMetadataVersion: MetadataVersion = .initial,
         initialFeatures: [FeatureLevel] = [], initialCredentials: [UserScramCredentialRecord] = [],
         supportedFeatures: [FeatureRange] = [MetadataVersion.supportedFeature]
     ) {
         precondition(
-            defaultPartitionCount > 0 && defaultReplicationFactor > 0, "a default below 1")
+            defaultPartitionCount > 0 && defaultReplicationFactor ?? 1 > 0, "a default below 1")
         self.defaultPartitionCount = defaultPartitionCount
         self.defaultReplicationFactor = defaultReplicationFactor
-        self.minimumInSync = minimumInSync
+        (self.minimumInSync, setsMinimum) = (minimumInSync ?? 1, minimumInSync != nil)
         self.topicDeletionEnabled = topicDeletionEnabled
         self.internalTopics = internalTopics
         self.initialMetadataVersion = initialMetadataVersion

@@ -66,6 +66,7 @@ struct PartitionChange {
         record.removingReplicas = changed { $0.removingReplicas }
         record.eligibleLeaderReplicas = changed { $0.eligibleLeaderReplicas }
         record.lastKnownElr = changed { $0.lastKnownEligibleLeaderReplicas }
+        if after.grows != before.grows { record.grows = after.grows }
         if changesRecovery { record.leaderRecoveryState = after.leaderRecoveryState.rawValue }
         // A change of the state without the details would drop the ceiling.
         if after.recoveryDetails != before.recoveryDetails

@@ -34,7 +34,7 @@ public struct EventLog: Sendable {
 
     /// Creates a topic unless it exists. One that exists is left as it is.
     ///
-    /// On a cluster the topic has `default.replication.factor` replicas.
+    /// On a cluster the topic has the default number of replicas, which is up to three on Apus.
     public func ensure<Key, Value>(
         _ topic: EventTopic<Key, Value>, partitions: Int = 1, keeping retention: Retention
     ) async throws {

@@ -1,3 +1,4 @@
+import ApusMetadata
 import ApusPrimitives
 import ApusTestSupport
 import ApusWireProtocol
@@ -21,6 +22,7 @@ import Testing
         var topic = CreateTopicsRequest.CreatableTopic()
         (topic.name, topic.assignments) = ("t", [assignment])
         (topic.numPartitions, topic.replicationFactor) = (-1, -1)
+        topic.configs = [.with { ($0.name, $0.value) = ("min.insync.replicas", "1") }]
         var request = CreateTopicsRequest()
         (request.topics, request.timeoutMs) = ([topic], 60_000)
         _ = try cluster.connect(to: 1).call(request)

@@ -152,7 +152,7 @@ struct WholeReplicaTests {
     func coordinatorWithGap() throws {
         let cluster = try WatchedCluster(
             .dedicated,
-            settings: ["offsets.topic.num.partitions=1", "log.roll.ms=50"])
+            settings: ["offsets.topic.num.partitions=1", "log.roll.ms=50", "min.insync.replicas=1"])
         _ = try WatchedTopic(in: cluster, on: cluster.brokers)
         var node: SimulatedNode?
         func commit(_ group: String) throws(Violation) {

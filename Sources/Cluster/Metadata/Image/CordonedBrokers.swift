@@ -1,4 +1,4 @@
-internal import ApusMetadata
+internal import ApusPrimitives
 
 extension MetadataImage {
     /// The directories that get no new replicas (KIP-1066), separated by commas; `*` for all.
@@ -8,7 +8,7 @@ extension MetadataImage {
     ///
     /// From `metadata.version` 4.3 on, brokers report that in their heartbeats. A dynamic setting counts
     /// at every level, and before the broker has seen it.
-    func isCordoned(_ broker: BrokerImage) -> Bool {
+    package func isCordoned(_ broker: BrokerImage) -> Bool {
         if let reported = broker.cordonedDirectories, !broker.directories.isEmpty,
             broker.directories.allSatisfy(reported.contains)
         {
