@@ -5,6 +5,7 @@ Three nodes, the gateway and two instances of the example Revenue are replaced o
 the feature levels are raised. One node is killed, so that the new release replays an old journal.
 All nodes lose power while one is still old, and again when all are new. One node also goes back.
 Every load must advance after every step. At the end each acknowledged record must be at its offset.
+ACLs, quotas and users must stay as they are, and topics must get the default minimum.
 """
 
 import argparse
@@ -30,9 +31,9 @@ from broker import Broker
 from buckets import BucketServer
 from clients.admin import confluent_admin, settle
 from clients.confluent import consumer, listed_ends, producer, read_to_end
-from cluster import Cluster, Node
+from cluster import Cluster, Node, free_ports
 from confluent_kafka import KafkaException, Message, TopicPartition
-from confluent_kafka.admin import NewTopic
+from confluent_kafka.admin import ConfigResource, NewTopic
 from confluent_kafka.schema_registry import SchemaRegistryClient, SchemaRegistryError
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
@@ -46,7 +47,10 @@ PARTITIONS = 4
 PAUSE, PATIENCE = 0.5, 120
 SETTINGS = {
     "default.replication.factor": 3,
-    "min.insync.replicas": 2,
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    # The nodes and the loads do not log in.
+    "super.users": "User:ANONYMOUS",
+    "sasl.enabled.mechanisms": "SCRAM-SHA-256",
     "offsets.topic.num.partitions": 3,
     "transaction.state.log.num.partitions": 3,
     "remote.storage.interval.ms": 3000,
@@ -61,6 +65,12 @@ TOPICS = {
     "compacted": {"segment.ms": "3000", "cleanup.policy": "compact"},
     "transactional": {"segment.ms": "3000", "local.retention.ms": "1000"},
     "avro": {},
+}
+ALICE = {
+    "security_protocol": "SASL_PLAINTEXT",
+    "sasl_mechanism": "SCRAM-SHA-256",
+    "sasl_username": "alice",
+    "sasl_password": "secret",
 }
 #: A group of each protocol, with its name, reads the topic "plain".
 GROUPS = ("classic", "consumer")
@@ -282,7 +292,11 @@ class Upgrade:
                 "apus"
             )
         self.cluster = Cluster(str(self.old / "brokerd"), directory, SETTINGS | bucket)
-        for node in self.cluster.nodes:
+        # The cluster has taken the first ones.
+        logins = [f"127.0.0.1:{port}" for port in free_ports(3 * Cluster.SIZE)[-Cluster.SIZE :]]
+        self.login_address = ",".join(logins)
+        for node, login in zip(self.cluster.nodes, logins, strict=True):
+            node.overrides["listeners"] += f",SASL_PLAINTEXT://{login}"
             disks.insert_disk(node)
             stack.callback(disks.remove_disk, node)
         self.address = self.cluster.start().bootstrap
@@ -291,6 +305,8 @@ class Upgrade:
         settle(
             self.admin.create_topics([NewTopic(n, PARTITIONS, config=c) for n, c in TOPICS.items()])
         )
+        self.grant_rights()
+        self.rights = self.list_rights()
         gateway = Gateway(str(self.old / "gatewayd"), directory / "gateway", self.address)
         self.gateway = stack.enter_context(gateway)
         # This creates the job's topics.
@@ -314,6 +330,37 @@ class Upgrade:
         for release in releases:
             self.apus(release, "cluster --wait-healthy")
 
+    def grant_rights(self) -> None:
+        password = self.directory / "password"
+        password.write_text(ALICE["sasl_password"])
+        for words in (
+            "topic create sales-open",
+            "topic create sales-closed",
+            "acl add --allow User:alice --producer --topic sales- --prefixed",
+            "acl add --deny User:alice --operation Write --topic sales-closed",
+            "quota set --user alice producer_byte_rate=10MB",
+            f"user set alice --password-file {password}",
+        ):
+            self.apus(self.old, words)
+        require("the last right", True, lambda: all("alice" in text for text in self.list_rights()))
+
+    def list_rights(self) -> list[str]:
+        return [self.apus(self.old, f"{kind} list --json") for kind in ("acl", "quota", "user")]
+
+    def require_rights(self) -> None:
+        require("ACLs, quotas and users", self.rights, self.list_rights)
+        writer = Writer(self.login_address, **ALICE)
+        for topic in ("sales-open", "sales-closed"):
+            writer.send(topic, b"from alice")
+            writer.client.flush(PATIENCE)
+        errors = [report.error() and report.error().name() for report in writer.reports]
+        assert errors == [None, "TOPIC_AUTHORIZATION_FAILED"], f"alice's writes get {errors}"
+
+    def minimum(self) -> str:
+        resource = ConfigResource("topic", "plain")
+        settings = self.admin.describe_configs([resource])[resource].result(PATIENCE)
+        return str(settings["min.insync.replicas"].value)
+
     def check_job(self, release: Path) -> str:
         return self.call(release / "ApusRevenue", "--kafka", self.address, "check")
 
@@ -329,6 +376,7 @@ class Upgrade:
         self.loads.phase += 1
         self.wait_healthy(self.old, self.new)
         self.loads.require_progress()
+        self.require_rights()
         for job, process in self.jobs.items():
             assert process.poll() is None, (
                 f"the job's {job} instance ended with {process.returncode}"
@@ -406,12 +454,14 @@ class Upgrade:
         while waiting:
             if len(waiting) == 1:
                 self.cut_power()
+                require("the minimum beside an old node", "1", self.minimum)
             assert not self.noting(), "a node notes epochs beside one of the old release"
             active = json.loads(self.apus(self.old, "quorum status --json"))["leader"]
             waiting.sort(key=lambda node: node.overrides["node.id"] == active)
             self.replace_node(waiting[0], kill=len(waiting) == 2)
             del waiting[0]
         require("nodes that note epochs", Cluster.SIZE, lambda: len(self.noting()), PATIENCE)
+        require("the minimum of an upgraded cluster", "2", self.minimum)
         self.go_back(self.cluster.nodes[0])
         self.replace_node(self.cluster.nodes[0], kill=False)
         require("nodes that note epochs", Cluster.SIZE, lambda: len(self.noting()), PATIENCE)
