@@ -14,10 +14,11 @@ internal import ApusSchemas
 ///
 /// The proof is the topic's id, because separate clusters often share a cluster id from an example.
 ///
-/// A registry that has never named a topic may be out of reach or of an earlier release, whose proxies
-/// always used their own topic. While it cannot be used, it is assumed to share the topic, unless:
+/// Without that proof records fail, because an id from another topic means another schema to their
+/// readers. Only `schema.registry.required=false` assumes that a registry which has never named a topic
+/// shares this one, and not if:
 ///
-/// - `schema.registry.required` is set, or a login or TLS setting for it, which those releases lacked;
+/// - there is a login or TLS setting for it;
 /// - the topic does not exist;
 /// - the highest id that the registry has returned means something else in the topic.
 final class NamedRegistry: RecordSchemas {
@@ -140,7 +141,7 @@ final class NamedRegistry: RecordSchemas {
                     .warn,
                     "cannot be used (\(error)), so records take their ids from \(settings.topic). If "
                         + "that registry has another cluster or topic, its readers will misread "
-                        + "them: set schema.registry.required=true")
+                        + "them: remove schema.registry.required=false")
             }
             return try await question(local)
         }

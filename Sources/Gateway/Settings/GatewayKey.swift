@@ -34,7 +34,7 @@ struct GatewayKey: Sendable {
             $1.recordsUseSchemas = try flag($0)
         },
         Self(
-            "schema.registry.required", "never assume schema.registry.url is on this topic (false)"
+            "schema.registry.required", "never assume schema.registry.url is on this topic (true)"
         ) {
             $1.requiresRemoteRegistry = try flag($0)
         },

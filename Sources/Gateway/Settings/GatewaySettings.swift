@@ -81,7 +81,7 @@ struct GatewaySettings: Sendable, Unprintable {
     /// `schema.registry.url` with its login and TLS, by the names of Confluent's serializers.
     var remoteRegistry: [String: String] = [:]
     /// Whether records fail if that registry cannot be used and has not proved that it shares the topic.
-    var requiresRemoteRegistry = false
+    var requiresRemoteRegistry = true
     static let remoteLoginAdvice =
         "Give the gateway a login for that registry in schema.registry.basic.auth.user.info. "
         + ownTopicAdvice

@@ -50,10 +50,10 @@ struct AssumedRegistryTests {
     }
 
     @Test(
-        "uses its own topic while it cannot call the registry, if that topic exists and it may",
+        "uses its own topic while it cannot call the registry only if it is told to, and that exists",
         arguments: [
-            ("_schemas", "", true), ("_schemas", "required", false), ("_schemas", "login", false),
-            ("none", "", false),
+            ("_schemas", "", false), ("_schemas", "optional", true), ("_schemas", "login", false),
+            ("none", "optional", false),
         ])
     func untrusted(topic: String, setting: String, works: Bool) async throws {
         try await Site.with { site in
@@ -66,14 +66,14 @@ struct AssumedRegistryTests {
             try await site.startGateway {
                 ($0.registry, $0.recordsUseSchemas, $0.topic) = ([], true, topic)
                 $0.remoteRegistry = ["schema.registry.url": url]
-                $0.requiresRemoteRegistry = setting == "required"
+                if !setting.isEmpty { $0.requiresRemoteRegistry = false }
                 if setting == "login" { $0.remoteRegistry["basic.auth.user.info"] = "a:b" }
             }
             for _ in 1...2 {
                 let body = try await produce(site)
                 #expect(body.contains(works ? #""schema_id":1"# : "50301"), "\(body)")
             }
-            #expect(site.log.has("set schema.registry.required=true") == works)
+            #expect(site.log.has("remove schema.registry.required=false") == works)
         }
     }
 
@@ -89,6 +89,7 @@ struct AssumedRegistryTests {
             try await site.create("t")
             try await site.startGateway {
                 $0.remoteRegistry = ["schema.registry.url": "http://\(listener.endpoint)"]
+                $0.requiresRemoteRegistry = false
             }
             _ = try await site.ask(
                 "POST /subjects/u/versions", [Site.json], #"{"schema":"\"\#(stored)\""}"#,
@@ -97,6 +98,30 @@ struct AssumedRegistryTests {
             foreign.state.isRefusing.withLock { $0 = true }
             let body = try await produce(site)
             #expect(body.contains(expected), "\(body)")
+        }
+    }
+
+    @Test("writes no record with an id of its own topic while a foreign registry refuses it")
+    func foreignFromTheStart() async throws {
+        let foreign = ForeignRegistry()
+        foreign.state.isRefusing.withLock { $0 = true }
+        let network = try EventLoopGroup(count: 1, name: "foreign", world: .posix(log: NoLog()))
+        defer { network.shutdown(drainMilliseconds: 0) }
+        let listener = try serve(foreign, on: network)
+        try await Site.with { site in
+            try await site.create("t")
+            try await site.startGateway {
+                $0.remoteRegistry = ["schema.registry.url": "http://\(listener.endpoint)"]
+            }
+            // Its own topic would give the record's schema the id 2.
+            _ = try await site.ask(
+                "POST /subjects/u/versions", [Site.json], #"{"schema":"\"boolean\""}"#,
+                at: site.registry)
+            let refused = try await produce(site)
+            #expect(refused.contains("40301"), "\(refused)")
+            foreign.state.isRefusing.withLock { $0 = false }
+            let body = try await produce(site)
+            #expect(body.contains(#""schema_id":1"#) && body.contains(#""offset":0"#), "\(body)")
         }
     }
 
@@ -112,6 +137,7 @@ struct AssumedRegistryTests {
             for listener in listeners {
                 try await site.startGateway {
                     $0.remoteRegistry = ["schema.registry.url": "http://\(listener.endpoint)"]
+                    $0.requiresRemoteRegistry = false
                     $0.watchMilliseconds = 20
                 }
             }
