@@ -292,6 +292,29 @@ def wurstmeister_new_host_name(start: Start):
     start.boot(f"unset KAFKA_ZOOKEEPER_CONNECT KAFKA_ZOOKEEPER_FOUNDING_DELAY_MS\nexec {CONFLUENT}/run", STARTED)
 
 
+def wurstmeister_after_down(start: Start):
+    """Compose removes the container with the image's own volume, and keeps /kafka, which brokers may share."""
+    start.set(ZOOKEEPER_CONNECT=start.zookeeper, ZOOKEEPER_FOUNDING_DELAY_MS="0")
+    volume = start.container.root / "kafka"
+    subprocess.run(["mount", "-t", "tmpfs", "tmpfs", volume], check=True)
+    first, second, beside, other_id = (digit * 12 for digit in "abcd")
+    new = "rm -f /var/lib/kafka/data/.log-dirs\nKAFKA_ADVERTISED_HOST_NAME=box"
+    start.boot(f"{new} HOSTNAME={first} KAFKA_BROKER_ID=1 exec start-kafka.sh", STARTED)
+    start.run("sh", "-c", "echo kept | apus produce t")
+    start.stop()
+
+    def directory_of(host: str, variables="") -> str:
+        """Runs the entry point up to the broker's start."""
+        script = f"{new} HOSTNAME={host} {variables} CUSTOM_INIT_SCRIPT='echo $KAFKA_LOG_DIRS; exit' start-kafka.sh"
+        return start.run("bash", "-c", script).strip()
+
+    assert directory_of(other_id, "KAFKA_BROKER_ID=2") == f"/kafka/kafka-logs-{other_id}"
+    assert directory_of(second) == f"/kafka/kafka-logs-{first}"
+    start.boot(f"{new} HOSTNAME={second} KAFKA_BROKER_ID=1 exec start-kafka.sh", STARTED)
+    assert start.run("apus", "consume", "t") == "kept\n"
+    assert directory_of(beside) == f"/kafka/kafka-logs-{beside}"
+
+
 def wurstmeister_on_one_host(start: Start):
     """Two brokers advertise the host's address, where only their own ports are published."""
     start.set(ZOOKEEPER_CONNECT=start.zookeeper, ADVERTISED_HOST_NAME=BRIDGE, CREATE_TOPICS="t:2:2")
@@ -380,6 +403,7 @@ STARTS = [
     *(go, python_own_zookeeper, java_own_zookeeper_with_acls, java_scram),
     *(node_kraft, node_own_zookeeper, node_other_zookeeper, rust_own_zookeeper),
     *(wurstmeister_host_name, wurstmeister_placeholders, wurstmeister_new_host_name, wurstmeister_on_one_host),
+    wurstmeister_after_down,
     *(users_before_the_broker, users_before_own_zookeeper, users_beside_the_broker, bitnami_users),
     *(real_zookeeper_on_localhost, unused_own_zookeeper, ksql),
 ]
