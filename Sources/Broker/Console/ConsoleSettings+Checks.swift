@@ -13,6 +13,12 @@ extension ConsoleSettings {
             throw HTTPRefusal(
                 .forbidden, "The console does not accept this host name. Use its IP address.")
         }
+        guard needsLogin || !request.hasPassedProxy else {
+            throw HTTPRefusal(
+                .forbidden,
+                "Set console.password to use the console through a proxy, or by another name than "
+                    + "localhost.")
+        }
         if request.fields["origin"] == nil, request.method != "POST" { return }
         guard request.isFromOwnOrigin else {
             throw HTTPRefusal(.forbidden, "Origin must be the console's own address.")
@@ -23,5 +29,14 @@ extension ConsoleSettings {
         if isWritable { return }
         throw HTTPRefusal(
             .forbidden, "The console is read-only. Set console.write=true to change things.")
+    }
+}
+
+extension HTTPRequest {
+    /// A proxy on this machine connects from loopback, wherever its client is. It shows in the fields
+    /// that it adds, or in the name by which the client has called it.
+    fileprivate var hasPassedProxy: Bool {
+        ["forwarded", "via", "x-forwarded-for", "x-real-ip"].contains { fields[$0] != nil }
+            || hostName != "localhost" && !NumericAddress.isLoopback(hostName)
     }
 }

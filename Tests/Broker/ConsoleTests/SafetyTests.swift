@@ -33,7 +33,10 @@ struct SafetyTests {
             ("localhost.evil.example", false), ("127.0.0.1.evil.example:1", false), ("", false),
         ])
     func host(name: String, isOwn: Bool) {
-        var fixture = Fixture { $0.allowedHosts = ["kafka.example"] }
+        var fixture = Fixture {
+            $0.allowedHosts = ["kafka.example"]
+            $0.password = Secret("right")
+        }
         fixture.fields = ["Host": name]
         #expect(fixture.send("GET /")?.status == (isOwn ? .ok : .forbidden))
     }
@@ -54,6 +57,35 @@ struct SafetyTests {
         var fixture = Fixture()
         fixture.address = "192.0.2.1"
         #expect(fixture.metadata() == .forbidden)
+    }
+
+    @Test(
+        "a proxy on loopback gets through only with a login",
+        arguments: [
+            ("X-Forwarded-For", "192.0.2.1"), ("Forwarded", "for=192.0.2.1"),
+            ("X-Real-IP", "192.0.2.1"), ("Via", "1.1 proxy"), ("Host", "kafka.example"),
+            ("Host", "192.0.2.7"),
+        ], [false, true])
+    func proxy(field: (name: String, value: String), hasPassword: Bool) {
+        var fixture = Fixture {
+            $0.allowedHosts = ["kafka.example"]
+            $0.password = hasPassword ? Secret("right") : nil
+        }
+        fixture.fields[field.name] = field.value
+        if field.name == "Host" { fixture.fields["Origin"] = "https://\(field.value)" }
+        if hasPassword { #expect(fixture.logIn("right") == .ok) }
+        #expect(fixture.send("GET /")?.status == (hasPassword ? .ok : .forbidden))
+        _ = fixture.metadata()
+        #expect(fixture.broker.requestCount == (hasPassword ? 1 : 0))
+    }
+
+    @Test(
+        "loopback names need no login",
+        arguments: ["LocalHost:1", "127.0.0.1:1", "127.0.0.2", "[::1]:1"])
+    func loopbackName(name: String) {
+        var fixture = Fixture()
+        fixture.fields = ["Host": name]
+        #expect(fixture.send("GET /")?.status == .ok)
     }
 
     @Test("changes need console.write", arguments: [false, true])
