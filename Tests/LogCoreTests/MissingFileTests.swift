@@ -140,14 +140,28 @@ private final class BrokerLog {
         #expect(!next.report.wasCleanStop && next.missesRecords(of: rig.scene.partition))
     }
 
-    @Test("a log directory that has vanished as a whole goes offline")
-    func vanished() throws {
+    @Test(
+        "a log directory that has vanished as a whole goes offline, at a comparison or a failed call",
+        arguments: [true, false])
+    func vanished(isCompared: Bool) throws {
         let rig = try BrokerLog()
         try TemporaryDirectory.remove(rig.scene.path)
+        try rig.files.createDirectory(rig.scene.path)
+        if isCompared {
+            rig.compare()
+        } else {
+            _ = logError { try rig.log.roll(now: rig.scene.now) }
+        }
+        #expect(rig.directory.isOffline && rig.log.loss == nil)
+        #expect(throws: LogError.self) { try rig.log.append("lost") }
+    }
+
+    @Test("a log directory that has lost only its meta.properties stays online")
+    func withoutProperties() throws {
+        let rig = try BrokerLog()
+        try rig.files.remove(rig.scene.path + "/meta.properties")
         rig.compare()
-        #expect(rig.log.loss == nil)
-        _ = logError { try rig.log.roll(now: rig.scene.now) }
-        #expect(rig.directory.isOffline)
+        #expect(!rig.directory.isOffline)
     }
 
     @Test("removed and truncated segments become gaps, though their files are open")

@@ -6,6 +6,7 @@ internal import ApusPrimitives
 /// |---|---|
 /// | a closed segment with committed records | the log goes on without them, and has a gap (`LogLoss`) |
 /// | the directory, the active segment, or records that are not committed | the log is interrupted (`Interruption`) |
+/// | the whole log directory | it goes offline |
 /// | an index, or the file of an empty segment | it is written again |
 /// | a producer snapshot | it is forgotten |
 /// | a segment is back, and ends where a gap does | the log serves it again |
@@ -42,7 +43,13 @@ extension Log {
             if try differs(from: expectation, names) { context.suspect(topicPartition) }
             return 1 + names.count
         } catch {
-            if error.isMissing { context.suspect(topicPartition) }
+            guard error.isMissing else { return 1 }
+            // Appends to files that are still open would succeed, and be lost.
+            if context.isPresent {
+                context.suspect(topicPartition)
+            } else {
+                _ = context.fail(error)
+            }
             return 1
         }
     }
