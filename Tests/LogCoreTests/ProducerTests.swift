@@ -169,19 +169,36 @@ import Testing
         #expect(try log.logEndOffset == Offset(8))
     }
 
-    @Test("the search for a retried batch gives up far behind the producer's last one")
-    func boundedSearch() throws {
+    @Test(
+        "a long search for a retried batch is spread over its retries",
+        arguments: [true, false])
+    func boundedSearch(wasWritten: Bool) throws {
         let scene = try Scene()
         do {
             let (directory, log) = try scene.create()
-            try log.append(1, from: 0)
+            if wasWritten { try log.append(1, from: 0) }
             for sequence: Int32 in 0..<18_000 { try log.append(1, from: sequence, by: 8) }
             try log.append(1, from: 1)
             try directory.close()
         }
         let (_, log) = try scene.reopen()
-        #expect(throws: LogError.self) { try log.append(1, from: 0) }
+        let end = try log.logEndOffset
+        func isUndecided() -> Bool {
+            let outcome = Result { try log.append(1, from: 0) }
+            if case .failure(LogError.retryUndecided) = outcome { return true }
+            return false
+        }
+        var retries = 0
+        while retries < 5, isUndecided() { retries += 1 }
+        #expect((1..<5).contains(retries))
+        if wasWritten {
+            let result = try log.append(1, from: 0)
+            #expect(result.duplicate && result.firstOffset == .zero)
+        } else {
+            #expect(throws: LogError.self) { try log.append(1, from: 0) }
+        }
         #expect(try log.append(1, from: 1).duplicate)
+        #expect(try log.logEndOffset == end)
     }
 
     @Test("a batch sent again after a restart is known again, however old its timestamps are")

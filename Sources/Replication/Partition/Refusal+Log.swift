@@ -18,7 +18,7 @@ extension Refusal {
             case .tooManyTransactions, .transactionUnderWay: .concurrentTransactions
             case .noSuchLog, .closed: .unknownTopicOrPartition
             case .awaitsArchive: .notLeaderOrFollower
-            case .syncRefused: .requestTimedOut
+            case .syncRefused, .retryUndecided: .requestTimedOut
             case .io, .offline, .lockedByAnotherProcess, .directoryOfPartition, .corrupt,
                 .logExists, .differsOnlyInCase, .invalidTopicName, .offsetsExhausted,
                 .unexpectedAppendOffset,

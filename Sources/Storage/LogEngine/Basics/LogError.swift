@@ -29,6 +29,8 @@ package enum LogError: Error, Sendable, CustomStringConvertible {
     /// A gap in the sequence, or a duplicate that is too old to be recognised. A new epoch must start
     /// at 0.
     case outOfOrderSequence(ProducerID, expected: Int32, found: Int32)
+    /// The batch may be a duplicate. The search for it goes on when it is sent again.
+    case retryUndecided(ProducerID)
     case invalidProducerEpoch(ProducerID, current: ProducerEpoch, found: ProducerEpoch)
     /// A batch outside a transaction, from a producer whose transaction is open.
     case notInTransaction(ProducerID)
@@ -81,6 +83,8 @@ package enum LogError: Error, Sendable, CustomStringConvertible {
             "the log ends at \(actual), not at \(expected) as expected"
         case .outOfOrderSequence(let producer, let expected, let found):
             "producer \(producer) sent sequence number \(found), \(expected) expected"
+        case .retryUndecided(let producer):
+            "the log is still being searched for this batch of producer \(producer): send it again"
         case .invalidProducerEpoch(let producer, let current, let found):
             "producer \(producer) has epoch \(found), the log has seen \(current)"
         case .notInTransaction(let producer):

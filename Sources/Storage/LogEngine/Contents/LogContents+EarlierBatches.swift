@@ -24,19 +24,25 @@ extension LogContents {
     /// Adds the batches that a producer's snapshot left out, back to the one that starts at `sequence`.
     /// Returns whether it has found that one. After a failed search, there are no more searches for
     /// this producer.
+    ///
+    /// - Throws: `retryUndecided` if the budget is used up. The next call goes on from there.
     mutating func recoverEarlierBatches(
         of id: ProducerID, backTo sequence: Int32
     ) throws(LogError) -> Bool {
         guard var entry = producers.entries[id], entry.mayLackBatch(at: sequence),
             let oldest = entry.batches.first
         else { return false }
-        var search = BackwardSearch(end: oldest.firstOffset)
+        var search = BackwardSearch(end: min(oldest.firstOffset, entry.searchedFrom))
         while entry.mayLackBatch(at: sequence), let window = try nextWindow(of: id, &search) {
             for header in window.reversed() { entry.noteEarlier(header) }
+            entry.searchedFrom = search.end
         }
+        // A producer that is told of a wrong sequence would write the batch again, under a new epoch.
+        let isUndecided = search.budget <= 0 && entry.mayLackBatch(at: sequence)
         let isFound = entry.batches.contains { $0.firstSequence == sequence }
-        if !isFound { entry.isFromSnapshot = false }
+        if !isFound, !isUndecided { entry.isFromSnapshot = false }
         producers.replaceBatches(of: id, with: entry)
+        if isUndecided { throw .retryUndecided(id) }
         return isFound
     }
 

@@ -40,6 +40,8 @@ package struct ProducerEntry: Sendable, Equatable {
     var batches: [Batch] = []
     /// The entry comes from a snapshot, so the log may hold earlier batches that `batches` lacks.
     var isFromSnapshot = false
+    /// A search for those has covered the log from this offset on.
+    var searchedFrom = Offset(.max)
 
     package var lastSequence: Int32 { batches.last?.lastSequence ?? -1 }
     package var lastOffset: Offset? { batches.last?.lastOffset }

@@ -66,6 +66,7 @@ struct ProducerTable: Sendable {
     mutating func replaceBatches(of id: ProducerID, with entry: ProducerEntry) {
         entries[id]?.batches = entry.batches
         entries[id]?.isFromSnapshot = entry.isFromSnapshot
+        entries[id]?.searchedFrom = entry.searchedFrom
     }
 
     /// There are few producers, here and in the newest snapshot.
