@@ -19,6 +19,8 @@ package final class PartitionSet: Sendable {
     let control: ControlLoop
     /// As the broker was started.
     private let configuration: BrokerConfiguration
+    /// Of this process's registration.
+    private let epoch: BrokerEpoch
     let traffic: TrafficTotals?
     let context: PartitionContext
     /// nil without `remote.storage.url`.
@@ -46,6 +48,7 @@ package final class PartitionSet: Sendable {
         let (node, world) = (configuration.nodeID, storage.world)
         self.storage = storage
         self.configuration = configuration
+        self.epoch = epoch
         self.traffic = traffic
         view = CurrentView(
             ClusterView(
@@ -104,6 +107,7 @@ package final class PartitionSet: Sendable {
             context.syncsTransactions.store(isSynced, ordering: .relaxed)
         }
         context.takesNotes.store(image.allFollowRecoveryRules, ordering: .relaxed)
+        if isStart { deleteLogsOfArrivingReplicas(image, settings) }
         let moved = topics.flatMap { giveUp($0, after: before.image, from: &replicas) }
         let missing = topics.flatMap { update($0, image, settings, &replicas) }
         backlog.withLock { for name in missing { $0.open(name) } }
@@ -121,7 +125,8 @@ package final class PartitionSet: Sendable {
             topics.flatMap { (replicas.partitions[$0.name] ?? []).compactMap { $0 } },
             without: deleted + moved)
         if isStart {
-            let logs = storage.movedLogs(image, node: node)
+            // These partitions were given to other brokers while this one was away.
+            let logs = storage.logs(in: image) { $1.directory(on: node) == nil }
             storage.deleteLogs(logs)
             // At the start all topics are new.
             return logMoved(logs.map(\.partition))
@@ -133,6 +138,29 @@ package final class PartitionSet: Sendable {
             world.log(
                 .info, "topic \(topic.name) created, \(count) partition\(count == 1 ? "" : "s")")
         }
+    }
+
+    /// Has each compacted replica that is being moved to this broker start with an empty log. Its old one may be from
+    /// before the replica was moved away, and keep records whose tombstones the others have dropped since.
+    ///
+    /// Nothing needs such a log: another broker leads, and the replica is neither in sync nor eligible. Metadata from
+    /// before this registration could be wrong about that.
+    private func deleteLogsOfArrivingReplicas(
+        _ image: MetadataImage, _ settings: BrokerConfiguration
+    ) {
+        guard image.broker(node)?.epoch == epoch else { return }
+        let logs = storage.logs(in: image) { topic, partition in
+            partition.addingReplicas.contains(node) && partition.canRefill(node)
+                && configurations(of: topic, image, settings).topic.compacts
+        }
+        if logs.isEmpty { return }
+        let ids = logs.map(\.partition)
+        world.log(
+            .info,
+            "these compacted replicas are being moved here, and are copied from their start: "
+                + ids.firstFew)
+        storage.withdrawSynced(ids)
+        storage.deleteLogs(logs)
     }
 
     private func logMoved(_ ids: [TopicPartition]) {

@@ -268,16 +268,17 @@ extension Storage {
         }
     }
 
-    /// Logs of partitions that were given to other brokers while this one was away.
+    /// The logs whose partitions can do without them, according to `isNeedless`.
     ///
     /// A log with a later leader epoch than its partition's is not among them. The metadata is then older than
     /// the log, as after a restore, and the brokers that it names may lack the records.
-    func movedLogs(_ image: MetadataImage, node: BrokerID) -> [LogName] {
+    func logs(
+        in image: MetadataImage, where isNeedless: (TopicImage, PartitionImage) -> Bool
+    ) -> [LogName] {
         directories.flatMap(\.logs).filter { log in
-            guard let partition = image.topic(log.topicID)?[log.topicPartition.partition] else {
-                return false
-            }
-            guard partition.directory(on: node) == nil else { return false }
+            guard let topic = image.topic(log.topicID),
+                let partition = topic[log.topicPartition.partition], isNeedless(topic, partition)
+            else { return false }
             return (try? log.latestEpoch) ?? LeaderEpoch.none <= partition.leaderEpoch
         }.map { LogName(partition: $0.topicPartition, topicID: $0.topicID) }
     }
