@@ -35,6 +35,13 @@ struct ClockReadingsTests {
                 theirs, from: BrokerID(Int32(index)), asked: asked, at: now)
         }
 
+        /// Lets time pass, sets this broker's clock, and reads it.
+        mutating func set(_ lead: Int64, after milliseconds: Int64 = 0) {
+            elapsed += milliseconds
+            own = lead
+            readings.read(own: wall(lead), at: now)
+        }
+
         /// `earliest` and `stamp`; nil while the time is unconfirmed.
         var time: [Int64]? {
             let time = readings.time(own: wall(own), at: now)
@@ -83,6 +90,51 @@ struct ClockReadingsTests {
         var broker = Broker(own: -Self.day, others: [0, 0])
         broker.own = 0
         #expect(broker.time == [0, 0])
+    }
+
+    @Test(
+        "a sole clock's jump ahead counts once it has lasted for as long as it is large, or for a day",
+        arguments: [day / 24, 30 * day])
+    func soleJump(lead: Int64) {
+        var broker = Broker(others: [])
+        broker.set(0)
+        broker.set(lead, after: 1000)
+        #expect(broker.time == [0, lead])
+        broker.set(lead, after: min(lead, Self.day) - 1)
+        #expect(broker.time == [0, lead])
+        broker.set(lead, after: 1)
+        #expect(broker.time == [lead, lead])
+    }
+
+    @Test("a sole clock that jumps back to its old time counts at once", arguments: [day, -day])
+    func soleCorrection(lead: Int64) {
+        var broker = Broker(others: [])
+        broker.set(0)
+        broker.set(lead)
+        #expect(broker.time == [min(lead, 0), lead])
+        broker.set(0, after: Self.day - 1)
+        #expect(broker.time == [0, 0])
+        broker.set(Self.day, after: 1)
+        #expect(broker.time == [0, Self.day])
+    }
+
+    @Test("a second jump neither shortens its own doubt, nor extends that of the first")
+    func secondJump() {
+        var broker = Broker(others: [])
+        broker.set(0)
+        broker.set(Self.day)
+        broker.set(30 * Self.day, after: Self.day - 1)
+        broker.set(30 * Self.day, after: 1)
+        #expect(broker.time == [Self.day, 30 * Self.day])
+    }
+
+    @Test("a sole clock's small steps count at once")
+    func smallSteps() {
+        var broker = Broker(others: [])
+        for lead: Int64 in [0, 60_000, 120_000] {
+            broker.set(lead, after: 1000)
+            #expect(broker.time == [lead, lead])
+        }
     }
 
     @Test("a response that is read late does not set the time back")

@@ -44,13 +44,14 @@ package final class ClusterClock: Sendable {
         let hasChanged = view.clocks.readings.withLock {
             $0.brokersChanged(active: active, isAlone: others.isEmpty, at: now)
         }
-        if hasChanged { compare() }
+        // A single node takes its first reading here, so that it notices any jump after its start.
+        if hasChanged || others.isEmpty { compare() }
     }
 
     /// Takes new readings. Does not wait for them.
     func compare() {
         let asked = view.clocks.readings.withLock { $0.peers }
-        if asked.isEmpty { return }
+        if asked.isEmpty { return warnIfJumped() }
         peers.giveUpFenced()
         peers.loop.execute { [self] in for broker in asked { ask(broker) } }
     }
@@ -83,10 +84,26 @@ package final class ClusterClock: Sendable {
         }
     }
 
+    private func warnIfJumped() {
+        let own = world.clock.wall()
+        let time = view.clocks.time(own: own, at: world.clock.monotonic())
+        let lead = time.isConfirmed ? own.rawValue - time.earliest.rawValue : 0
+        guard isNews(lead > Self.warningLimit) else { return }
+        world.log(
+            .warn,
+            "this broker's clock seems to be \(lead / 1000) s ahead; if it is wrong, correct it within "
+                + "\(min(lead, SteadyClock.longestDoubt) / 1000) s, after which retention and expiry may go by it"
+        )
+    }
+
+    /// Whether the clock is off, and was not at the last call.
+    private func isNews(_ isOff: Bool) -> Bool {
+        !state.withLock { exchange(&$0.hasWarned, with: isOff) } && isOff
+    }
+
     /// Only a clock that most others contradict is off.
     private func warnIfOff(lead: Int64, lag: Int64) {
-        let isOff = max(lead, lag) > Self.warningLimit
-        guard !state.withLock({ exchange(&$0.hasWarned, with: isOff) }), isOff else { return }
+        guard isNews(max(lead, lag) > Self.warningLimit) else { return }
         world.log(
             .warn,
             "this broker's clock is \(max(lead, lag) / 1000) s \(lead > lag ? "ahead of" : "behind") the other "

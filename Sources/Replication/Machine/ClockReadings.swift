@@ -8,7 +8,7 @@ package import ApusPrimitives
 ///
 /// | state | the cluster's time |
 /// |---|---|
-/// | no other broker, or only Kafka's, which do not tell their time | this broker's |
+/// | no other broker, or only Kafka's, which do not tell their time | this broker's, without a recent jump ahead (`SteadyClock`) |
 /// | other brokers, but no reading yet | unconfirmed; after `patience`, this broker's |
 /// | readings | the span from this broker's time to the median of all clocks, or to both in the middle |
 ///
@@ -33,6 +33,7 @@ package struct ClockReadings: Sendable {
     private var timeless: Set<BrokerID> = []
     /// nil while no other broker is registered.
     private var patienceEnd: MonotonicTime?
+    private var steady = SteadyClock()
 
     package init() {}
 
@@ -74,13 +75,20 @@ package struct ClockReadings: Sendable {
         forgetFormerPeers()
     }
 
+    /// Takes a reading of this broker's own clock. `time` doubts only the jumps that these readings show.
+    package mutating func read(own: Timestamp, at now: MonotonicTime) {
+        steady.read(Self.offset(own, now), at: now)
+    }
+
     /// It allocates nothing while the clocks agree.
     package func time(own: Timestamp, at now: MonotonicTime) -> ClusterTime {
         if readings.isEmpty {
             let isSole =
                 patienceEnd.map { $0 <= now } ?? true
                 || (!timeless.isEmpty && peers.allSatisfy(timeless.contains))
-            return isSole ? ClusterTime(soleClock: own) : .unconfirmed(own)
+            guard isSole else { return .unconfirmed(own) }
+            let lead = steady.lead(of: Self.offset(own, now))
+            return ClusterTime(earliest: Timestamp(own.rawValue - lead), stamp: own)
         }
         let median = median(own: own, at: now)
         return ClusterTime(

@@ -12,9 +12,8 @@ struct ClusterTimeTests {
 
     @Test("only the comparison of clocks confirms a time")
     func makers() {
-        for text in ["ClusterTime(", "soleClock"] {
-            #expect(files(with: text) == ["ClockReadings.swift", "ClusterTime.swift"])
-        }
+        #expect(files(with: "ClusterTime(") == ["ClockReadings.swift", "ClusterTime.swift"])
+        #expect(files(with: "soleClock") == ["ClusterTime.swift"])
     }
 
     @Test("a broker has one set of readings")

@@ -35,7 +35,9 @@ extension ArchiveSeed {
         (weather.percent, weather.outages) = (0, [:])
         for node in scene.nodes {
             node.repair()
-            if node.needsRestart { node.kill() }
+            // A single node that started while its clock was behind doubts the correction for hours.
+            let mayDoubtClock = scene.nodes.count == 1 && check.hasClockJumped && !node.isDown
+            if node.needsRestart || mayDoubtClock { node.kill() }
         }
         try scene.heal(within: Self.healing)
         for writer in clients.writers { writer.isSteady = true }

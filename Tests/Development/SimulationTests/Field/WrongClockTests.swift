@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusRecordFormat
 import ApusWireProtocol
 import Testing
 
@@ -47,6 +48,31 @@ struct WrongClockTests {
         try field.scene.pass(milliseconds: 3000)
         try field.requireRecords(0..<10)
         try field.requireEqualReplicas()
+    }
+
+    @Test("a single node whose clock jumps a month ahead keeps its records")
+    func singleNode() throws {
+        let scene = try ClusterScene(
+            of: 1, seed: 1, overrides: ["log.retention.check.interval.ms=1000"])
+        scene.fabric.weather = .calm
+        let node = scene.nodes[0]
+        node.start()
+        try scene.within(ClusterField.patience, "the node starts") { node.isUp }
+        let caller = Caller(scene, to: node)
+        caller.start()
+        defer { caller.stop() }
+        let creation = CreateTopicsRequest(
+            ClusterField.topicName, partitions: 1, replicas: 1, configuration: [])
+        _ = try caller.call(creation, version: 5)
+        try scene.pass(milliseconds: 1000)
+        var builder = RecordBatchBuilder()
+        builder.append(timestamp: scene.agenda.clock.wall(), key: nil, value: Bytes("kept"))
+        _ = try caller.call(
+            ProduceRequest(try builder.build(), to: ClusterField.topicName), version: 9)
+        try scene.pass(milliseconds: 3000)
+        node.setClock(aheadBy: Self.month)
+        try scene.pass(milliseconds: 5000)
+        #expect(StoredLog("/data/\(ClusterField.partition)", on: node.content).batches.count == 1)
     }
 
     @Test("when a month has passed for all, an idle partition's records expire on every replica")
