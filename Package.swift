@@ -139,6 +139,7 @@ let sources: [Target] = [
     module("Cluster/Healing", ["Metadata", "Primitives"]),
     module("Cluster/Balancing", ["Primitives"]),
     module("Cluster/Health", ["Primitives", "WireProtocol"]),
+    module("Cluster/KeyPlacement", ["Primitives", "RecordFormat"]),
 
     module(
         "Coordination",
@@ -172,8 +173,8 @@ let sources: [Target] = [
     module(
         "Broker/Console",
         [
-            "CConsolePage", "HTTP", "Health", "JSONText", "Networking", "Primitives",
-            "RecordFormat", "Security", "WireProtocol",
+            "CConsolePage", "HTTP", "Health", "JSONText", "KeyPlacement", "Networking",
+            "Primitives", "RecordFormat", "Security", "WireProtocol",
         ], exclude: ["Page"]),
     module(
         "Broker/ClusterArchive",
@@ -297,7 +298,7 @@ let sources: [Target] = [
         [
             "Administration", "Arguments", "Balancing", "Catalogs", "Client", "ClusterBackup",
             "ConnectData", "ConnectSQL", "Connectors", "EventsClient", "HTTP",
-            "EventsSQL", "Health",
+            "EventsSQL", "Health", "KeyPlacement",
             "JSONText", "LogCore", "LogEngine", "LogInspection", "Metadata", "Networking",
             "ObjectStorage", "Patterns",
             "Primitives", "RecordFormat", "S3", "SQL", "SchemaClient", "SchemaSQL", "Schemas",

@@ -1,4 +1,5 @@
 internal import ApusClient
+internal import ApusKeyPlacement
 internal import ApusPrimitives
 internal import Testing
 
@@ -54,17 +55,15 @@ internal import Testing
     @Test("a key that older records may have is refused unless the sample tells its partition")
     func partialSample() throws {
         func placement(_ place: (Bytes) -> Int?) -> KeyPlacement {
-            let homes = keys.map { (Bytes($0), Set([place(Bytes($0)) ?? 0])) }
-            return KeyPlacement(
-                KeySample(
-                    partitionCount: 12, homes: Dictionary(uniqueKeysWithValues: homes),
-                    isWhole: false))
+            var sample = KeySample(partitionCount: 12, isWhole: false)
+            for key in keys { sample.add(Bytes(key), in: place(Bytes(key)) ?? 0) }
+            return KeyPlacement(sample)
         }
         let librdkafka = placement { Partitioner.crc32.partition(of: $0, among: 12) }
         #expect(try librdkafka.partition(of: Bytes("order-17")) == 8)
         let custom = placement { _ in 3 }
         #expect(try custom.partition(of: Bytes("key-0")) == 3)
-        #expect(throws: LineForm.Malformed.self) { try custom.partition(of: Bytes("order-17")) }
+        #expect(throws: KeyPlacement.Doubt.self) { try custom.partition(of: Bytes("order-17")) }
     }
 
     @Test("a user who may not read the topic has to name the partitioner")

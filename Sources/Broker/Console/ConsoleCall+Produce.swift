@@ -1,12 +1,13 @@
 internal import ApusHTTP
 internal import ApusJSONText
+internal import ApusKeyPlacement
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
 
 extension ConsoleCall {
-    /// Writes one record: to the partition that is named, else to its key's, else to any.
+    /// Writes one record: to the partition that is named, else where the topic keeps its key, else to any.
     func produce(_ arguments: Arguments) throws {
         let topic = try arguments.topic()
         let key = try arguments.contents("key")
@@ -28,16 +29,31 @@ extension ConsoleCall {
             if let named, named >= count {
                 throw HTTPRefusal(.badRequest, "The topic has no partition \(named).")
             }
-            let index =
+            let leaders = Dictionary(partitions.map { ($0.partitionIndex, $0.leaderId) }) { $1 }
+            let usual =
                 named ?? key?.partition(among: count) ?? Int(world.random.next() % UInt64(count))
-            guard let chosen = partitions.first(where: { $0.partitionIndex == index }),
-                chosen.leaderId >= 0
-            else { return try requireSuccess(ErrorCode.leaderNotAvailable.rawValue) }
-            append(batch, to: topic, chosen.partitionIndex, at: BrokerID(chosen.leaderId))
+            guard named == nil, count > 1, let key, !key.isEmpty else {
+                return try append(batch, to: topic, Int32(usual), leaders: leaders)
+            }
+            try KeySampling(topic, leaders: leaders, self).run { sample in
+                let home = try Self.partition(of: key, by: sample)
+                try append(batch, to: topic, Int32(home ?? usual), leaders: leaders)
+            }
         }
     }
 
-    private func append(_ batch: Bytes, to topic: String, _ partition: Int32, at leader: BrokerID) {
+    private static func partition(of key: Bytes, by sample: KeySample) throws -> Int? {
+        do { return try KeyPlacement(sample).partition(of: key) } catch {
+            throw HTTPRefusal(.badRequest, "The message has \(error). Give its partition.")
+        }
+    }
+
+    private func append(
+        _ batch: Bytes, to topic: String, _ partition: Int32, leaders: [Int32: Int32]
+    ) throws {
+        guard let leader = leaders[partition], leader >= 0 else {
+            return try requireSuccess(ErrorCode.leaderNotAvailable.rawValue)
+        }
         var request = ProduceRequest()
         request.acks = -1
         request.timeoutMs = 10_000
@@ -46,7 +62,7 @@ extension ConsoleCall {
         request.topicData[0].partitionData = [.init()]
         request.topicData[0].partitionData[0].index = partition
         request.topicData[0].partitionData[0].records = .bytes(batch)
-        ask(request, version: 9, of: leader) { response in
+        ask(request, version: 9, of: BrokerID(leader)) { response in
             let result = response.responses.first?.partitionResponses.first
             try requireSuccess(result?.errorCode)
             let offset = result?.baseOffset ?? -1

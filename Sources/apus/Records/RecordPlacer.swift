@@ -1,4 +1,5 @@
 internal import ApusClient
+internal import ApusKeyPlacement
 internal import ApusPrimitives
 
 /// Gives the records of one run of `apus produce` their partitions. It samples the topic when the first key comes.
@@ -40,7 +41,9 @@ struct RecordPlacer {
         if let named = record.partition {
             try keys?.check(key, in: Int(named))
         } else {
-            record.partition = try keys?.partition(of: key).map { Int32($0) }
+            do { record.partition = try keys?.partition(of: key).map { Int32($0) } } catch {
+                throw LineForm.Malformed(reason: "has \(error) (\(KeyPlacement.advice))")
+            }
         }
     }
 

@@ -21,6 +21,8 @@ final class FakeBroker: ConsoleBackend, ApusPrimitives.Clock, BackgroundWork {
     let committed = Mutex<FetchResponse.PartitionData?>(nil)
     /// What a fetch that may wait returns, if that is something else.
     let afterWaiting = Mutex<FetchResponse.PartitionData?>(nil)
+    /// Is asked first, for responses that depend on the request.
+    let script = Mutex<(@Sendable (any RequestMessage) -> (any ResponseMessage)?)?>(nil)
     private let responses = Mutex<[any ResponseMessage]>([])
 
     /// From now on, requests of this response's kind get it.
@@ -35,6 +37,9 @@ final class FakeBroker: ConsoleBackend, ApusPrimitives.Clock, BackgroundWork {
         asked.withLock { $0.append((request, broker, user)) }
         if broker == BrokerID(9) { return held.withLock { $0.append { answer(nil) } } }
         if broker == BrokerID(8) { return answer(nil) }
+        if let response = script.withLock({ $0 })?(request) as? Request.Response {
+            return answer(response)
+        }
         let prepared = responses.withLock { $0 }.compactMap { $0 as? Request.Response }
         if let response = prepared.last { return answer(response) }
         var fetched = FetchResponse()

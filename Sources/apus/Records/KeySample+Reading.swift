@@ -1,23 +1,13 @@
 internal import ApusClient
+internal import ApusKeyPlacement
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// Where the keys of a topic's newest records are.
-struct KeySample {
-    /// Of all partitions together.
-    private static let recordLimit = 20_000
-    private static let byteLimit = 32 << 20
-
-    let partitionCount: Int
-    /// The partitions in which each key was seen.
-    var homes: [Bytes: Set<Int>] = [:]
-    /// Whether it has every key of the topic.
-    var isWhole = true
-
+extension KeySample {
     /// Reads nothing from an empty topic.
     static func of(_ partitions: [TopicPartition], _ cluster: Cluster) async throws -> KeySample {
         let admin = Admin(cluster)
-        let share = Int64(max(recordLimit / max(partitions.count, 1), 20))
+        let share = Self.share(among: partitions.count)
         let firsts = try await RecordPlace.query(.earliest).offsets(of: partitions, admin)
         let starts = try await RecordPlace.last(share).offsets(of: partitions, admin)
         let ends = try await RecordPlace.query(.latest).offsets(of: partitions, admin)
@@ -52,8 +42,7 @@ struct KeySample {
                     isWhole = false
                     return
                 }
-                guard let key = record.key, !key.isEmpty else { continue }
-                homes[key.detached, default: []].insert(Int(partition.partition.rawValue))
+                add(record.key, in: Int(partition.partition.rawValue))
             }
         }
     }
