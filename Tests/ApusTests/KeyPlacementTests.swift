@@ -117,4 +117,43 @@ internal import Testing
         await desk("produce kept --from-json -F \(file)", input: saved)
         #expect(await places(in: "kept", desk) == places(in: "t", desk))
     }
+
+    @Test(
+        "a copy puts keys where the target's writers put them, or else the source's",
+        arguments: [3, 5])
+    func copied(count: Int) async throws {
+        let desk = try Desk()
+        await desk("topic create t --partitions 3")
+        for topic in ["empty", "filled", "named", "crc", "fnv"] {
+            await desk("topic create \(topic) --partitions \(count)")
+        }
+        for topic in ["t", "crc"] { try await write(keys, to: topic, by: "consistent", desk) }
+        try await write(keys, to: "fnv", by: "fnv1a", desk)
+        try await write(keys.prefix(10), to: "filled", by: "fnv1a", desk)
+        await desk("copy t empty")
+        #expect(await places(in: "empty", desk) == places(in: "crc", desk))
+        await desk("copy t filled --append")
+        #expect(await places(in: "filled", desk) == places(in: "fnv", desk))
+        await desk("copy t named -F \(try desk.file(.plain, ["partitioner=fnv1a"]))")
+        #expect(await places(in: "named", desk) == places(in: count == 3 ? "t" : "fnv", desk))
+    }
+
+    @Test("a copy keeps partitions that no hash gives, and writes nothing if a key is in two")
+    func copiedWithoutHash() async throws {
+        let desk = try Desk()
+        for (topic, count) in [("t", 3), ("split", 4)] {
+            await desk("topic create \(topic) --partitions \(count)")
+        }
+        await desk("produce t -K : -p 1", input: keys.map { "\($0):v\n" }.joined())
+        await desk("copy t same")
+        await desk("produce t -K : -p 2", input: "new:v\n")
+        await desk("copy t same --append")
+        #expect(await places(in: "same", desk) == places(in: "t", desk))
+        for partition in 0..<2 {
+            await desk("produce split -K : -p \(partition)", input: "new:v\n")
+        }
+        let refused = await desk.run("copy t split --append")
+        #expect(refused.code == .failed && refused.errors.contains("is in the partitions 0, 1"))
+        #expect(await desk("consume split").count == 2)
+    }
 }

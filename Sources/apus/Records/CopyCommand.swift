@@ -12,7 +12,8 @@ struct CopyCommand: ClusterCommand {
         Copies committed records with keys, headers and timestamps; offsets are new. A
         missing target is created with the source's partitions and settings, except
         those about replicas, tiered storage, formats and timestamps. Records keep
-        their partition if both topics have equally many.
+        their partition if both topics have equally many. Otherwise, or if the target
+        has keys elsewhere, a key goes where the topics' writers put it.
         A new target has its cluster's default replication factor, and at least the
         source's retention. It first waits for open transactions, and fails after
         --timeout.
@@ -70,41 +71,52 @@ struct CopyCommand: ClusterCommand {
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
-        if servers == nil, file == nil { return try await copy(to: session.cluster, session) }
+        if servers == nil, file == nil {
+            return try await copy(to: session.cluster, with: session.clientSettings, session)
+        }
         // The source's login is not sent to the other cluster.
         let settings = try ClientFile(file, session.shell)
         guard let servers = servers ?? settings.servers else {
             throw UsageError(reason: "--to-config has no bootstrap.servers; add --to HOST:PORT")
         }
         return try await Cluster.with(settings.configuration(servers, timeout: timeout)) {
-            try await copy(to: $0, session)
+            try await copy(to: $0, with: settings.settings, session)
         }
     }
 
-    private func copy(to cluster: Cluster, _ session: ClusterSession) async throws -> ExitCode {
+    /// - Parameter settings: the client's properties for the target's cluster.
+    private func copy(
+        to cluster: Cluster, with settings: [String: String], _ session: ClusterSession
+    )
+        async throws -> ExitCode
+    {
+        let partitioner = try Partitioner.chosen(in: settings)
+        var producer = producer
+        producer.partitioner = partitioner ?? .murmur2
         let known = try await session.cluster.describe(topics: [source])
         let partitions = try known.topic(source).partitionIDs
-        let keepsPartitions =
-            try await prepareTarget(in: cluster, like: known, session) == partitions.count
-        if !keepsPartitions {
-            session.note(
-                "topic \"\(target)\" has a different number of partitions: records are placed by key"
-            )
+        let (count, isNew) = try await prepareTarget(in: cluster, like: known, session)
+        let placement = try await CopyPlacement(
+            from: (partitions, session.cluster), to: (target, count, cluster),
+            readsKeys: partitioner == nil && (count != partitions.count || appends && !isNew))
+        if !placement.keepsPartitions {
+            let reason =
+                count == partitions.count
+                ? "keeps its keys in other partitions" : "has a different number of partitions"
+            session.note("topic \"\(target)\" \(reason): records are placed by key")
         }
+        session.restartTimeout()
+        let writer = RecordWriter(cluster, producer)
         return try await PartitionRead.with(
             partitions, from: start, until: follows ? .followingTopics : .end, readsCommitted: true,
             session.admin
-        ) {
-            await copy(&$0, to: cluster, keeping: keepsPartitions ? partitions.count : nil, session)
-        }
+        ) { await copy(&$0, by: writer, placement, into: count, in: cluster, session) }
     }
 
-    /// - Parameter partitionCount: that of both topics; nil if they differ.
     private func copy(
-        _ read: inout PartitionRead, to cluster: Cluster, keeping partitionCount: Int?,
-        _ session: ClusterSession
+        _ read: inout PartitionRead, by writer: RecordWriter, _ placement: CopyPlacement,
+        into partitionCount: Int, in cluster: Cluster, _ session: ClusterSession
     ) async -> ExitCode {
-        let writer = RecordWriter(cluster, producer)
         var code = ExitCode.success
         var partitionCount = partitionCount
         do {
@@ -112,14 +124,17 @@ struct CopyCommand: ClusterCommand {
             try await read.awaitTransactions(session)
             while writer.progress.failed == 0, try await read.fetch(session) {
                 while let (record, partition) = read.next() {
-                    if let count = partitionCount, partition.partition.rawValue >= count {
+                    if placement.keepsPartitions, partition.partition.rawValue >= partitionCount {
                         partitionCount = try await growTarget(in: cluster, for: partition, session)
                     }
+                    let index =
+                        placement.keepsPartitions
+                        ? partition.partition : try placement.partition(of: record.key)
                     try await writer.enqueue(
                         ProducerRecord(
                             topic: target, key: record.key, value: record.value,
                             rawHeaders: Array(record.headers),
-                            partition: partitionCount == nil ? nil : partition.partition,
+                            partition: index,
                             timestamp: record.timestamp.rawValue))
                 }
             }
@@ -152,10 +167,10 @@ struct CopyCommand: ClusterCommand {
         return count
     }
 
-    /// Creates the target if it is missing. Returns how many partitions it has.
+    /// Creates the target if it is missing. Returns how many partitions it has, and whether it is new.
     private func prepareTarget(
         in cluster: Cluster, like known: ClusterMetadata, _ session: ClusterSession
-    ) async throws -> Int {
+    ) async throws -> (count: Int, isNew: Bool) {
         let (admin, original) = (Admin(cluster), try known.topic(source))
         let existing: ClusterMetadata.Topic
         let there = try await cluster.describe(topics: [target])
@@ -172,7 +187,7 @@ struct CopyCommand: ClusterCommand {
             _ = try await admin.create(topic)
             session.note("topic \"\(target)\" did not exist and was created")
             try await keepRetention(of: settings, in: cluster, session)
-            return original.partitions.count
+            return (original.partitions.count, true)
         }
         if there.clusterID?.exact == known.clusterID?.exact, existing.id == original.id,
             target == source
@@ -192,7 +207,7 @@ struct CopyCommand: ClusterCommand {
                     "topic \"\(target)\" already has records; add --append to copy after them")
             }
         }
-        return existing.partitions.count
+        return (existing.partitions.count, false)
     }
 
     /// The source may have its retention from its brokers. The copies have old timestamps, so a shorter

@@ -105,10 +105,7 @@ struct ProduceCommand: ClusterCommand {
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
         let form = try await encodingForm(session.shell)
-        let partitioner: Partitioner?
-        do { partitioner = try Partitioner(in: session.clientSettings) } catch {
-            throw UsageError(reason: "\(error)")
-        }
+        let partitioner = try Partitioner.chosen(in: session.clientSettings)
         var settings = settings
         settings.partitioner = partitioner ?? .murmur2
         let writer = RecordWriter(session.cluster, settings)

@@ -90,6 +90,13 @@ extension ProducerRecord {
     }
 }
 
+extension Partitioner {
+    /// The one that a client's properties name, if any.
+    static func chosen(in properties: [String: String]) throws(UsageError) -> Partitioner? {
+        do { return try Partitioner(in: properties) } catch { throw UsageError(reason: "\(error)") }
+    }
+}
+
 extension ProducerSettings {
     /// What both `produce` and `copy` take.
     static let options = [
