@@ -72,6 +72,28 @@ internal import Testing
         }
     }
 
+    @Test("a query gets the committed records after an open transaction, and no others")
+    func queryBesideOpenTransaction() async throws {
+        try await besideOpenTransaction { producer in
+            try await desk.withCluster { cluster in
+                var other = try await ScriptedProducer("q", bumpsEpoch: true, cluster)
+                for (value, commits) in [("3", true), ("aborted", false), ("4", true)] {
+                    try await other.send(value, to: "a")
+                    try await producer.send("open", to: "a")
+                    try await other.end(commits: commits)
+                }
+                try await other.send("open too", to: "a")
+            }
+            for (rest, values) in [
+                ("", "1 2 3 4"), ("LIMIT 1", "1"), ("LIMIT 3", "1 2 3"),
+                ("WHERE ROWOFFSET > 2", "3 4"), ("WHERE ROWOFFSET <= 3", "1 2 3"),
+            ] {
+                let lines = await desk("sql --csv", input: "SELECT ROWVALUE FROM a \(rest)")
+                #expect(lines.dropFirst().joined(separator: " ") == values, "\(rest)")
+            }
+        }
+    }
+
     @Test("a read goes on when the transaction ends", arguments: [true, false])
     func endingTransaction(commits: Bool) async throws {
         let address = desk.broker.address

@@ -10,6 +10,13 @@ struct ClusterTopics: SQLTopics {
     /// A block ends with the record batch that reaches this count.
     private static let blockRecords = 4096
 
+    /// Why a consumer was closed.
+    private enum Ending {
+        case reachedEnds
+        case queryIsDone
+        case topicHasGrown
+    }
+
     let session: ClusterSession
     let decoder: SchemaDecoder
     let progress: ScanProgress
@@ -72,27 +79,49 @@ struct ClusterTopics: SQLTopics {
             stops[KafkaPartition(partition)] = stop
             total += max(stop - start, 0)
         }
-        while !starts.isEmpty,
-            try await read(scan, &starts, until: scan.follows ? nil : stops, total, id, take)
-        {}
+        var ending = starts.isEmpty ? Ending.reachedEnds : .topicHasGrown
+        while ending == .topicHasGrown {
+            ending = try await read(
+                scan, &starts, until: scan.follows ? nil : stops, total, id, take)
+        }
+        if ending == .reachedEnds, !scan.startsAtEnd,
+            ends.contains(where: { $1 < written[$0] ?? $1 })
+        {
+            let firstOffset = Offset(scan.firstOffset)
+            let rest = ends.merging(firsts, uniquingKeysWith: max).mapValues {
+                max($0, firstOffset)
+            }
+            try await readHidden(scan, from: rest, take)
+        }
         try Self.require(try await describe(scan).id, toBe: id, scan)
-        let hiding = ends.filter { $1 < written[$0] ?? $1 && $1.rawValue <= scan.lastOffset }
-        if let held = hiding.keys.min() {
-            progress.clear()
-            session.note(
-                "warning: an open transaction hides the last records of \(held); see apus transaction list"
-            )
+    }
+
+    /// Reads past open transactions. Waiting for them would fail the questions on the results of a
+    /// persistent query that was killed.
+    private nonisolated(nonsending) func readHidden(
+        _ scan: SQLScan, from starts: [TopicPartition: Offset], _ take: Take
+    ) async throws {
+        let ends = try await RecordPlace.query(.latest).offsets(
+            of: Array(starts.keys), Admin(session.cluster))
+        for (partition, start) in starts.sorted(by: { $0.key < $1.key })
+        where start.rawValue <= scan.lastOffset {
+            var hidden = try await HiddenRecords(
+                partition, from: start, to: ends[partition] ?? start, session.cluster)
+            while let records = try await hidden.next() {
+                let block = records.map { SQLRecord($0, in: partition) }
+                guard try await take(block) else { return }
+            }
         }
     }
 
-    /// Returns true if the topic has new partitions. `starts` then says where to go on.
+    /// If the topic has grown, `starts` says where to go on.
     private nonisolated(nonsending) func read(
         _ scan: SQLScan, _ starts: inout [KafkaPartition: ReadStart],
         until stops: [KafkaPartition: Int64]?,
         _ total: Int64, _ id: TopicID, _ take: Take
-    ) async throws -> Bool {
+    ) async throws -> Ending {
         let clock = session.cluster.clock
-        var (count, hasGrown) = (0, false)
+        var (count, ending) = (0, Ending.reachedEnds)
         var nextCheck = clock.monotonic().adding(milliseconds: Self.checkMilliseconds)
         let kafka = Kafka.reader(session.cluster, committed: true)
         var settings = kafka.settings.consumer
@@ -105,7 +134,7 @@ struct ClusterTopics: SQLTopics {
                 starts, key: .optional(.bytes), value: .optional(.bytes),
                 until: stops.map { .offsets($0) } ?? .never, settings: settings
             ) { source in
-                while !hasGrown,
+                while ending == .reachedEnds,
                     let batch = try await source.nextBatchToPrint(limit: Self.blockRecords)
                 {
                     // The consumer reports a cluster that stays away, or a topic that is gone.
@@ -115,13 +144,13 @@ struct ClusterTopics: SQLTopics {
                         try Self.require(now?.id ?? id, toBe: id, scan)
                         for partition in now?.partitions.map(KafkaPartition.init) ?? []
                         where starts[partition] == nil {
-                            (starts[partition], hasGrown) = (.earliest, true)
+                            (starts[partition], ending) = (.earliest, .topicHasGrown)
                         }
                         nextCheck = clock.monotonic().adding(milliseconds: Self.checkMilliseconds)
                     }
                     let block = try FetchedBlock(batch, before: stops, isDeclared: scan.isDeclared)
                     guard try await take(block) else {
-                        hasGrown = false
+                        ending = .queryIsDone
                         return
                     }
                     count += block.count
@@ -138,12 +167,21 @@ struct ClusterTopics: SQLTopics {
                 "records of \(scan.topic) were deleted before the query read them, usually by retention; run it again"
             )
         }
-        return hasGrown
+        return ending
     }
 
     nonisolated(nonsending) func decode(
         _ records: [SQLRecord], of scan: SQLScan, _ take: TakeDecoded
     ) async throws -> Bool {
         try await decoder.deliver(records, of: scan, to: take)
+    }
+}
+
+extension SQLRecord {
+    fileprivate init(_ record: Record, in partition: TopicPartition) {
+        self.init(
+            partition: Int(partition.partition.rawValue), offset: record.offset.rawValue,
+            timestamp: record.timestamp.rawValue, key: record.key, value: record.value)
+        for header in record.headers { headers.append((header.key.text ?? "", header.value)) }
     }
 }

@@ -214,10 +214,7 @@ struct RecordCopier {
     ) throws -> Step {
         let before = position(of: partition)
         var (next, last) = (backup[partition].end, backup[partition].lastBatch)
-        var aborted = AbortedTransactions(
-            (data.abortedTransactions ?? []).map {
-                (ProducerID($0.producerId), Offset($0.firstOffset))
-            })
+        var aborted = data.aborted
         var (batches, kept) = (data.batches, [RecordBatch]())
         while let batch = try batches.next() {
             let header = batch.header

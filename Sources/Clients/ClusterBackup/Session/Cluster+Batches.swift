@@ -13,13 +13,13 @@ extension Cluster {
         let offset: Offset
     }
 
-    /// One `read_committed` fetch that does not wait, sent to the leader of the first partition.
+    /// One fetch that does not wait, sent to the leader of the first partition.
     nonisolated func fetch(
-        _ positions: [FetchPosition]
+        _ positions: [FetchPosition], readsCommitted: Bool = true
     ) async throws -> [TopicPartition: FetchResponse.PartitionData] {
         guard let first = positions.first else { return [:] }
         var request = FetchRequest()
-        (request.isolationLevel, request.maxBytes) = (1, 16 << 20)
+        (request.isolationLevel, request.maxBytes) = (readsCommitted ? 1 : 0, 16 << 20)
         var names: [TopicID: String] = [:]
         for position in positions {
             if request.topics.last?.topic != position.partition.topic {
@@ -154,6 +154,11 @@ extension ClientError {
 }
 
 extension FetchResponse.PartitionData {
+    var aborted: AbortedTransactions {
+        AbortedTransactions(
+            (abortedTransactions ?? []).map { (ProducerID($0.producerId), Offset($0.firstOffset)) })
+    }
+
     var batches: RecordBatches {
         if case .bytes(let bytes)? = records { RecordBatches(bytes) } else { RecordBatches(.empty) }
     }
