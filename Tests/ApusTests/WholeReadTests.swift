@@ -2,6 +2,7 @@ internal import ApusBrokerHarness
 internal import ApusClient
 internal import ApusPrimitives
 internal import ApusTestSupport
+internal import Synchronization
 internal import Testing
 
 @testable internal import apus
@@ -120,6 +121,32 @@ internal import Testing
             try await producer.send("rest", to: "a")
             try await producer.end()
             let printed = await member.value
+            #expect(printed.code == .success && printed.lines == ["1", "open", "2", "rest"])
+        }
+    }
+
+    @Test("a second transaction that stays open does not cut off the rest of the first")
+    func secondTransaction() async throws {
+        let address = desk.broker.address
+        try await besideOpenTransaction { producer in
+            let hasPrinted = Mutex(false)
+            let reader = Task {
+                let shell = Shell.inMemory("/", input: [Bytes]())
+                shell.output.inspect = { _ in
+                    hasPrinted.withLock { $0 = true }
+                    return nil
+                }
+                let words = ["consume", "a", "-b", address, "--timeout", "10m"]
+                return Outcome(await Apus.run(words, shell), shell)
+            }
+            try await eventually { hasPrinted.withLock { $0 } }
+            try await desk.withCluster { cluster in
+                var other = try await ScriptedProducer("q", bumpsEpoch: true, cluster)
+                try await other.send("second", to: "a")
+            }
+            try await producer.send("rest", to: "a")
+            try await producer.end()
+            let printed = await reader.value
             #expect(printed.code == .success && printed.lines == ["1", "open", "2", "rest"])
         }
     }

@@ -32,6 +32,9 @@ final class Output {
     private var kept: [UInt8] = []
     private(set) var failure: Failure?
 
+    /// For an output in memory: sees each piece, and may refuse it.
+    var inspect: ((Bytes) -> FileError?)?
+
     var isTerminal = false
     /// Whether a terminal shows it that takes colours.
     var usesEscapes = false
@@ -106,12 +109,15 @@ final class Output {
     private func send() {
         let bytes = piece.bytes(0..<count)
         count = 0
+        guard isOpen else { return }
+        let error: FileError?
         switch destination {
-        case .memory: kept += bytes.array
-        case .stream(let stream):
-            guard failure == nil, let error = PosixProcess.write(bytes, to: stream) else { return }
-            failure = error.isClosedPipe ? .closed : .failed(error)
+        case .memory:
+            error = inspect?(bytes)
+            if error == nil { kept += bytes.array }
+        case .stream(let stream): error = PosixProcess.write(bytes, to: stream)
         }
+        failure = error.map { $0.isClosedPipe ? .closed : .failed($0) }
     }
 }
 

@@ -33,6 +33,11 @@ struct PartitionRead {
     /// Those of them that have no cursor.
     private var drained: Set<TopicPartition>
     private var isFirstFetch = true
+    /// Whether `hiddenEnds` is still to be asked for.
+    private var looksPastEnds: Bool
+    /// The high watermarks of the partitions that are still to be read past their ends.
+    private var hiddenEnds: [TopicPartition: Offset] = [:]
+    private var hidden: HiddenRecords?
     /// The last one is read next.
     private var cursors: [Cursor] = []
 
@@ -76,6 +81,7 @@ struct PartitionRead {
     ) {
         (self.source, self.ends, self.losses) = (source, ends, losses)
         (unfinished, drained) = (partitions, partitions)
+        looksPastEnds = ends.mayMove
     }
 
     /// Waits for the open transactions that `fetch` would run into.
@@ -87,7 +93,7 @@ struct PartitionRead {
     mutating func fetch(_ session: ClusterSession) async throws -> Bool {
         if drained.isEmpty {
             let moved = try await ends.move(source.consumer, session)
-            if moved.isEmpty { return false }
+            if moved.isEmpty { return try await fetchHidden(session) }
             unfinished = Set(moved.keys.map(\.base))
             drained = unfinished
         }
@@ -113,6 +119,26 @@ struct PartitionRead {
             insert(Cursor(partition: partition, records: records[...]))
         }
         return true
+    }
+
+    /// A second transaction may have opened amid the one that the read has waited for. It hides the rest of
+    /// that one. Waiting again might never end, so this reads past it.
+    private mutating func fetchHidden(_ session: ClusterSession) async throws -> Bool {
+        if exchange(&looksPastEnds, with: false) {
+            hiddenEnds = try await RecordPlace.query(.latest).offsets(
+                of: source.consumer.assignment.map(\.base), Admin(session.cluster))
+        }
+        while true {
+            if let records = try await hidden?.next(), let partition = hidden?.partition {
+                insert(Cursor(partition: partition, records: records[...]))
+                return true
+            }
+            guard let partition = hiddenEnds.keys.min(),
+                let end = hiddenEnds.removeValue(forKey: partition)
+            else { return false }
+            hidden = try await HiddenRecords(
+                partition, from: ends.offsets[partition] ?? end, to: end, session.cluster)
+        }
     }
 
     private mutating func receive(into arrived: inout [TopicPartition: [Record]]) async throws {
