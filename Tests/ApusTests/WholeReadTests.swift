@@ -29,6 +29,8 @@ internal import Testing
         for flags in ["--uncommitted", "--uncommitted --group h", "-F \(file)"] {
             #expect(await desk("consume a \(flags)") == ["1", "aborted", "2"], "\(flags)")
         }
+        let measured = try await desk.run("perf consume a --json").objects()
+        #expect(measured.first?["records"] as? Int == 2)
         let wrong = try desk.file(.plain, ["isolation.level=committed"])
         #expect(await desk.run("consume a -F \(wrong)").code == .usage)
     }
@@ -49,7 +51,9 @@ internal import Testing
 
     @Test(
         "a transaction that stays open fails the read",
-        arguments: ["consume a", "consume a --by-time", "consume a --group g", "copy a b"])
+        arguments: [
+            "consume a", "consume a --by-time", "consume a --group g", "copy a b", "perf consume a",
+        ])
     func openTransaction(line: String) async throws {
         try await besideOpenTransaction { _ in
             // On a busy machine, a request may use up the short timeout first.

@@ -7,8 +7,8 @@ struct PerfConsume: ClusterCommand {
     static let help = """
         usage: apus perf consume TOPIC [OPTION]...
 
-        Reads a topic from its start to its end, without a group, and reports the rate
-        and this program's processor time per record.
+        Reads a topic's committed records, without a group, and reports the rate and
+        this program's processor time per record. It first waits for open transactions.
 
           -n, --records N         stops after N records
           --latest                waits for N new records instead, and also reports the
@@ -38,7 +38,13 @@ struct PerfConsume: ClusterCommand {
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
-        try await Kafka.reading(session.cluster, committed: false) {
+        if !readsLatest {
+            let partitions = try await session.cluster.describe(topics: [topic]).topic(topic)
+                .partitionIDs
+            var ends = try await ReadEnds.of(partitions, readsCommitted: true, session.admin)
+            try await ends.awaitTransactions(in: Set(partitions), session)
+        }
+        return try await Kafka.reading(session.cluster, committed: true) {
             try await measure($0, session)
         }
     }
