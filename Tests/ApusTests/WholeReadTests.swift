@@ -35,6 +35,18 @@ internal import Testing
         #expect(await desk.run("consume a -F \(wrong)").code == .usage)
     }
 
+    @Test("the console's export does not turn aborted or pending records into committed ones")
+    func exported() async {
+        let lines = """
+            {"value":"aborted","transaction":"aborted"}
+            {"value":"1"}
+            {"value":"open","transaction":"pending"}
+            """
+        let outcome = await desk.run("produce a --from-json", input: lines)
+        #expect(outcome.code == .failed && outcome.errors.contains("line 3 is marked as pending"))
+        #expect(await desk("consume a") == ["1"])
+    }
+
     /// Runs `body` while partition 0 of `a` has "1", an open transaction, and "2".
     private func besideOpenTransaction(_ body: (inout ScriptedProducer) async throws -> Void)
         async throws

@@ -37,7 +37,8 @@ struct LineForm: LineParser {
         partition = try options.number("--partition", in: 0...Int32.max).map { PartitionIndex($0) }
     }
 
-    /// Returns nil for a blank line that cannot be a record: it is not JSON, or has no separator.
+    /// Returns nil for a blank line that cannot be a record: it is not JSON, or has no separator. Also
+    /// for a record of an aborted transaction, as the console's export marks it.
     func record(_ line: Bytes) throws(Malformed) -> ProducerRecord? {
         var isBlank: Bool { (0..<line.count).allSatisfy { line[$0] == 0x20 || line[$0] == 0x09 } }
         if isJSON { return isBlank ? nil : try record(json: line) }
@@ -59,7 +60,7 @@ struct LineForm: LineParser {
             rawHeaders: headers, partition: partition)
     }
 
-    private func record(json line: Bytes) throws(Malformed) -> ProducerRecord {
+    private func record(json line: Bytes) throws(Malformed) -> ProducerRecord? {
         let object: JSONValue
         do { object = try JSONValue(line, limits: JSONLimits(bytes: .max, isLenient: true)) } catch
         {
@@ -67,6 +68,11 @@ struct LineForm: LineParser {
         }
         // A forgotten value must not become a tombstone.
         guard let value = object["value"] else { throw Malformed(reason: "has no \"value\"") }
+        if object["transaction"]?.text == "aborted" { return nil }
+        if object["transaction"]?.text == "pending" {
+            throw Malformed(
+                reason: "is marked as pending, so its transaction may have been aborted")
+        }
         // The console's export marks a record of which it has only the beginning.
         if object["truncated"] == .bool(true) {
             throw Malformed(reason: "is marked as truncated, so it lacks a part of its record")
