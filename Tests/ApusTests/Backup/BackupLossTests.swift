@@ -128,4 +128,43 @@ internal import Testing
             #expect(!topic.mayLackTombstones(at: shortlyBefore))
         }
     }
+
+    @Test("old gaps do not fail a backup, and compaction during its copy does")
+    func shortTombstoneRetention() async throws {
+        let source = try Desk(["log.cleaner.backoff.ms=10"])
+        let path = source.place.path + "/backup"
+        await source(
+            "topic create a --config cleanup.policy=compact --config segment.ms=1 "
+                + "--config min.cleanable.dirty.ratio=0 --config delete.retention.ms=0")
+        var fillers = 0
+        func replace(_ key: String) async throws {
+            await source("produce a -K :", input: "\(key):new\n")
+            try await eventually {
+                fillers += 1
+                await source("produce a -K :", input: "filler-\(fillers):1\n")
+                return await !source("consume a -K :").contains("\(key):old")
+            }
+        }
+        await source("produce a -K :", input: "first:old\n")
+        await source("produce a -K :", input: "second:old\n")
+        try await replace("second")
+        await source("backup \(path)")
+        let directory = try ClusterBackupDirectory(writing: path, PosixFileSystem())
+        let backup = try #require(try directory.manifest())
+        let partition = try #require(backup.userTopics.first).partitions[0]
+        for compacts in [false, true] {
+            try await source.withCluster { cluster in
+                let session = BackupSession(cluster: cluster) { _ in }
+                var copier = RecordCopier(backup, directory, transactionWait: 0, session)
+                copier.forgetRecords(of: partition)
+                try await copier.copy(to: [partition: Offset(1)])
+                if compacts { try await replace("first") }
+                try await copier.copy(to: cluster.offsets(of: [partition], at: .latest))
+                let now = cluster.clock.wall()
+                #expect(copier.topicsThatMayLackTombstones(at: now) == ["a"])
+                await copier.recountOvertaken(at: now)
+                #expect(copier.topicsThatMayLackTombstones(at: now) == (compacts ? ["a"] : []))
+            }
+        }
+    }
 }

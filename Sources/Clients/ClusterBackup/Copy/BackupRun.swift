@@ -105,11 +105,12 @@ package struct BackupRun {
         run.copier.backup.settings = try await ClusterSettings(of: Admin(session.cluster))
         try await run.copyConsistently()
         try run.commit()
-        let compacted = run.copier.topicsThatMayLackTombstones(at: session.cluster.clock.wall()).map
-        {
+        let now = session.cluster.clock.wall()
+        await run.copier.recountOvertaken(at: now)
+        let compacted = run.copier.topicsThatMayLackTombstones(at: now).map {
             "topic \"\($0)\" may have lost tombstones while it was copied, so a restore may bring "
-                + "deleted keys back; raise its delete.retention.ms to ten times the duration of a "
-                + "backup and back up with --full, or use --exclude-topic"
+                + "deleted keys back; back up again with --full, and if that keeps failing, raise its "
+                + "delete.retention.ms to ten times the duration of a backup"
         }
         let hidden = await HiddenTopics(
             in: session.cluster, besides: run.copier.backup.topics.map(\.name),

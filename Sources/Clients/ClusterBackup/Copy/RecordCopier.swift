@@ -29,8 +29,10 @@ struct RecordCopier {
     private var outdated: Set<TopicPartition> = []
     /// The partitions whose `lastBatch` is from an earlier run, and has not been found again yet.
     private var unconfirmed: Set<TopicPartition>
-    /// The topics in which compaction has removed records after some that were copied earlier.
-    private var overtaken: Set<String> = []
+    /// The partitions in which compaction has removed records after some that were copied earlier.
+    private var overtaken: Set<TopicPartition> = []
+    /// The number of stored records, of the partitions whose files are all from this run.
+    private var recordCounts: [TopicPartition: Int] = [:]
     /// Is shown every batch while the end of the backup is copied.
     private var cut: TransactionCut?
     private var cluster: Cluster { session.cluster }
@@ -67,8 +69,30 @@ struct RecordCopier {
 
     /// The topics in which a tombstone may have expired after its key's value was copied.
     func topicsThatMayLackTombstones(at now: Timestamp) -> [String] {
-        backup.topics.filter { overtaken.contains($0.name) && $0.mayLackTombstones(at: now) }
-            .map(\.name)
+        backup.topics.filter {
+            $0.mayLackTombstones(at: now) && $0.partitions.contains(where: overtaken.contains)
+        }.map(\.name)
+    }
+
+    /// Reads the partitions of those topics again, and clears each that still has all of the stored records.
+    /// Compaction removes a key's value before its tombstone, so no stored key has been deleted there.
+    mutating func recountOvertaken(at now: Timestamp) async {
+        for partition in backup.topics.filter({ $0.mayLackTombstones(at: now) }).flatMap(
+            \.partitions)
+        where overtaken.contains(partition) {
+            guard let stored = recordCounts[partition] else { continue }
+            if (try? await countRecords(of: partition)) == stored { overtaken.remove(partition) }
+        }
+    }
+
+    /// The committed records that the cluster has at the offsets of the backup.
+    private func countRecords(of partition: TopicPartition) async throws -> Int {
+        var read = BatchRead(
+            partition, from: backup[partition].start, to: backup[partition].end,
+            readsCommitted: true, cluster)
+        var count = 0
+        while let batch = try await read.next() { count += Int(batch.header.recordCount) }
+        return count
     }
 
     /// Compares the logs with what the backup has of them. Drops the records before their starts, and
@@ -235,7 +259,7 @@ struct RecordCopier {
             if next >= end { break }
             if header.baseOffset > next || header.recordCount <= header.lastOffsetDelta {
                 try expectNoGap(in: partition)
-                if !backup[partition].files.isEmpty { overtaken.insert(partition.topic) }
+                if !backup[partition].files.isEmpty { overtaken.insert(partition) }
             }
             guard header.baseOffset < end else {
                 next = end
@@ -246,7 +270,9 @@ struct RecordCopier {
             (next, last) = (header.nextOffset, identity)
         }
         if !kept.isEmpty {
+            if backup[partition].files.isEmpty { recordCounts[partition] = 0 }
             writtenFiles.insert(try directory.append(kept, to: partition, in: &backup))
+            recordCounts[partition]? += kept.reduce(0) { $0 + Int($1.header.recordCount) }
             copiedBytes += kept.reduce(0) { $0 + $1.bytes.count }
         }
         backup[partition].end = next
