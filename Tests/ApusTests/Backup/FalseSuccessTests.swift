@@ -96,6 +96,31 @@ internal import Testing
         for line in ["acl list", "quota list"] { #expect(await standby(line) == original(line)) }
     }
 
+    @Test("a password that the backup lacks is refused if the backup's ACLs give its user rights")
+    func surplusUsers() async throws {
+        let (original, standby) = (try Desk.forBackups(), try Desk.forBackups())
+        await original("produce a", input: "1\n")
+        for user in ["stayer", "leaver"] {
+            await original("acl add --allow User:\(user) --operation read --topic a")
+        }
+        await original("user set stayer", input: "hush\n")
+        try await eventually { await original("user list").joined().contains("stayer") }
+        await original("backup \(path)")
+        for user in ["stayer", "leaver", "node"] {
+            await standby("user set \(user)", input: "hush\n")
+        }
+        try await eventually { await standby("user list").joined().contains("node") }
+
+        let refused = await standby.run("restore \(path)")
+        #expect(refused.code == .failed)
+        #expect(
+            refused.errors.contains("1 right that the backup lacks: the password of user leaver;"))
+        await standby("user delete leaver --execute")
+        try await eventually { await !standby("user list").joined().contains("leaver") }
+        let restored = await standby.run("restore \(path)")
+        #expect(restored.code == .success && restored.errors.contains("can still log in: node\n"))
+    }
+
     @Test("a record that the console's export marked as truncated is not produced")
     func truncatedRecord() async throws {
         let lines = [#"{"value":"whole","truncated":false}"#, #"{"value":"pa","truncated":true}"#]

@@ -42,9 +42,16 @@ extension ClusterSettings {
             if !own.isEmpty { groups.append(Group(id: group.id, settings: own)) }
         }
         (quotas, acls) = try await Self.rights(of: admin)
-        let users = try await Self.ifSupported { try await admin.credentials() }.map(\.user)
-        secrets += users.exactSet.sortedTexts.map { "the SCRAM password of user \"\($0)\"" }
+        secrets += try await Self.users(of: admin).map(Self.secret(ofUser:))
     }
+
+    /// The users with a SCRAM password, ascending.
+    static func users(of admin: Admin) async throws -> [String] {
+        try await ifSupported { try await admin.credentials() }.map(\.user).exactSet.sortedTexts
+    }
+
+    /// A backup names its users only in these words, so they must not change.
+    static func secret(ofUser name: String) -> String { "the SCRAM password of user \"\(name)\"" }
 
     static func rights(of admin: Admin) async throws -> (quotas: [Quota], acls: [ACL]) {
         let quotas = try await ifSupported { try await admin.quotas(of: [:]) }.map {

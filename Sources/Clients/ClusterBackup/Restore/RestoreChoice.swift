@@ -40,7 +40,13 @@ package struct RestoreChoice {
             _ = try await RestoreMarker.find(
                 for: backup.renamingTopic(to: newName), scope: scope, in: session.cluster)
             if scope == .cluster {
-                try await SurplusRights.expectNone(in: session.cluster, besides: backup.settings)
+                let users = try await SurplusRights.expectNone(
+                    in: session.cluster, besides: backup.settings)
+                if !users.isEmpty {
+                    session.note(
+                        "these SCRAM users are not in the backup, and can still log in: "
+                            + SurplusRights.list(users))
+                }
             }
         }
         return try BackupRestorePlan(
