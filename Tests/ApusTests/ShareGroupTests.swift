@@ -2,6 +2,7 @@ internal import ApusBrokerHarness
 internal import ApusClient
 internal import ApusPrimitives
 internal import ApusWireProtocol
+internal import Glibc
 internal import Testing
 
 @testable internal import apus
@@ -63,6 +64,21 @@ internal import Testing
         while await desk("group describe w").last != "jobs 0 1 1 0 - - -" {
             try Task.checkCancellation()
         }
+    }
+
+    @Test("a full disk uses up no delivery: the records are printed once it has room")
+    func fullDisk() async throws {
+        let desk = try Desk()
+        await desk("produce jobs", input: "a\nb\n")
+        var writes = 0
+        let outcome = await desk.run("consume jobs --share-group w --max 2") {
+            $0.output.inspect = { _ in
+                writes += 1
+                return writes > 3 ? nil : FileError(operation: "write", path: "out", code: ENOSPC)
+            }
+        }
+        #expect(outcome.code == .success && outcome.output == "\na\nb\n")
+        #expect(outcome.errors.contains("keeping its records until the output's disk has room"))
     }
 
     @Test("a consumer group's name cannot be used for a share group")

@@ -142,7 +142,9 @@ class ToolsWithoutCodecs(Checks):
             "group", "reset-offsets", "workers", "--share", "--topic", "zstd", "--to-earliest",
             "--execute")
         command = ["consume", "zstd", "--share-group", "workers", "--max", str(len(VALUES))]
-        self.assert_fails(self.broker.apus(*command, hidden=True), "zstd")
+        # More starts than a record has deliveries.
+        for _ in range(6):
+            self.assert_fails(self.broker.apus(*command, hidden=True), "zstd")
         self.assertCountEqual(self.broker.succeeds(*command).splitlines(), VALUES)
 
     def test_log_verify_and_dump_find_no_damage(self) -> None:

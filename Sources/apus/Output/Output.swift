@@ -46,6 +46,16 @@ final class Output {
 
     var isOpen: Bool { failure == nil }
 
+    var isFull: Bool { if case .failed(let error) = failure { error.isNoSpace } else { false } }
+
+    /// Tries a full disk again. It writes a line feed, because the last line may have been cut off.
+    func resume() {
+        guard isFull else { return }
+        (failure, count) = (nil, 0)
+        write(UInt8(ascii: "\n"))
+        flush()
+    }
+
     /// All that was flushed, of an output in memory.
     var contents: Bytes { Bytes(kept) }
 

@@ -8,9 +8,10 @@ internal import ApusSchemaClient
 /// A record is accepted after it was written to standard output, so the group prints each at least
 /// once. A queue has no end: this waits until the limit is reached or it is stopped.
 ///
-/// A record that is given back loses one of its deliveries. So this takes none while the schema
-/// registry is unusable at the start, and keeps those that it has through a later outage. A refusal
-/// ends the command, because waiting would keep the records from members that may read them.
+/// A record that is given back loses one of its deliveries. So this takes none while a codec is missing
+/// or the schema registry is unusable at the start. It keeps those that it has through a later outage,
+/// and while its output's disk is full. A registry's refusal ends the command, because waiting would
+/// keep the records from members that may read them.
 struct ShareRead {
     let group: String
     let limit: Int?
@@ -19,6 +20,8 @@ struct ShareRead {
     var printer: RecordPrinter
 
     func run(_ topics: [String], _ session: ClusterSession) async throws -> ExitCode {
+        // Any batch may need them, and it is acquired before its codec is known.
+        for codec in [Compression.zstd, .lz4] { _ = try codec.compress(Bytes("probe")) }
         try await printer.decoder?.checkRegistry()
         var warning = await warningOfSkippedRecords(session)
         let notes = Notes()
@@ -37,19 +40,20 @@ struct ShareRead {
                     if let warning = warning.take() { tell(warning, session) }
                 }
                 let (count, failure) = try await print(batch, session.output)
-                guard session.output.isOpen else { return (0, false) }
+                guard session.output.isOpen || session.output.isFull else { return (0, false) }
                 if let failure, !Self.isOutage(failure) {
                     // It is thrown once the printed records are accepted.
                     refusal = failure
                     return (count, false)
                 }
-                if let failure, !isWaiting {
-                    tell(
-                        "keeping its records until they can be decoded: \(failure.sentence)",
-                        session
-                    )
+                let condition =
+                    session.output.isFull
+                    ? "the output's disk has room"
+                    : failure.map { "they can be decoded: \($0.sentence)" }
+                if let condition, !isWaiting {
+                    tell("keeping its records until \(condition)", session)
                 }
-                isWaiting = failure != nil
+                isWaiting = condition != nil
                 shown += count
                 isLate = needsLimit && session.cluster.clock.monotonic() > session.deadline
                 return (count, !isLate && !session.shell.stop.isMade)
@@ -66,21 +70,24 @@ struct ShareRead {
         error.kind == .unavailable || error.kind == .malformedResponse
     }
 
-    /// Prints up to the first record for which the registry cannot be asked.
+    /// Prints up to the first record for which the registry cannot be asked. None counts as printed if
+    /// the output fails.
     private nonisolated(nonsending) func print(
         _ batch: ConsumerBatch<KafkaBytes?, KafkaBytes?>, _ output: Output
     ) async throws -> (count: Int, failure: SchemaRegistryError?) {
-        defer { output.flush() }
-        var count = 0
+        output.resume()
+        guard output.isOpen else { return (0, nil) }
+        var (count, failure) = (0, SchemaRegistryError?.none)
         do {
             for record in batch {
                 try await printer.write(record, output)
                 count += 1
             }
         } catch let error as SchemaRegistryError {
-            return (count, error)
+            failure = error
         }
-        return (count, nil)
+        output.flush()
+        return (output.isOpen ? count : 0, failure)
     }
 
     /// Kafka's default surprises people who produce first.
