@@ -32,6 +32,9 @@ internal import Testing
             ("copy t u --from 1714559400", "s@MILLISECONDS"),
             ("consume t --from s@1714559400", "a time such as"),
             ("group reset-offsets g --topic t --to-datetime 1714559400", "milliseconds since"),
+            ("group reset-offsets g --topic t --to-datetime 20240501", "milliseconds since"),
+            ("group reset-offsets g --topic t --to-datetime 20240501103000", "milliseconds since"),
+            ("topic delete-records t --before s@1714559400000000 --execute", "a time such as"),
             ("topic delete-records t --before 6M --execute", "an age such as"),
         ] {
             let outcome = await desk.run(line)
