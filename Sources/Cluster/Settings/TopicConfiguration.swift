@@ -29,6 +29,8 @@ package struct TopicConfiguration: Sendable, Equatable {
     package let retentionBytes: Int64
     /// Negative: no limit.
     package let retentionMilliseconds: Int64
+    /// Nobody has set `retention.ms` at any level, so a record is no older than its arrival.
+    package let agesFromArrival: Bool
     /// Of archived segments on the broker's disk. Negative: no limit.
     package let localRetentionBytes: Int64
     package let localRetentionMilliseconds: Int64
@@ -81,6 +83,9 @@ package struct TopicConfiguration: Sendable, Equatable {
         acknowledgesAfterFlush = values.bool("acknowledge.after.flush")
         retentionBytes = values.int64("retention.bytes")
         retentionMilliseconds = values.int64("retention.ms")
+        agesFromArrival =
+            Self.value("retention.ms", overrides: overrides, layers: layers)?.source
+            == .defaultValue
         func local(_ name: String) -> Int64 {
             let own = values.int64("local.\(name)")
             return own == -2 ? values.int64(name) : own

@@ -145,7 +145,10 @@ extension ConfigurationKey {
                 Synonym(name: "log.retention.minutes", factor: 60_000),
                 Synonym(name: "log.retention.hours", factor: 3_600_000),
             ],
-            "The age in milliseconds after which segments are deleted; -1 for no limit."),
+            """
+            The age in milliseconds after which segments are deleted; -1 for no limit. It goes by \
+            the records' timestamps. The default counts from their arrival at the earliest.
+            """),
         topic(
             "cleanup.policy", from: "log.cleanup.policy",
             """

@@ -134,10 +134,14 @@ struct ArchiveUpkeep: Sendable {
         }
         guard let archive = bucket.archive(of: partition, head) else { return }
         let oldest = total.oldestKept(at: now)
-        // For a bucket that fails. The log can judge by age only if it has all records: an evicted one may be younger.
-        let knowsAges = try log.logStartOffset <= head.start
+        // For a bucket that fails. The log can judge by age only if no evicted record may be younger than its own.
+        let isAllOld = head.newest > .none && head.newest < oldest ?? .none
+        let knowsAges = try log.logStartOffset <= head.start || isAllOld
         let expiredBelow = try? log.startAfterRetention(total, now: now, byAge: knowsAges)
-        bucket.reader.trim(of: archive, oldestKept: oldest, sizeLimit: sizeLimit) { result in
+        bucket.reader.trim(
+            of: archive, oldestKept: oldest, agesFromArrival: total.agesFromArrival,
+            sizeLimit: sizeLimit
+        ) { result in
             switch result {
             case .success(let trim): if let trim { bucket.trim(partition, of: id, in: epoch, trim) }
             case .failure(let error):

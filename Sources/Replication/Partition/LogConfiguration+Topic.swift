@@ -13,6 +13,7 @@ extension LogConfiguration {
         indexIntervalBytes = topic.indexIntervalBytes
         retentionBytes = Int64(topic.retentionBytes)
         retentionMilliseconds = topic.retentionMilliseconds
+        agesFromArrival = topic.agesFromArrival
         flushMessages = topic.flushMessages
         flushMilliseconds = topic.flushMilliseconds
         fileDeleteDelayMilliseconds = topic.fileDeleteDelayMilliseconds

@@ -59,12 +59,14 @@ extension Partition {
 
     /// Appends what the leader sent, unchanged, and adopts the leader's high watermark and log start offset.
     ///
-    /// - Parameter end: where the log ended when the records were requested.
+    /// - Parameters:
+    ///   - end: where the log ended when the records were requested.
+    ///   - arrival: by when they had arrived in the partition; `.none` stands for now.
     /// - Returns: false if the log has to be flushed before it takes them.
     @discardableResult
     func copy(
         _ records: Bytes, in generation: ReplicaGeneration, at end: Offset, highWatermark: Offset,
-        logStart: Offset
+        logStart: Offset, arrival: Timestamp = .none
     ) throws(Refusal) -> Bool {
         let whole = try Self.wholeBatches(of: records, upTo: generation.leaderEpoch)
         #if APUS_SABOTAGE
@@ -95,6 +97,7 @@ extension Partition {
                     whole.isEmpty ? false : try log.appendAsFollower(whole, flushDuty: .caller)
                 let newEnd = try log.logEndOffset
                 let isTaken = whole.isEmpty || newEnd > end
+                if arrival != .none, newEnd > before { log.noteArrival(by: arrival) }
                 if isFlushDue, isTaken { log.commit(upTo: newEnd) { _ in } }
                 let committed = min(max(highWatermark, try log.logStartOffset), newEnd)
                 log.highWatermark = committed
@@ -228,7 +231,7 @@ extension Partition {
     ) throws(Refusal) -> Bool {
         try copy(
             records, in: generation, at: end, highWatermark: Offset(data.highWatermark),
-            logStart: Offset(data.logStartOffset))
+            logStart: Offset(data.logStartOffset), arrival: Timestamp(data.arrivalTime))
     }
 
     func flushCopies() throws(Refusal) {

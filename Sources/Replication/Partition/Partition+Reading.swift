@@ -30,10 +30,14 @@ package struct PartitionSlice: Sendable {
     package var copy: Bytes?
     /// The offset is below the first one on the disk. An empty slice may wait for the bucket.
     package var isArchived = false
+    /// For a follower that copies old records: a time by which they had arrived.
+    package var arrival = Timestamp.none
 
-    /// The first bytes, without what this says to a follower.
+    /// The first bytes, without what this says of a follower's progress.
     package func prefix(_ count: Int) -> PartitionSlice {
-        PartitionSlice(slice: slice.prefix(count), highWatermark: highWatermark, aborted: aborted)
+        PartitionSlice(
+            slice: slice.prefix(count), highWatermark: highWatermark, aborted: aborted,
+            arrival: arrival)
     }
 }
 
@@ -188,7 +192,8 @@ extension Partition {
                     highWatermark: committed,
                     isSettled: offset == slice.logEndOffset && offset == committed && isInSync,
                     isAwaited: isInSync || sent != nil && awaits(follower.id, &state),
-                    copy: state.uncommitted?.content(of: slice, in: state.machine.generation))
+                    copy: state.uncommitted?.content(of: slice, in: state.machine.generation),
+                    arrival: isInSync || slice.count == 0 ? .none : oldArrival(of: slice, in: log))
             } catch {
                 #if APUS_SABOTAGE
                 if isSabotaged("droppedProposal") { wakeups.hasProposal = false }
@@ -203,6 +208,13 @@ extension Partition {
                 throw Refusal(error)
             }
         }
+    }
+
+    /// `.none` for records of the last hour, for which the follower's own time is good enough.
+    @inline(never) private func oldArrival(of slice: LogSlice, in log: Log) -> Timestamp {
+        let limit = Timestamp(context.clock.wall().rawValue &- 3_600_000)
+        guard let time = log.arrival(of: slice), time < limit else { return .none }
+        return time
     }
 
     /// Refuses a follower whose log matches this one up to the epoch's start. The read reports any other trouble.

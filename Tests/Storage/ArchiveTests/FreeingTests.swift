@@ -28,6 +28,26 @@ struct FreeingTests {
         #expect(try log.logStartOffset == Offset(31))
     }
 
+    @Test("under the default retention no piece is older than its upload")
+    func arrival() throws {
+        let leader = try Leader()
+        for number in 0..<30 as Range<Int64> { try leader.append(time: Timestamp(number)) }
+        leader.scene.clock.advance(1000)
+        let uploaded = leader.scene.clock.wall()
+        try leader.upload()
+        func start(keeping oldest: Timestamp, agesFromArrival: Bool) throws -> Offset? {
+            try finished {
+                leader.reader.trim(
+                    of: leader.archive, oldestKept: oldest, agesFromArrival: agesFromArrival,
+                    sizeLimit: nil, then: $0)
+            }?.start
+        }
+        let later = Timestamp(leader.scene.clock.wall().rawValue + 1)
+        #expect(try start(keeping: uploaded, agesFromArrival: true) ?? .zero == .zero)
+        #expect(try start(keeping: uploaded, agesFromArrival: false) == Offset(30))
+        #expect(try start(keeping: later, agesFromArrival: true) == Offset(30))
+    }
+
     @Test("without the store, an archive is dropped only once its youngest piece has expired")
     func withoutStore() throws {
         let leader = try Leader(cacheBytes: 0)

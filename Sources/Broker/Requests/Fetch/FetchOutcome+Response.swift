@@ -44,6 +44,7 @@ extension FetchOutcome {
         }
         message.preferredReadReplica = data.preferredReadReplica.rawValue
         message.records = data.records.take() ?? .bytes(.empty)
+        message.arrivalTime = data.arrival.rawValue
         if isStreamed { message.streamOffset = targets[index].fetchOffset.rawValue }
         if let end = data.diverging {
             message.divergingEpoch.epoch = end.epoch.rawValue
@@ -52,9 +53,9 @@ extension FetchOutcome {
         return message
     }
 
-    /// Whether the response has no error and no divergence, so that `write` can write it.
+    /// Whether the response has no error, no divergence and no times of arrival, so that `write` can write it.
     var isFlat: Bool {
-        !hasAnyError && !(isCutShort && data.contains { $0.diverging != nil })
+        !hasAnyError && !hasArrivals && !(isCutShort && data.contains { $0.diverging != nil })
     }
 
     /// Writes the response with its header. Returns how many error codes it has, which all say that there is none.

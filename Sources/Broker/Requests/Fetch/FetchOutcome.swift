@@ -15,6 +15,7 @@ struct FetchOutcome {
         var aborted: [AbortedTransaction]?
         var preferredReadReplica = BrokerID.none
         var diverging: EpochEnd?
+        var arrival = Timestamp.none
         /// nil if `byteCount` is 0.
         var records: Payload?
         var byteCount = 0
@@ -36,6 +37,8 @@ struct FetchOutcome {
     private(set) var hasAnyError = false
     /// Records end where a segment or a limit does, and more are there: waiting brings no more.
     private(set) var isCutShort = false
+    /// A follower is told when some of the records arrived.
+    private(set) var hasArrivals = false
     /// The targets whose records are withheld until they have been checked, which wakes their waiters.
     var checking: [Int] = []
     /// The bytes that are withheld.
@@ -64,6 +67,7 @@ struct FetchOutcome {
         if !checking.isEmpty { checking = [] }
         (byteCount, copiedCount, checkingCount) = (0, 0, 0)
         (hasError, hasAnyError, isCutShort, isEnough) = (false, false, false, false)
+        hasArrivals = false
     }
 
     func byteCount(at target: Int) -> Int { data[target].byteCount }
@@ -89,7 +93,8 @@ struct FetchOutcome {
                 lastStableOffset: min(read.slice.lastStableOffset, read.highWatermark),
                 logStartOffset: read.slice.logStartOffset, aborted: read.aborted,
                 preferredReadReplica: read.preferred ?? .none, diverging: read.diverging,
-                records: records, byteCount: count))
+                arrival: read.arrival, records: records, byteCount: count))
+        if read.arrival != .none { hasArrivals = true }
         byteCount += count
         if read.diverging != nil || read.preferred != nil || read.slice.isTruncatedByLimit {
             isCutShort = true

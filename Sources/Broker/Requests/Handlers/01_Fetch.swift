@@ -22,6 +22,7 @@ internal import ApusWireProtocol
 ///   and are told which transactions were aborted (KIP-98). `minBytes` counts what they may read.
 /// - Followers read up to the log's end. From where they ask says what they have, and they are told where
 ///   their log is another one (KIP-101, KIP-595). Those of Apus may turn their session into a `FollowerStream`.
+///   One that is out of sync is told when old records arrived, so that its copy expires with the original.
 /// - Reading from the closest replica (KIP-392), from 11 on: followers answer consumers, up to the high
 ///   watermark that they know; with `replica.selector.class` leaders name the replica in a consumer's rack.
 ///   A follower that is out of sync, or has fenced itself, names the leader.

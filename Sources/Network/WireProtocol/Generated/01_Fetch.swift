@@ -424,6 +424,9 @@ package struct FetchResponse: ResponseMessage {
         package var records: Payload?
         /// An extension of Apus: the offset from which a stream has read these records.
         package var streamOffset: Int64 = -1
+        /// An extension of Apus: for a follower that copies old records, a time by which they had
+        /// arrived.
+        package var arrivalTime: Int64 = -1
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -451,6 +454,7 @@ package struct FetchResponse: ResponseMessage {
                     case 1: currentLeader = try LeaderIdAndEpoch(from: &reader, version: version)
                     case 2: snapshotId = try SnapshotId(from: &reader, version: version)
                     case 10000: streamOffset = try reader.readInt64()
+                    case 10001: arrivalTime = try reader.readInt64()
                     default: unknownTaggedFields.append(try tags.unknown(&reader))
                     }
                 }
@@ -493,6 +497,11 @@ package struct FetchResponse: ResponseMessage {
                     var field = ByteWriter(capacity: 64)
                     field.write(streamOffset)
                     tags.add(10000, field.finish())
+                }
+                if arrivalTime != -1 {
+                    var field = ByteWriter(capacity: 64)
+                    field.write(arrivalTime)
+                    tags.add(10001, field.finish())
                 }
                 tags.finish(into: &writer)
             }

@@ -13,7 +13,7 @@ struct ArchiveEntry: Sendable, Equatable {
     /// Bytes of batches.
     var size: Int64
     var maxTimestamp: Timestamp
-    /// Retention counts from here: the largest timestamp, or the upload time of a piece without any.
+    /// The default retention counts from here: the largest timestamp or the upload time, whichever is later.
     var ageTime: Timestamp
     /// The lowest first offset of the transactions whose abort markers are here; nil without any.
     var lowestAborted: Offset?
@@ -28,6 +28,9 @@ struct ArchiveEntry: Sendable, Equatable {
     private static let sectionLimit = 80 << 20
 
     var isPiece: Bool { level == 0 }
+    /// A retention by timestamps counts from here. For a page it is only an upper bound, because some of
+    /// its pieces may have no timestamps.
+    var timestampAge: Timestamp { isPiece && maxTimestamp > .none ? maxTimestamp : ageTime }
     var name: ObjectName {
         ObjectName(version: version, token: token, kind: isPiece ? .piece : .page)
     }

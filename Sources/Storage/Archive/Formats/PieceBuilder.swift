@@ -76,7 +76,7 @@ struct PieceBuilder: ~Copyable {
         let entry = ArchiveEntry(
             version: name.version, token: name.token, start: index.marks[0].offset, end: end,
             size: Int64(size), maxTimestamp: latest,
-            ageTime: latest > .none ? latest : max(now, Timestamp(0)),
+            ageTime: max(latest, now, Timestamp(0)),
             lowestAborted: aborted.map(\.firstOffset).min(), indexBytes: sections[0].count,
             abortBytes: sections[1].count, producerBytes: sections[2].count)
         return (entry, ObjectData(chunks: chunks + sections))

@@ -125,12 +125,15 @@ package final class ArchiveReader: Sendable {
     /// The trim that retention asks for; nil if it would change nothing. Whole pieces go, oldest first. It
     /// also measures a head whose size is out of date. It does not need the store if the head shows that all pieces go.
     ///
-    /// - Parameter sizeLimit: how many bytes the archive must keep. It may be negative.
+    /// - Parameters:
+    ///   - agesFromArrival: no piece is older than its upload. The head cannot show that.
+    ///   - sizeLimit: how many bytes the archive must keep. It may be negative.
     package func trim(
-        of archive: PartitionArchive, oldestKept: Timestamp?, sizeLimit: Int64?,
-        then: @escaping ArchiveCompletion<ArchiveTrim?>
+        of archive: PartitionArchive, oldestKept: Timestamp?, agesFromArrival: Bool = false,
+        sizeLimit: Int64?, then: @escaping ArchiveCompletion<ArchiveTrim?>
     ) {
-        let query = TrimQuery(oldestKept: oldestKept, sizeLimit: sizeLimit)
+        let query = TrimQuery(
+            oldestKept: oldestKept, agesFromArrival: agesFromArrival, sizeLimit: sizeLimit)
         guard query.mayChange(archive.head) else { return then(.success(nil)) }
         if let trim = query.trimOfAll(archive.head) { return then(.success(trim)) }
         run(query, in: archive, then: then)

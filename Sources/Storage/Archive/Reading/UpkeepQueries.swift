@@ -32,14 +32,16 @@ extension [LeaderEpochs.Entry] {
 /// Finds the pieces that retention no longer keeps, oldest first, and measures what is left.
 struct TrimQuery: ArchiveQuery {
     private let oldestKept: Timestamp?
+    private let agesFromArrival: Bool
     private let sizeLimit: Int64?
     /// What is kept so far, newest first.
     private var kept: [ArchiveEntry] = []
     private var size: Int64 = 0
     private var start: Offset?
 
-    init(oldestKept: Timestamp?, sizeLimit: Int64?) {
+    init(oldestKept: Timestamp?, agesFromArrival: Bool, sizeLimit: Int64?) {
         self.oldestKept = oldestKept
+        self.agesFromArrival = agesFromArrival
         self.sizeLimit = sizeLimit
     }
 
@@ -52,7 +54,7 @@ struct TrimQuery: ArchiveQuery {
 
     /// The trim that empties the archive, if the head alone shows that retention keeps none of it.
     func trimOfAll(_ head: ArchiveHead) -> ArchiveTrim? {
-        let isExpired = head.newest > .none && head.newest < oldestKept ?? .none
+        let isExpired = !agesFromArrival && head.newest > .none && head.newest < oldestKept ?? .none
         guard isExpired || sizeLimit ?? .max <= 0 else { return nil }
         return ArchiveTrim(start: head.end, version: head.version)
     }
@@ -64,7 +66,8 @@ struct TrimQuery: ArchiveQuery {
             (size, start) = (kept.size, head.start)
         }
         while let entry = kept.last {
-            if entry.ageTime < oldestKept ?? .none || size - entry.size >= sizeLimit ?? .max {
+            let time = agesFromArrival ? entry.ageTime : entry.timestampAge
+            if time < oldestKept ?? .none || size - entry.size >= sizeLimit ?? .max {
                 kept.removeLast()
                 (size, start) = (max(size - entry.size, 0), entry.end)
             } else if entry.isPiece {
@@ -78,7 +81,7 @@ struct TrimQuery: ArchiveQuery {
         }
         let trim = ArchiveTrim(
             start: start ?? head.start, version: head.version, size: size,
-            oldest: kept.last?.ageTime ?? .none)
+            oldest: kept.last?.timestampAge ?? .none)
         return head.trimming(trim) == head ? nil : trim
     }
 }

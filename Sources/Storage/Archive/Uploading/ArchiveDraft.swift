@@ -149,9 +149,13 @@ struct ArchiveDraft: Sendable {
             size: max(head.size.saturatingSum(newBytes), 0),
             oldest: head.start == base.start ? head.oldest : .none)
         if let oldest = entries.first(where: { $0.end > head.start }), oldest.isPiece {
-            (next.size, next.oldest) = (kept.size, oldest.ageTime)
+            (next.size, next.oldest) = (kept.size, oldest.timestampAge)
         }
-        next.newest = kept.reduce(.none) { max($0, $1.ageTime) }
+        // The last head knows more of its pages than their entries say.
+        let ofPages = base.newest > .none ? base.newest : Timestamp(.max)
+        next.newest = live.reduce(.none) {
+            max($0, $1.isPiece ? $1.timestampAge : min($1.ageTime, ofPages))
+        }
         result.draft.base = next
         (result.draft.entries, result.draft.epochs) = (kept, manifest.epochs)
         (result.draft.newPieces, result.draft.newBytes) = (0, 0)

@@ -76,7 +76,9 @@ struct RepairWriter: Sendable {
         // Retention then drops them together with the records that follow them.
         for place in done.undated.reversed() where place + 1 < entries.count {
             entries[place].ageTime = entries[place + 1].ageTime
-            if entries[place].isPlaceholder { entries[place].maxTimestamp = entries[place].ageTime }
+            if entries[place].isPlaceholder {
+                entries[place].maxTimestamp = entries[place + 1].timestampAge
+            }
         }
         guard entries.last?.end == head.end, entries.isAscending
         else { return then(.failure(.diverged("its batches do not end where the pieces do"))) }
@@ -199,6 +201,7 @@ struct RepairWriter: Sendable {
             then: onSuccess(orElse: done) { open in
                 var entry = ArchiveEntry(
                     placeholderFor: offsets, version: version, time: time(of: lost))
+                if let lost { entry.maxTimestamp = lost.timestampAge }
                 entry.lowestAborted = open.first?.start
                 done(.success(add(entry, inPlaceOf: lost)))
             })

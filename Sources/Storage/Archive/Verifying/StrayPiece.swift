@@ -64,7 +64,7 @@ extension DirectReader {
         let footer = try PieceFooter(tail.slice(index..<tail.count), of: entry, key: key)
         let latest = footer.index.marks.reduce(Timestamp.none) { max($0, $1.maxTimestamp) }
         entry.maxTimestamp = latest
-        entry.ageTime = latest > .none ? latest : Timestamp(max(listed.modified, 0))
+        entry.ageTime = max(latest, Timestamp(max(listed.modified, 0)))
         entry.lowestAborted = footer.aborted.map(\.firstOffset).min()
         return Draft(entry: entry, index: footer.index)
     }

@@ -21,6 +21,8 @@ package struct LogConfiguration: Sendable, Equatable {
     package var indexIntervalBytes = 4096
     package var retentionBytes: Int64 = -1
     package var retentionMilliseconds: Int64 = 604_800_000
+    /// Retention takes a record to be no older than its arrival, whatever its timestamp says.
+    package var agesFromArrival = false
     /// An append flushes once this many records are unflushed.
     package var flushMessages = Int64.max
     /// Age of the oldest unflushed record at which housekeeping flushes.

@@ -54,7 +54,7 @@ extension LogCleaner {
             let model = try log.withContents { (contents, _) throws(LogError) in
                 try contents.model(of: group, truncationCount: truncationCount)
             }
-            // Keep the modification time, which gives the age of a segment without timestamps.
+            // Keep the modification time, which says when the records arrived.
             let modified = try context.reading { () throws(FileError) in
                 try context.files.attributes(model.path(.log))?.modified
             }

@@ -91,7 +91,7 @@ extension LogContents {
                     isDeletable =
                         try isEviction
                         ? evictionTime(ofSegment: deletable, now: now.stamp) < oldest
-                        : isExpired(deletable, now: now.stamp, oldest: oldest)
+                        : isExpired(deletable, now: now.stamp, oldest: oldest, configuration)
                 }
             }
             if !isDeletable { break }
@@ -110,10 +110,15 @@ extension LogContents {
     }
 
     private mutating func isExpired(
-        _ index: Int, now: Timestamp, oldest: Timestamp
+        _ index: Int, now: Timestamp, oldest: Timestamp, _ configuration: LogConfiguration
     ) throws(LogError) -> Bool {
         guard try latestTimestamp(ofSegment: index, now: now) < oldest else {
             try warnOfFuture(inSegment: index, now: now, oldest: oldest)
+            return false
+        }
+        if configuration.agesFromArrival,
+            try arrival(ofSegment: index, before: oldest, now: now) >= oldest
+        {
             return false
         }
         // Do not delete records because of a flipped bit in the time index.
@@ -155,7 +160,8 @@ extension LogContents {
         guard kept >= 0, configuration.cleanup.contains(.delete) else { return Timestamp(.max) }
         // Segments are deleted oldest first.
         let latest = try latestTimestamp(ofSegment: 0, now: now)
-        let expiry = latest.later(by: kept)
+        let arrived = try configuration.agesFromArrival ? arrival(ofSegment: 0, now: now) : latest
+        let expiry = max(latest, arrived).later(by: kept)
         if latest <= now { return expiry }
         let warning = try modified(ofSegment: 0, now: now).later(by: kept)
         return min(expiry, max(warning, now.later(by: Self.day)))

@@ -46,6 +46,7 @@ extension LogDirectory {
         if let directory = try copy.markStart() { try context.synchronizeNames(in: directory) }
         copy.endAppends()
         try copy.prepareToClose()
+        try copy.takeArrivals(of: source)
         if let failure = Log.flush([copy]).first { throw failure.error }
         let partition = copy.topicPartition
         return try changes.withLock { (_) throws(LogError) in

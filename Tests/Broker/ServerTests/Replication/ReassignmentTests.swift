@@ -58,6 +58,18 @@ struct ReassignmentTests {
         }
     }
 
+    @Test("a new replica keeps the times at which its records arrived")
+    func arrival() throws {
+        try cluster.start([1, 2, 3])
+        try createTopic("t", on: [1])
+        try eventually { try cluster.connect(to: 1).produce("t", batch(["a"])).errorCode == 0 }
+        let arrival = SegmentTimes.daysAgo(3)
+        try SegmentTimes(of: "t", in: "\(cluster.directory)/1").set(to: arrival)
+        #expect(try reassign("t", to: [2], asked: 1) == 0)
+        try eventually { try holders(of: "t") == [2] }
+        #expect(try SegmentTimes(of: "t", in: "\(cluster.directory)/2").all == [arrival])
+    }
+
     @Test(
         "a partition goes round all brokers while records are written: none is lost, no error is final"
     )

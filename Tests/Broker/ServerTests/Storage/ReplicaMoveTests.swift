@@ -41,6 +41,20 @@ import Testing
         }.map(\.logDir)
     }
 
+    @Test("the copy keeps the times at which its records arrived")
+    func arrival() throws {
+        let client = try fixture.connect()
+        try client.createTopic("t")
+        #expect(try client.produce("t", batch(["a"])).errorCode == 0)
+        let home = try #require(try homes(of: "t", client).first)
+        let other = try #require(directories.first { $0 != home })
+        let arrival = SegmentTimes.daysAgo(3)
+        try SegmentTimes(of: "t", in: home).set(to: arrival)
+        #expect(try move("t", to: other, client) == .noError)
+        try eventually { try homes(of: "t", client) == [other] }
+        #expect(try SegmentTimes(of: "t", in: other).all == [arrival])
+    }
+
     @Test("nothing moves to a cordoned directory")
     func cordoned() throws {
         try fixture.restart(with: [
