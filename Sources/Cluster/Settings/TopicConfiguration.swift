@@ -31,6 +31,8 @@ package struct TopicConfiguration: Sendable, Equatable {
     package let retentionMilliseconds: Int64
     /// Nobody has set `retention.ms` at any level, so a record is no older than its arrival.
     package let agesFromArrival: Bool
+    /// No record is older than this; -1 for no such time.
+    package let retentionStartTimestamp: Int64
     /// Of archived segments on the broker's disk. Negative: no limit.
     package let localRetentionBytes: Int64
     package let localRetentionMilliseconds: Int64
@@ -86,6 +88,7 @@ package struct TopicConfiguration: Sendable, Equatable {
         agesFromArrival =
             Self.value("retention.ms", overrides: overrides, layers: layers)?.source
             == .defaultValue
+        retentionStartTimestamp = values.int64("retention.start.timestamp")
         func local(_ name: String) -> Int64 {
             let own = values.int64("local.\(name)")
             return own == -2 ? values.int64(name) : own

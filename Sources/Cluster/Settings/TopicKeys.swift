@@ -149,6 +149,13 @@ extension ConfigurationKey {
             The age in milliseconds after which segments are deleted; -1 for no limit. It goes by \
             the records' timestamps. The default counts from their arrival at the earliest.
             """),
+        .init(
+            "retention.start.timestamp", .long, default: "-1", limit: .atLeast(-1), .low,
+            update: .clusterWide,
+            """
+            The time, in milliseconds since 1970, from which retention.ms counts at the earliest; \
+            -1 for none. A restore sets it, so that old records stay. Apus only.
+            """),
         topic(
             "cleanup.policy", from: "log.cleanup.policy",
             """

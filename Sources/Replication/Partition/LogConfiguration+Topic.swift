@@ -1,4 +1,5 @@
 package import ApusLogEngine
+internal import ApusPrimitives
 internal import ApusRecordFormat
 package import ApusSettings
 
@@ -14,6 +15,7 @@ extension LogConfiguration {
         retentionBytes = Int64(topic.retentionBytes)
         retentionMilliseconds = topic.retentionMilliseconds
         agesFromArrival = topic.agesFromArrival
+        retentionStart = Timestamp(topic.retentionStartTimestamp)
         flushMessages = topic.flushMessages
         flushMilliseconds = topic.flushMilliseconds
         fileDeleteDelayMilliseconds = topic.fileDeleteDelayMilliseconds

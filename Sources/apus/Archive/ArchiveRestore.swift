@@ -21,8 +21,8 @@ struct ArchiveRestore: ClusterCommand {
           --catalog NUMBER        which catalog; the default is the newest
           --drill                 never writes to the bucket, so that the folder's
                                   cluster goes on archiving
-          --keep-expired          sets retention.ms=-1 on the topics whose retention
-                                  would delete restored records at once
+          --keep-expired          sets retention.ms=-1 on the topics that have records
+                                  older than it. Otherwise it counts from the restore
           --keep-offsets          does not rewind groups whose output may be lost
           --execute               restores; the default is a dry run
 
@@ -99,7 +99,7 @@ struct ArchiveRestore: ClusterCommand {
         if request.keepsExpired {
             session.note(
                 "--keep-expired changes nothing after a restore; if the restore ran without it, run "
-                    + "apus config set --topic NAME retention.ms=-1 at once")
+                    + "apus config set --topic NAME retention.ms=-1")
         }
         if request.keepsOffsets {
             session.note(

@@ -24,8 +24,8 @@ struct RestoreCommand: ClusterCommand {
           --exclude-topic TOPIC   leaves this topic out; likewise
           --as NAME               another name for the one topic
           --no-offsets            does not restore group offsets
-          --keep-expired          sets retention.ms=-1 on the topics whose retention
-                                  would delete restored records
+          --keep-expired          sets retention.ms=-1 on the topics that have records
+                                  older than it. Otherwise it counts from the restore
 
         \(BackupLocation.help)
 
@@ -65,7 +65,7 @@ struct RestoreCommand: ClusterCommand {
             }
             let plan = try await choice.plan(
                 from: manifest, in: directory, checksCluster: !onlyChecks, session.forBackups)
-            warnOfExpiredRecords(plan, session)
+            noteExpiredRecords(plan, session)
             warnOfUnreadRecords(plan, session)
             for secret in plan.backup.settings.secrets {
                 session.note("the backup does not have \(secret); set it again after a restore")
@@ -79,11 +79,8 @@ struct RestoreCommand: ClusterCommand {
         }
     }
 
-    private func warnOfExpiredRecords(_ plan: BackupRestorePlan, _ session: ClusterSession) {
-        let outcome =
-            keepsExpired
-            ? "it gets retention.ms=-1"
-            : "retention may delete them within minutes of a restore, unless you add --keep-expired"
+    private func noteExpiredRecords(_ plan: BackupRestorePlan, _ session: ClusterSession) {
+        let outcome = keepsExpired ? "it gets retention.ms=-1" : "their age counts from the restore"
         for (name, count) in plan.expired.sorted(by: { $0.key < $1.key }) {
             session.note(
                 "topic \"\(name)\" has \(count.counted("record")) older than its retention.ms; \(outcome)"
@@ -106,12 +103,10 @@ struct RestoreCommand: ClusterCommand {
         let (topics, records) = (plan.backup.userTopics.count, plan.counts.values.reduce(0, +))
         let expired = plan.expired.values.reduce(0, +)
         guard session.usesJSON else {
-            let warning =
-                expired == 0 || keepsExpired ? "" : "; \(expired.counted("record")) past retention"
             return session.output.write(
                 "\(topics.counted("topic")), \(records.counted("record")) and "
                     + "\(plan.groups.count.counted("group")) \(onlyChecks ? "checked" : "restored"), "
-                    + "as of \(UTCTime.text(plan.backup.time))\(warning)\n")
+                    + "as of \(UTCTime.text(plan.backup.time))\n")
         }
         var object = JSONObject(session.output)
         object.add("time", plan.backup.time.rawValue)

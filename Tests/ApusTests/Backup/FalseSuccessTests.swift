@@ -39,31 +39,41 @@ internal import Testing
         #expect(errors.contains("deleted before group \"slow\"") && !errors.contains("\"fast\""))
     }
 
-    @Test("records that retention would delete are pointed out, and can be kept")
+    @Test("a restore keeps the records that its topics' retention would delete")
     func expiredRecords() async throws {
         let old = #"{"value":"old","timestamp":1000}"# + "\n"
         await source("topic create a --config retention.ms=86400000")
         await source("topic create fresh --config retention.ms=86400000")
         await source("topic create forever")
         await source("produce a --from-json", input: old + old + #"{"value":"new"}"#)
+        await source("topic create stale --config retention.ms=86400000")
+        await source("produce stale --from-json", input: old)
         await source("produce fresh", input: "new\n")
         await source("produce forever --from-json", input: old)
         await source("backup \(path)")
         let check = await source.run("restore \(path) --check --json")
-        #expect(try check.objects().first?["expiredRecords"] as? Int == 2)
+        #expect(try check.objects().first?["expiredRecords"] as? Int == 3)
         for (flags, retention) in [("", "86400000"), ("--keep-expired", "-1")] {
-            let target = try Desk()
+            let target = try Desk(["log.retention.check.interval.ms=10"])
             let outcome = await target.run("restore \(path) \(flags)")
             #expect(
                 outcome.code == .success && outcome.errors.contains("topic \"a\" has 2 records"))
-            #expect(outcome.errors.contains("--keep-expired") == flags.isEmpty)
-            #expect(outcome.output.contains("2 records past retention") == flags.isEmpty)
+            #expect(outcome.errors.contains("counts from the restore") == flags.isEmpty)
             for (name, expected) in [("a", retention), ("fresh", "86400000")] {
                 let settings = try await target.withCluster {
                     try await Admin($0).settings(of: .topic(name))
                 }
-                #expect(settings.values { $0.source == .own }["retention.ms"] == expected)
+                let own = settings.values { $0.source == .own }
+                #expect(own["retention.ms"] == expected)
+                #expect((own["retention.start.timestamp"] != nil) == (name == "a" && flags.isEmpty))
             }
+            // Two rounds of retention pass.
+            await target("topic create witness --config retention.ms=1")
+            for _ in 0..<2 {
+                await target("produce witness --from-json", input: old)
+                try await eventually { await target.run("consume witness").output.isEmpty }
+            }
+            #expect(await target("consume stale") == ["old"])
         }
     }
 

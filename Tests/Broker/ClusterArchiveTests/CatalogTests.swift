@@ -69,7 +69,7 @@ struct CatalogTests {
                 (2 * week, nil, false, "\(2 * week)", "earlier"),
                 (week, nil, false, nil, nil), (60_000, nil, false, nil, nil),
                 (nil, nil, false, "-1", "does not say"), (nil, "60000", false, "60000", nil),
-                (10, "10", false, "10", "--keep-expired"),
+                (10, "10", false, "10", "from the restore"),
                 (10, "10", true, "-1", "get retention.ms=-1"),
             ]
         let layers = try ConfigurationLoader.load([], hostName: "localhost").configuration.layers
@@ -82,6 +82,9 @@ struct CatalogTests {
             #expect(
                 image.configuration(of: ConfigResource(.topic, "t"))["retention.ms"] == one.gets,
                 "\(one)")
+            let start = image.configuration(of: ConfigResource(.topic, "t"))[
+                "retention.start.timestamp"]
+            #expect(start == (one.gets == "10" ? "2000" : nil), "\(one)")
             let said = safeguards.sentences.joined()
             #expect(one.says.map { said.contains($0) } ?? said.isEmpty, "\(one): \(said)")
         }

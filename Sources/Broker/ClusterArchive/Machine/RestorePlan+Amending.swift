@@ -17,7 +17,7 @@ extension RestorePlan {
     ///
     /// - Parameters:
     ///   - layers: of the broker that restores.
-    ///   - keepsExpired: a topic whose own retention would delete records at once gets none.
+    ///   - keepsExpired: a topic whose own retention would delete records at once gets none. Otherwise it counts from now.
     package func safeguards(
         under layers: ConfigurationLayers, now: Timestamp, keepsExpired: Bool
     ) -> Safeguards {
@@ -44,16 +44,16 @@ extension RestorePlan {
             _ = keep("retention.bytes", had: had?.bytes, gets: coming.retentionBytes)
             let age = keep(
                 "retention.ms", had: had?.milliseconds, gets: coming.retentionMilliseconds)
-            guard age >= 0, let oldest = topic.oldestArchived, oldest.rawValue < now.rawValue &- age
+            guard age >= 0, let oldest = topic.oldestArchived,
+                max(oldest.rawValue, coming.retentionStartTimestamp) < now.rawValue &- age
             else { continue }
             expired.append(topic.name)
-            if keepsExpired { result.records.append(topic.setting("retention.ms", "-1")) }
+            result.records.append(
+                keepsExpired
+                    ? topic.setting("retention.ms", "-1")
+                    : topic.setting("retention.start.timestamp", "\(now.rawValue)"))
         }
-        let outcome =
-            keepsExpired
-            ? "get retention.ms=-1"
-            : "lose them within minutes, unless you add --keep-expired; a group that is still there "
-                + "then goes by its auto.offset.reset"
+        let outcome = keepsExpired ? "get retention.ms=-1" : "count their age from the restore"
         result.sentences = [
             (
                 "these brokers keep less than the lost ones, so topics get their earlier retention",

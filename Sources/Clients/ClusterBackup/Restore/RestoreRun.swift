@@ -23,10 +23,11 @@ package final class RestoreRun {
     ]
     private static let minInSync = "min.insync.replicas"
     private static let tiering = "remote.storage.enable"
+    private static let retentionStart = "retention.start.timestamp"
     private static let parallelPartitions = 8
 
     private let plan: BackupRestorePlan
-    /// Whether topics with expired records get unlimited retention.
+    /// Whether topics with expired records get unlimited retention, and not just one more period of it.
     private let keepsExpired: Bool
     private let session: BackupSession
     private let reportRefusal: (ClientError) -> Void
@@ -316,6 +317,26 @@ package final class RestoreRun {
         return settings
     }
 
+    /// Keeps retention from deleting restored records that are older than it allows.
+    ///
+    /// - Parameter canStartAgain: false for Kafka, whose retention goes by timestamps alone.
+    private func keepRecords(
+        of topic: String, _ settings: inout [String: String], canStartAgain: Bool
+    ) {
+        if !canStartAgain { settings[Self.retentionStart] = nil }
+        guard plan.expired[topic] != nil else { return }
+        if canStartAgain, !keepsExpired {
+            settings[Self.retentionStart] = "\(cluster.clock.wall().rawValue)"
+            return
+        }
+        settings["retention.ms"] = "-1"
+        if !keepsExpired {
+            session.note(
+                "this cluster has no \(Self.retentionStart), so topic \"\(topic)\" gets "
+                    + "retention.ms=-1; lower that once its old records may go")
+        }
+    }
+
     private func applySettings(_ marker: RestoreMarker) async throws {
         let saved = plan.backup.settings
         try await alter(.allBrokers, to: fitted(saved.allBrokers, of: .allBrokers))
@@ -334,7 +355,8 @@ package final class RestoreRun {
                     "this cluster does not tier topic \"\(topic.name)\", so all its records stay on the disks"
                 )
             }
-            if keepsExpired, plan.expired[topic.name] != nil { settings["retention.ms"] = "-1" }
+            keepRecords(
+                of: topic.name, &settings, canStartAgain: defaults[Self.retentionStart] != nil)
             try await alter(
                 .topic(topic.name), to: settings,
                 resetting: Self.loadingSettings.keys.filter { settings[$0] == nil })

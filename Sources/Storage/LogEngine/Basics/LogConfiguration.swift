@@ -23,6 +23,8 @@ package struct LogConfiguration: Sendable, Equatable {
     package var retentionMilliseconds: Int64 = 604_800_000
     /// Retention takes a record to be no older than its arrival, whatever its timestamp says.
     package var agesFromArrival = false
+    /// Retention takes no record to be older than this.
+    package var retentionStart = Timestamp.none
     /// An append flushes once this many records are unflushed.
     package var flushMessages = Int64.max
     /// Age of the oldest unflushed record at which housekeeping flushes.
@@ -66,14 +68,15 @@ package struct LogConfiguration: Sendable, Equatable {
             ? min(segmentMilliseconds, max(maxCompactionLagMilliseconds, 1)) : segmentMilliseconds
     }
 
-    /// Retention deletes records older than this; nil if age does not count, or the time is unconfirmed.
+    /// Retention deletes records older than this; nil if none can be too old, or the time is unconfirmed.
     package func oldestKept(at now: ClusterTime) -> Timestamp? {
         if retentionMilliseconds < 0 || !cleanup.contains(.delete) || !now.isConfirmed {
             return nil
         }
         let (oldest, overflow) = now.earliest.rawValue.subtractingReportingOverflow(
             retentionMilliseconds)
-        return overflow ? nil : Timestamp(oldest)
+        if overflow || retentionStart > .none && retentionStart.rawValue >= oldest { return nil }
+        return Timestamp(oldest)
     }
 
     /// Cleaning keeps records younger than this; nil if age does not count.

@@ -161,7 +161,7 @@ extension LogContents {
         // Segments are deleted oldest first.
         let latest = try latestTimestamp(ofSegment: 0, now: now)
         let arrived = try configuration.agesFromArrival ? arrival(ofSegment: 0, now: now) : latest
-        let expiry = max(latest, arrived).later(by: kept)
+        let expiry = max(latest, arrived, configuration.retentionStart).later(by: kept)
         if latest <= now { return expiry }
         let warning = try modified(ofSegment: 0, now: now).later(by: kept)
         return min(expiry, max(warning, now.later(by: Self.day)))

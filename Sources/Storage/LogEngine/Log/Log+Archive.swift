@@ -109,6 +109,7 @@ extension Log {
         var local = configuration
         (local.cleanup, local.retentionBytes) = (.delete, bytes)
         local.retentionMilliseconds = milliseconds
+        local.retentionStart = .none
         try storeArchiveFile()
         return try prepareEviction(under: head, local, below: bound, now: now)
     }
