@@ -136,6 +136,17 @@ extension Partition {
         }
     }
 
+    /// Whether this replica follows, and may serve a consumer that could be taking it for the leader. It has to be in
+    /// sync, because only an error would send such a consumer away.
+    ///
+    /// For five minutes after it has led, it refuses, so that its consumers move on to the new leader. By then they
+    /// have fresh metadata anyway (`metadata.max.age.ms`).
+    package var servesAnyConsumer: Bool {
+        guard following?.isInSync == true, !context.liveness.movesReaders else { return false }
+        guard let end = withState({ $0.ledUntil }) else { return true }
+        return context.clock.monotonic().milliseconds(since: end) > 300_000
+    }
+
     // MARK: Followers
 
     /// Reads up to the log's end. Fetching from `offset` says that the follower has everything below it, if its

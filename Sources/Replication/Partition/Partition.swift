@@ -32,6 +32,8 @@ package final class Partition: Sendable {
         /// nil unless the topic is tiered.
         var tier: Tier?
         var held = HoldWaits()
+        /// When this broker last stopped leading the partition; nil if it has not led since its start.
+        var ledUntil: MonotonicTime?
     }
 
     /// A producer that waits until its records are committed.
@@ -222,6 +224,9 @@ package final class Partition: Sendable {
             }
             let wasInSync = state.machine.leadership.assignment.inSync.contains(context.node)
             let wasSole = state.machine.leadership.assignment.replicas.count == 1
+            if state.machine.leadership.leader == context.node, new.leader != context.node {
+                state.ledUntil = context.clock.monotonic()
+            }
             step(.metadataChanged(new), &state, &wakeups)
             // It needs a note now.
             if wasSole, new.assignment.replicas.count > 1 { updateReadLimit(&state, &wakeups) }

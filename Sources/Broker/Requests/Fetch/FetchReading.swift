@@ -70,6 +70,13 @@ struct FetchReading: Sendable {
             outcome.add(target, of: partition, read)
             if !partition.isLeading { sendBackIfBehind(from: partition, in: cluster, &outcome) }
         } catch {
+            // The leader may have what a follower lacks, and such a consumer would reset its position.
+            if let source, !source.isLeading, mayExpectLeader(target),
+                error.code != .notLeaderOrFollower
+            {
+                let refusal = Refusal(.notLeaderOrFollower, "only the leader can answer this fetch")
+                return outcome.add(target, of: source, refusal)
+            }
             add(error, to: &outcome, for: target, of: source)
             if error.code == .kafkaStorageError {
                 sendBackIfOutOfSync(target, in: cluster, &outcome)
@@ -118,17 +125,23 @@ struct FetchReading: Sendable {
         return 0
     }
 
-    /// The partition as its leader has it, or also as a follower does where a consumer means that: who
-    /// names neither the leader epoch nor its rack takes this broker for the leader, and is told who is.
+    /// The partition as its leader has it, or as a follower does that may serve this consumer.
     func partition(
         _ target: FetchTarget, in cluster: ClusterView
     ) throws(Refusal) -> Partition {
         let topic = version >= 13 ? try cluster.topicName(target.topicID) : target.topic
-        let isMeant = target.currentLeaderEpoch >= 0 || !rack.isEmpty
-        if follower == nil, isMeant, version >= 11 {
-            return try cluster.replica(topic, target.partition)
+        if follower == nil, version >= 11 {
+            let replica = try cluster.replica(topic, target.partition)
+            if !mayExpectLeader(target) || !replica.isLeading && replica.servesAnyConsumer {
+                return replica
+            }
         }
         return try cluster.partition(topic, target.partition)
+    }
+
+    /// A consumer that names neither the leader epoch nor its rack may take any broker for the leader.
+    func mayExpectLeader(_ target: FetchTarget) -> Bool {
+        follower == nil && target.currentLeaderEpoch < 0 && rack.isEmpty
     }
 
     /// Whether a consumer is in another rack than this broker, and consumers are to read near by.

@@ -25,7 +25,8 @@ internal import ApusWireProtocol
 ///   One that is out of sync is told when old records arrived, so that its copy expires with the original.
 /// - Reading from the closest replica (KIP-392), from 11 on: followers answer consumers, up to the high
 ///   watermark that they know; with `replica.selector.class` leaders name the replica in a consumer's rack.
-///   A follower that is out of sync, or has fenced itself, names the leader.
+///   A follower that is out of sync, or has fenced itself, names the leader. A consumer with neither a rack nor
+///   a leader epoch is told of the leader in more cases (`Partition.servesAnyConsumer`), and instead of any error.
 /// - A consumer's fetch whose partitions take long to read, as when their indexes are not cached, leaves the
 ///   event loop for the rest of them.
 /// - A broker that has fenced itself disconnects a consumer that waits, so that it looks for the new leader.

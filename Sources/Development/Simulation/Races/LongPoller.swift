@@ -30,7 +30,8 @@ final class LongPoller: SideClient, @unchecked Sendable {
         var request = FetchRequest(Self.topic, partitions: led, from: 0)
         (request.maxWaitMs, request.minBytes) = (Self.waitMilliseconds, 1)
         let isOver = Flag()
-        link.ask(Int32(node.id), request, version: 12) { [self] result in
+        // In later versions a follower may hold the fetch too.
+        link.ask(Int32(node.id), request, version: 10) { [self] result in
             isOver.set()
             if case .success = result { progress += 1 }
             stepLater()

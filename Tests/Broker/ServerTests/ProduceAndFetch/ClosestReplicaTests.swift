@@ -61,10 +61,13 @@ struct ClosestReplicaTests {
         #expect(beyond.errorCode == ErrorCode.offsetOutOfRange.rawValue)
     }
 
-    @Test("who takes a follower for the leader is told who leads")
-    func mistaken() throws {
+    @Test("a follower serves a consumer without a rack, and names the leader instead of an error")
+    func withoutRack() throws {
         let leader = try cluster.fill("t", ["a"])
-        let mistaken = try fetch(from: 0, at: leader % 3 + 1, rack: "")
+        let follower = leader % 3 + 1
+        try eventually { try fetch(from: 0, at: follower, rack: "").records?.count ?? 0 > 0 }
+        #expect(try fetch(from: 1, at: follower, rack: "", maxWaitMs: 10).errorCode == 0)
+        let mistaken = try fetch(from: 9, at: follower, rack: "")
         #expect(mistaken.errorCode == ErrorCode.notLeaderOrFollower.rawValue)
         #expect(mistaken.currentLeader.leaderId == Int32(leader))
     }
