@@ -101,6 +101,7 @@ extension ReplicaFetcher {
         guard Offset(data.streamOffset) == position.end else { return false }
         handle(data, one, position)
         guard let new = flowingPosition(of: one) else { return false }
+        storeStartIfDue(new, of: one.id)
         // A throttled replica stays at its first records, so that nothing is sent ahead of its rate.
         if data.records?.count ?? 0 > 0, new.end == position.end || one.partition.isThrottledCopy {
             return false

@@ -84,7 +84,7 @@ final class ReplicaFetcher {
     private let own: FetchingFollower
     private let view: CurrentView
     let peers: PeerDirectory
-    private let world: World
+    let world: World
     let scope: Scope
     private let nextFetch: Alarm
     let linkCheck: Alarm
@@ -93,6 +93,9 @@ final class ReplicaFetcher {
 
     var followed = PlacedMap<TopicPartition, Followed>()
     var waiting = Waiting()
+    /// Partitions whose log start offsets have yet to be written.
+    var unstoredStarts: Set<TopicPartition> = []
+    var isStoringStarts = false
     /// Not fetched, so that they do not rejoin the in-sync sets: their disk is full or hangs.
     private var paused: Set<TopicPartition> = []
     var session = LeaderSession()
@@ -272,6 +275,7 @@ final class ReplicaFetcher {
                 (one.phase, one.hasTriedInstall) = (.busy, true)
                 one.scope.schedule(after: 0) { [self] in install(one, isNeeded: false) }
             case .ready(let position), .mayInstall(let position):
+                storeStartIfDue(position, of: id)
                 guard one.mustFlush else { return !isStreaming || takeTurn(one) ? position : nil }
                 flush(one)
             case .throttled(let end): setDelayed(one, until: end)

@@ -19,6 +19,8 @@ struct LeaderSession {
         let start: Offset
         let lastEpoch: LeaderEpoch
         var lacksNote = false
+        /// Told instead of `start` until that is on disk, because DeleteRecords relies on it.
+        var storedStart: Offset?
     }
 
     /// What an answer says to a follower.
@@ -200,7 +202,8 @@ extension FetchRequest {
         partition.currentLeaderEpoch = position.epoch.rawValue
         partition.fetchOffset = position.end.rawValue
         partition.lastFetchedEpoch = position.lastEpoch.rawValue
-        partition.logStartOffset = position.start.rawValue
+        partition.logStartOffset =
+            min(position.storedStart ?? position.start, position.start).rawValue
         partition.lacksNote = position.lacksNote
         partition.partitionMaxBytes = Self.partitionBytes
         if topics.last?.topicId != position.topicID {

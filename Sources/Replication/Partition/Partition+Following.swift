@@ -47,7 +47,7 @@ extension Partition {
             let position = LeaderSession.Position(
                 topicID: topicID, epoch: generation.leaderEpoch, end: end,
                 start: try log.earliestOffset, lastEpoch: try log.latestEpoch ?? .none,
-                lacksNote: epochNote(&state) == .missing)
+                lacksNote: epochNote(&state) == .missing, storedStart: log.storedStart)
             if let head = state.tier?.head, try log.logStartOffset == end,
                 try log.standing(toward: head) == .differs
             {

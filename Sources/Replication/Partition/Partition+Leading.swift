@@ -300,6 +300,17 @@ extension Partition {
         }
     }
 
+    /// Whether `storeStarts` has work here.
+    package var hasUnstoredStart: Bool { currentLog.storedStart != nil }
+
+    /// Makes the deletions durable on this broker, and returns why not for each partition. Blocks.
+    package static func storeStarts(of partitions: [Partition]) -> [Refusal?] {
+        let logs = partitions.map(\.currentLog)
+        let failures = Log.storeStarts(of: logs).map { (ObjectIdentifier($0.log), $0.error) }
+        let errors = Dictionary(failures) { first, _ in first }
+        return logs.map { errors[ObjectIdentifier($0)].map { Refusal($0) } }
+    }
+
     /// Whether no live replica has records before the offset any more, so the next leader cannot bring them back.
     ///
     /// - Throws: NOT_LEADER_OR_FOLLOWER once the epoch of the deletion is over: the next leader may have them.

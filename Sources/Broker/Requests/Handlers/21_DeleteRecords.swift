@@ -8,14 +8,15 @@ internal import ApusWireProtocol
 /// DeleteRecords, versions 0 to 2: raises the log start offset; -1 means up to the high watermark.
 ///
 /// Topics that are only compacted keep theirs. Segments that lie wholly below are removed by the
-/// housekeeping. The answer waits until the replicas that live have deleted the records, too, or
-/// `timeoutMs` is over. Where the leader changes meanwhile, the client is to ask the next one. A partition
-/// that is named again is passed over. For a tiered topic it waits for the controller instead, and not for the
-/// bucket.
+/// housekeeping. The answer waits until the new start is on this broker's disk. It then waits until the same
+/// holds for the replicas that live, or `timeoutMs` is over. Where the leader changes meanwhile, the client is
+/// to ask the next one. A partition that is named again is passed over. For a tiered topic it waits for the
+/// controller instead, and not for the bucket.
 struct DeleteRecordsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...2
 
     let view: CurrentView
+    let background: any BackgroundWork
 
     func handle(_ request: DeleteRecordsRequest, _ call: Call<DeleteRecordsResponse>) {
         let cluster = view.now
@@ -61,7 +62,30 @@ struct DeleteRecordsHandler: RequestHandler {
         }
         let loop = call.connection.loop
         let deadline = loop.now.adding(milliseconds: max(Int64(request.timeoutMs), 0))
-        loop.enter { [response, waits] in conclude(response, waits, until: deadline, call) }
+        storeStarts(response, waits) { response, waits in
+            loop.enter { conclude(response, waits, until: deadline, call) }
+        }
+    }
+
+    /// Calls `then` from any thread, with the waits whose start is on this broker's disk. The others get an error.
+    private func storeStarts(
+        _ response: DeleteRecordsResponse, _ waits: [Wait],
+        then: @escaping @Sendable (DeleteRecordsResponse, [Wait]) -> Void
+    ) {
+        guard waits.contains(where: \.partition.hasUnstoredStart) else {
+            return then(response, waits)
+        }
+        let finish: @Sendable ([Refusal?]) -> Void = { refusals in
+            var (response, stored) = (response, [Wait]())
+            for (wait, refusal) in zip(waits, refusals) {
+                if let refusal { wait.refuse(refusal, in: &response) } else { stored.append(wait) }
+            }
+            then(response, stored)
+        }
+        let isTaken = background.submit(to: .loading) {
+            finish(Partition.storeStarts(of: waits.map(\.partition)))
+        }
+        if !isTaken { finish(waits.map { _ in Refusal(.requestTimedOut, "the broker is busy") }) }
     }
 
     /// A partition whose replicas are to delete records.
@@ -72,6 +96,10 @@ struct DeleteRecordsHandler: RequestHandler {
         let partition: Partition
         let epoch: LeaderEpoch
         let start: Offset
+
+        func refuse(_ refusal: Refusal, in response: inout DeleteRecordsResponse) {
+            response.topics[topic].partitions[part].errorCode = refusal.code.rawValue
+        }
     }
 
     /// Between two looks at the replicas, in milliseconds. They tell with each fetch.
@@ -97,7 +125,7 @@ struct DeleteRecordsHandler: RequestHandler {
                     continue
                 }
                 #endif
-                response.topics[wait.topic].partitions[wait.part].errorCode = error.code.rawValue
+                wait.refuse(error, in: &response)
             }
         }
         if open.isEmpty { return call.answer(response) }

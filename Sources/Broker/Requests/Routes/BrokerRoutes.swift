@@ -62,7 +62,7 @@ package enum BrokerRoutes {
                     view: view, coordinators: coordinators, topicCreation: topicCreation)),
             controller.route(CreateTopicsRequest.self),
             Route(DeleteTopicsHandler(controller: controller, open: coordinators.openTransactions)),
-            Route(DeleteRecordsHandler(view: view)),
+            Route(DeleteRecordsHandler(view: view, background: world.background)),
             Route(OffsetForLeaderEpochHandler(view: view)),
             controller.route(AlterConfigsRequest.self),
             Route(AlterReplicaLogDirsHandler(moves: moves)),

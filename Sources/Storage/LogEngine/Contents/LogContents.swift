@@ -46,6 +46,8 @@ struct LogContents: Sendable {
     var snapshots: [Offset] = []
     /// Snapshots written since the last flush.
     var unsyncedSnapshots: [Offset] = []
+    /// See `Log.storedStart`.
+    var storedStart: Offset?
     /// Retention has rolled at this offset on a full disk, and the snapshot's file is still empty.
     var owedSnapshot: Offset?
     /// A segment has left the list, and a crash may still bring its files back.

@@ -96,6 +96,18 @@ final class OffsetCheckpointFile: Sendable {
         try set(partition, context, to: current)
     }
 
+    /// Raises the offsets of many partitions, with one write at most.
+    ///
+    /// - Parameter gather: called under the file's lock, so that an older value cannot overwrite a newer one.
+    func raise(
+        _ context: DirectoryContext, gather: () -> [TopicPartition: Offset]
+    ) throws(LogError) {
+        try stored.withLock { (stored) throws(LogError) in
+            let raised = gather().filter { stored.offsets[$0.key] ?? .zero < $0.value }
+            try change(raised, &stored, context)
+        }
+    }
+
     /// Lowers the partition's offset to `offset`, if it is higher.
     func lower(
         _ partition: TopicPartition, to offset: Offset, _ context: DirectoryContext
@@ -110,11 +122,17 @@ final class OffsetCheckpointFile: Sendable {
     func lower(to ends: [TopicPartition: Offset], _ context: DirectoryContext) throws(LogError) {
         try stored.withLock { (stored) throws(LogError) in
             let lowered = ends.filter { stored.offsets[$0.key] ?? .zero > $0.value }
-            if lowered.isEmpty { return }
-            let offsets = stored.offsets.merging(lowered) { $1 }
-            try write(offsets, context)
-            stored = Stored(offsets: offsets, isLost: false)
+            try change(lowered, &stored, context)
         }
+    }
+
+    private func change(
+        _ changes: [TopicPartition: Offset], _ stored: inout Stored, _ context: DirectoryContext
+    ) throws(LogError) {
+        if changes.isEmpty { return }
+        let offsets = stored.offsets.merging(changes) { $1 }
+        try write(offsets, context)
+        stored = Stored(offsets: offsets, isLost: false)
     }
 
     /// Removes the entries of partitions whose logs are gone.

@@ -60,10 +60,6 @@ extension Log {
         let start = try logStartOffset
         guard start > checkpoints.logStart[topicPartition] ?? .zero else { return }
         // A log that starts with its first segment needs no entry, once a running deletion has ended.
-        try restructure { () throws(LogError) in
-            try checkpoints.logStart.raise(topicPartition, to: start, context) {
-                checkpointValues()?.start
-            }
-        }
+        try restructure { () throws(LogError) in try raiseStarts(of: [self]) }
     }
 }

@@ -4,10 +4,14 @@ package import ApusPrimitives
 /// has finished.
 extension Log {
     /// Moves the log start offset up (DeleteRecords). The next housekeeping deletes the segments below
-    /// it, and the next checkpoint makes it durable.
+    /// it. The next checkpoint makes it durable, or `storeStarts` does.
     package func advanceLogStart(to offset: Offset) throws(LogError) {
         try withContents { (contents, _) throws(LogError) in
+            let before = contents.earliestOffset
             try contents.advanceStart(to: offset)
+            if contents.earliestOffset > before {
+                contents.storedStart = contents.storedStart ?? before
+            }
             // Otherwise a refill would bring deleted records back.
             if !gaps.isEmpty { acceptGaps(below: offset) }
         }
