@@ -138,6 +138,17 @@ internal import Testing
         #expect(await places(in: "named", desk) == places(in: count == 3 ? "t" : "fnv", desk))
     }
 
+    @Test("a copy is not misled by a key of the target that fits a hash by chance")
+    func chanceFit() async throws {
+        let desk = try Desk()
+        await desk("topic create t --partitions 2")
+        await desk("produce t -K :", input: "first:v\n")
+        await desk("copy t same")
+        await desk("produce t -K : -p 1", input: keys.map { "\($0):v\n" }.joined())
+        await desk("copy t same --append")
+        #expect(await places(in: "same", desk) == places(in: "t", desk))
+    }
+
     @Test("a copy keeps partitions that no hash gives, and writes nothing if a key is in two")
     func copiedWithoutHash() async throws {
         let desk = try Desk()

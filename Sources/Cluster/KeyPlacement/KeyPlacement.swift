@@ -53,6 +53,11 @@ package struct KeyPlacement: Sendable {
         Set(fitting.map { $0.partition(of: key, among: sample.partitionCount) })
     }
 
+    /// Whether so many keys fit a partitioner by chance less than once in a million times.
+    package var isConclusive: Bool {
+        (Int.bitWidth - 1 - sample.partitionCount.leadingZeroBitCount) * sample.homes.count >= 20
+    }
+
     /// For a sentence.
     package static func list(_ partitions: Set<Int>) -> String {
         partitions.sorted().map { "\($0)" }.joined(separator: ", ")

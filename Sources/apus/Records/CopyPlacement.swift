@@ -51,13 +51,14 @@ struct CopyPlacement {
     }
 
     /// Whether two topics with equally many partitions place their keys alike.
-    private static func agree(_ one: KeyPlacement, _ other: KeyPlacement) -> Bool {
-        if one.sample.homes.isEmpty || other.sample.homes.isEmpty { return true }
+    private static func agree(_ source: KeyPlacement, _ target: KeyPlacement) -> Bool {
+        if source.sample.homes.isEmpty || target.sample.homes.isEmpty { return true }
         let sharesHash =
-            one.usual == other.usual || one.fitting.contains(where: other.fitting.contains)
-        return sharesHash
-            && one.sample.homes.allSatisfy { key, homes in
-                other.sample.homes[key]?.isDisjoint(with: homes) != true
+            source.usual == target.usual || source.fitting.contains(where: target.fitting.contains)
+        // A few keys whose writer has chosen their partitions often fit a hash by chance.
+        return (sharesHash || source.usual == nil && !target.isConclusive)
+            && source.sample.homes.allSatisfy { key, homes in
+                target.sample.homes[key]?.isDisjoint(with: homes) != true
             }
     }
 

@@ -23,9 +23,4 @@ extension KeyPlacement {
             reason: "names partition \(partition), and the topic keeps its key in "
                 + "\(Self.list(homes)) (leave out \"partition\", or give --partition)")
     }
-
-    /// Whether so many keys fit a partitioner by chance less than once in a million times.
-    private var isConclusive: Bool {
-        (Int.bitWidth - 1 - sample.partitionCount.leadingZeroBitCount) * sample.homes.count >= 20
-    }
 }
