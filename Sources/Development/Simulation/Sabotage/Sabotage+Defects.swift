@@ -83,8 +83,11 @@ extension Sabotage {
         case .damagedLog: damage(&state, agenda)
         case .forgottenProducers: state.forgetProducers()
         case .forgottenStart:
-            for path in state.paths where path.hasSuffix("/log-start-offset-checkpoint") {
-                state.remove(path)
+            for path in state.paths {
+                let name = path.split(separator: "/").last ?? ""
+                if name == "log-start-offset-checkpoint" || name.hasPrefix("apus-log-start-") {
+                    state.remove(path)
+                }
             }
         default: break
         }
