@@ -64,8 +64,17 @@ package struct KafkaBackend: EventBackend {
         if let model = request.model {
             let theirs = try await settings(of: model)
             own["max.message.bytes"] = theirs?["max.message.bytes"]
-            own["retention.ms"] =
-                theirs?["cleanup.policy"] == "compact" ? "-1" : theirs?["retention.ms"]
+            if theirs?["cleanup.policy"] == "compact" {
+                own["retention.ms"] = "-1"
+            } else if theirs != nil {
+                // On Apus only a retention that is not set counts from a record's arrival.
+                let given = try await translating {
+                    try await session.kafka.admin.givenSettings(ofTopic: model)
+                }
+                for name in ["retention.ms", "retention.start.timestamp"] {
+                    own[name] = given[name]
+                }
+            }
             let info = try await translating { try await session.kafka.admin.describeTopic(model) }
             // A partition that is being moved has more.
             if replicas == nil, let count = info.partitions.map(\.replicas.count).min() {

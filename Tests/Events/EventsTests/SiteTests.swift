@@ -139,6 +139,24 @@ struct SiteTests {
         for node in nodes.reversed() { await node.stop() }
     }
 
+    @Test(
+        "a topic takes its model's retention only if that is set, so a default still counts from arrival",
+        arguments: [[:], ["retention.ms": "604800000", "retention.start.timestamp": "5"]])
+    func modelRetention(given: [String: String]) async throws {
+        let node = try await Node.temporary(Site.settings)
+        try await withKafka(node.bootstrapServers) { kafka in
+            try await kafka.admin.createTopic("source", settings: given)
+            var request = TopicRequest("result", partitions: 1)
+            request.model = "source"
+            try await kafka.log.backend.ensure(request)
+            let found = try await kafka.admin.givenSettings(ofTopic: "result")
+            for name in ["retention.ms", "retention.start.timestamp"] {
+                #expect(found[name] == given[name])
+            }
+        }
+        await node.stop()
+    }
+
     @Test("a job whose commit fails does that round again")
     func failedCommit() async throws {
         let node = try await Node.temporary(Site.settings)

@@ -84,6 +84,13 @@ public struct KafkaAdmin: Sendable {
         }
     }
 
+    /// The settings of a topic that somebody has set, at any level.
+    package func givenSettings(ofTopic name: String) async throws -> [String: String] {
+        try await reading {
+            try await admin.settings(of: .topic(name)).values { $0.source != .defaultValue }
+        }
+    }
+
     /// Changes these settings of a topic, all or none. nil restores a setting's default.
     public func alterSettings(ofTopic name: String, _ changes: [String: String?]) async throws {
         try await alter(.topic(name), changes)
