@@ -172,7 +172,8 @@ struct Scan: Sendable {
         request.topics[0].partitions[0].partition = partition
         request.topics[0].partitions[0].fetchOffset = start.rawValue
         request.topics[0].partitions[0].partitionMaxBytes = request.maxBytes
-        call.ask(request, version: 12, of: leader) { response in
+        // From version 11 on a follower may respond, whose high watermark is not the end.
+        call.ask(request, version: 10, of: leader) { response in
             try requireSuccess(response.errorCode)
             guard let data = response.responses.first?.partitions.first else {
                 return try requireSuccess(nil)
