@@ -54,6 +54,16 @@ internal import Testing
         await cluster.stop()
     }
 
+    @Test("a copy of a restored topic counts its retention from the same time")
+    func retentionStart() async throws {
+        let desk = try Desk()
+        await desk("topic create t --config retention.start.timestamp=1700000000000")
+        await desk("copy t copied")
+        #expect(
+            await desk("config get --topic copied").filter { $0.hasPrefix("retention.") }
+                == ["retention.start.timestamp 1700000000000 itself"])
+    }
+
     @Test("a copy keeps a longer retention that the source has from its broker, and no shorter one")
     func copiedRetention() async throws {
         let source = try Desk(["log.retention.ms=-1", "log.retention.bytes=1000000"])

@@ -42,8 +42,10 @@ struct CopyCommand: ClusterCommand {
     /// Not given to a new topic: they fit the source's brokers only, or would refuse or replace old timestamps.
     private static let unfitSettings = [
         "min.insync.", "leader.", "follower.", "remote.", "local.", "message.timestamp.",
-        "message.format.",
+        "message.format.", retentionStart,
     ]
+    /// Kafka refuses a topic with it.
+    private static let retentionStart = "retention.start.timestamp"
 
     private let source: String
     private let target: String
@@ -215,17 +217,28 @@ struct CopyCommand: ClusterCommand {
     private func keepRetention(
         of original: [Setting], in cluster: Cluster, _ session: ClusterSession
     ) async throws {
-        let wanted = original.values { _ in true }
+        var wanted = original.values { _ in true }
         do {
             let found = try await cluster.untilSettled {
                 try await Admin(cluster).settings(of: .topic(target)).values { _ in true }
+            }
+            if let text = wanted[Self.retentionStart], let start = Int64(text), start >= 0 {
+                let elapsed = cluster.clock.wall().rawValue - start
+                if found[Self.retentionStart] != nil {
+                    try await Admin(cluster).alter(
+                        .topic(target), [.set(name: Self.retentionStart, value: text)])
+                } else if elapsed < Int64(wanted["retention.ms"] ?? "") ?? -1 {
+                    // Only that keeps the source's restored records there.
+                    wanted["retention.ms"] = "-1"
+                }
             }
             for name in ["cleanup.policy", "retention.bytes", "retention.ms"] {
                 guard let value = wanted[name], let other = found[name],
                     Self.keepsMore(value, than: other)
                 else { continue }
                 try await Admin(cluster).alter(.topic(target), [.set(name: name, value: value)])
-                session.note("topic \"\(target)\" gets the source's \(name)=\(value)")
+                session.note(
+                    "topic \"\(target)\" gets \(name)=\(value), to keep what the source keeps")
             }
         } catch let error as ClientError where !error.isUnreachable {
             session.note("topic \"\(target)\" may keep fewer records than the source: \(error)")
