@@ -132,7 +132,7 @@ struct FetchReading: Sendable {
         let topic = version >= 13 ? try cluster.topicName(target.topicID) : target.topic
         if follower == nil, version >= 11 {
             let replica = try cluster.replica(topic, target.partition)
-            if !mayExpectLeader(target) || !replica.isLeading && replica.servesAnyConsumer {
+            if replica.isLeading || !mayExpectLeader(target) || replica.servesAnyConsumer {
                 return replica
             }
         }
