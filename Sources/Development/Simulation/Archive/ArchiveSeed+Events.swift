@@ -92,9 +92,12 @@ extension ArchiveSeed {
             scene.nodes.image?.archiveFolder?.state == .active
         }
         let image = scene.nodes.image
+        var restored = image?.configuration(of: ConfigResource(.topic, Self.topic))
+        // A restore sets it if retention would delete records at once.
+        let start = "retention.start.timestamp"
+        if restored?[start] != nil { restored?[start] = settings?[start] }
         scene.judge.require(
-            image?.topic(ledger.id) != nil
-                && image?.configuration(of: ConfigResource(.topic, Self.topic)) == settings,
+            image?.topic(ledger.id) != nil && restored == settings,
             "the topic is not restored with its id and settings")
         try checkRestoredOffsets(ledger, folder)
         try scene.eventually(within: Self.healing) {
