@@ -66,6 +66,57 @@ internal import Testing
         #expect(throws: KeyPlacement.Doubt.self) { try custom.partition(of: Bytes("order-17")) }
     }
 
+    @Test("a key is refused if the newest records have none, or the oldest had fewer partitions")
+    func olderRecords() async throws {
+        let desk = try Desk()
+        let many = (0..<24_000).map { "other-\($0)" }
+        await desk("topic create grown --partitions 3")
+        try await write(many.prefix(6000) + keys, to: "grown", by: "consistent", desk)
+        await desk("topic alter grown --partitions 4")
+        try await write(many.map { $0 + "!" }, to: "grown", by: "consistent", desk)
+        let refused = await desk.run("produce grown -K : --null NULL", input: "key-0:NULL\n")
+        #expect(refused.code == .failed && refused.errors.contains("do not tell"))
+        let keyless = KeyPlacement(KeySample(partitionCount: 12, isWhole: false))
+        #expect(throws: KeyPlacement.Doubt.self) { try keyless.partition(of: Bytes("order-17")) }
+    }
+
+    @Test(
+        "after partitions are added, new keys get the old hash, and a copy does not merge a key's partitions"
+    )
+    func addedPartitions() async throws {
+        let desk = try Desk()
+        for (topic, count) in [("t", 3), ("crc", 4), ("one", 1), ("eight", 8)] {
+            await desk("topic create \(topic) --partitions \(count)")
+        }
+        try await write(keys, to: "t", by: "consistent", desk)
+        await desk("topic alter t --partitions 4")
+        let new = keys.map { "new-" + $0 }
+        try await write(new, to: "t", desk)
+        try await write(new, to: "crc", by: "consistent", desk)
+        #expect(await places(in: "t", desk).isSuperset(of: places(in: "crc", desk)))
+        try await write(keys, to: "t", by: "consistent", desk)
+        for target in ["one", "eight"] {
+            let refused = await desk.run("copy t \(target)")
+            #expect(refused.code == .failed && refused.errors.contains("order the copy would lose"))
+        }
+    }
+
+    @Test("a running command notices added partitions")
+    func addedWhileRunning() async throws {
+        let desk = try Desk()
+        await desk("topic create t --partitions 1")
+        try await desk.withCluster { cluster in
+            var placer = RecordPlacer("t", cluster, hasPartitioner: false)
+            placer.patience = 0
+            var first = ProducerRecord(topic: "t", value: nil, partition: 3)
+            var second = first
+            try await placer.place(&first)
+            await desk("topic alter t --partitions 4")
+            try await placer.place(&second)
+            #expect(first.partition == nil && second.partition == 3)
+        }
+    }
+
     @Test("a user who may not read the topic has to name the partitioner")
     func writeOnly() async throws {
         let desk = try Desk.secure()

@@ -23,6 +23,8 @@ package struct KeyPlacement: Sendable {
     package let fitting: [KeyHash]
     /// The first that has placed nine keys of ten.
     package let usual: KeyHash?
+    /// That one, or else the first that has placed every key before or after partitions were added.
+    package let likely: KeyHash?
 
     package init(_ sample: KeySample) {
         self.sample = sample
@@ -34,6 +36,16 @@ package struct KeyPlacement: Sendable {
         }
         fitting = misses.filter { $0.count == 0 }.map(\.hash)
         usual = fitting.first ?? misses.first { $0.count * 10 <= sample.homes.count }?.hash
+        likely = usual ?? KeyHash.allCases.first { Self.explains(sample, $0) }
+    }
+
+    private static func explains(_ sample: KeySample, _ hash: KeyHash) -> Bool {
+        let count = sample.partitionCount
+        return (1..<max(count, 1)).contains { earlier in
+            sample.homes.allSatisfy { key, homes in
+                homes.isSubset(of: [earlier, count].map { hash.partition(of: key, among: $0) })
+            }
+        }
     }
 
     /// nil if the topic lacks the key, and its other keys follow no hash.
@@ -42,10 +54,10 @@ package struct KeyPlacement: Sendable {
             if homes.count == 1 { return homes.first }
             throw .split(homes)
         }
-        if sample.homes.isEmpty { return nil }
+        if sample.homes.isEmpty, sample.isWhole { return nil }
         // The key may be among the older records.
         guard sample.isWhole || choices(for: key).count == 1 else { throw .unseen }
-        return usual?.partition(of: key, among: sample.partitionCount)
+        return likely?.partition(of: key, among: sample.partitionCount)
     }
 
     /// The key's partitions by the hashes that fit.

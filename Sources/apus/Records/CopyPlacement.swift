@@ -26,6 +26,9 @@ struct CopyPlacement {
         let isAlike = source.partitions.count == target.count
         guard readsKeys, target.count > 1 else {
             keepsPartitions = isAlike
+            if readsKeys, !isAlike {
+                try Self.requireOrder(in: await Self.keys(of: source.partitions, source.cluster))
+            }
             return
         }
         let partitions = (0..<target.count).map {
@@ -35,7 +38,8 @@ struct CopyPlacement {
         let ours = try await Self.keys(of: source.partitions, source.cluster)
         keepsPartitions = isAlike && Self.agree(ours, theirs)
         if keepsPartitions { return }
-        (keys, hash) = (theirs, ours.usual ?? .murmur2)
+        try Self.requireOrder(in: ours)
+        (keys, hash) = (theirs, ours.likely ?? .murmur2)
         for key in ours.sample.homes.keys { _ = try partition(of: key) }
     }
 
@@ -48,6 +52,14 @@ struct CopyPlacement {
         }
         let index = home ?? hash.partition(of: key, among: keys.sample.partitionCount)
         return PartitionIndex(Int32(index))
+    }
+
+    /// Records of one key from several partitions would meet in any order, and an old value could end up last.
+    private static func requireOrder(in source: KeyPlacement) throws {
+        guard let homes = source.sample.homes.values.first(where: { $0.count > 1 }) else { return }
+        throw ClientError.invalid(
+            "the source has \(KeyPlacement.Doubt.split(homes)), whose order the copy would lose; copy into a "
+                + "new topic, or \(advice)")
     }
 
     /// Whether two topics with equally many partitions place their keys alike.

@@ -14,6 +14,10 @@ extension KeySample {
         var sample = KeySample(partitionCount: partitions.count, isWhole: starts == firsts)
         let filled = starts.filter { $0.value < ends[$0.key] ?? .zero }
         if !filled.isEmpty { try await sample.read(from: filled, to: ends, cluster) }
+        // The oldest records show whether partitions were added since, or the writers have changed.
+        let older = firsts.filter { $0.value < starts[$0.key] ?? .zero }
+        let limits = older.mapValues { $0.advanced(by: share / 4) }
+        if !older.isEmpty { try await sample.read(from: older, to: limits, cluster) }
         return sample
     }
 

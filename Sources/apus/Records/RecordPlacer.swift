@@ -2,8 +2,12 @@ internal import ApusClient
 internal import ApusKeyPlacement
 internal import ApusPrimitives
 
-/// Gives the records of one run of `apus produce` their partitions. It samples the topic when the first key comes.
+/// Gives the records of one run of `apus produce` their partitions. It samples the topic when the first key comes, and again
+/// after partitions are added.
 struct RecordPlacer {
+    /// Milliseconds for which it trusts the number of partitions.
+    var patience: Int64 = 5000
+    private var describedAt: MonotonicTime?
     private let topic: String
     private let cluster: Cluster
     /// Whether the user has chosen a partitioner, which then places the keys.
@@ -21,11 +25,7 @@ struct RecordPlacer {
     nonisolated(nonsending) mutating func place(_ record: inout ProducerRecord) async throws {
         let key = hasPartitioner || record.key?.isEmpty != false ? nil : record.key?.bytes
         if key == nil, record.partition == nil { return }
-        if partitions.isEmpty {
-            partitions = try await cluster.untilSettled { [cluster, topic] in
-                try await cluster.describe(topics: [topic]).topic(topic).partitionIDs
-            }
-        }
+        try await notePartitions()
         // One partition keeps the order of all.
         if partitions.count == 1 {
             record.partition = nil
@@ -45,6 +45,24 @@ struct RecordPlacer {
                 throw LineForm.Malformed(reason: "has \(error) (\(KeyPlacement.advice))")
             }
         }
+    }
+
+    nonisolated(nonsending) private mutating func notePartitions() async throws {
+        let describe = { @Sendable [cluster, topic] in
+            try await cluster.describe(topics: [topic]).topic(topic).partitionIDs
+        }
+        if let describedAt {
+            guard cluster.clock.monotonic().milliseconds(since: describedAt) >= patience else {
+                return
+            }
+            // The producer reports a cluster that does not respond.
+            if let found = try? await describe(), found.count > partitions.count {
+                (partitions, keys) = (found, nil)
+            }
+        } else {
+            partitions = try await cluster.untilSettled { try await describe() }
+        }
+        describedAt = cluster.clock.monotonic()
     }
 
     private func sample() async throws -> KeySample {
