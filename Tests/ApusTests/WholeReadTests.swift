@@ -78,6 +78,18 @@ internal import Testing
         }
     }
 
+    @Test("a read that follows from the end starts before an open transaction")
+    func followingFromEnd() async throws {
+        try await besideOpenTransaction { _ in
+            try await desk.withCluster { cluster in
+                let partition = TopicPartition(topic: "a", partition: PartitionIndex(0))
+                let place = RecordPlace.query(.latest).beforeOpenTransactions
+                let starts = try await place.offsets(of: [partition], Admin(cluster))
+                #expect(starts == [partition: Offset(1)])
+            }
+        }
+    }
+
     @Test("a read that needs nothing after an open transaction does not wait for it")
     func beforeOpenTransaction() async throws {
         try await besideOpenTransaction { _ in

@@ -47,7 +47,8 @@ struct PartitionRead {
         readsCommitted: Bool, _ admin: Admin,
         _ body: (inout PartitionRead) async throws -> ExitCode
     ) async throws -> ExitCode {
-        let positions = try await start.offsets(of: partitions, admin)
+        let place = readsCommitted && extent != .end ? start.beforeOpenTransactions : start
+        let positions = try await place.offsets(of: partitions, admin)
         let ends = try await ReadEnds.of(
             extent == .end ? partitions : [], readsCommitted: readsCommitted, admin)
         let open = positions.filter { partition, position in

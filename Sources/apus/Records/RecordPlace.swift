@@ -33,6 +33,11 @@ enum RecordPlace: Equatable {
         }
     }
 
+    /// For a read that follows: from the very end it would get only the rest of an open transaction.
+    var beforeOpenTransactions: Self {
+        if case .query(.latest) = self { .query(.latestStable) } else { self }
+    }
+
     /// A time after the last record is the end.
     func offsets(of partitions: [TopicPartition], _ admin: Admin) async throws -> [TopicPartition:
         Offset]
