@@ -82,7 +82,7 @@ internal import Testing
         }
         #expect(
             settings.values { $0.source == .own } == [
-                "min.insync.replicas": "1", "retention.bytes": "1000000",
+                "min.insync.replicas": "2", "retention.bytes": "1000000",
                 "delete.retention.ms": "90000000",
             ])
 
@@ -320,6 +320,7 @@ internal import Testing
             var backup = try #require(try directory.manifest())
             backup.topics[0].replicationFactor = 3
             backup.topics[0].settings["no.such.setting"] = "1"
+            backup.topics[0].settings["min.insync.replicas"] = "2"
             try directory.commit(backup, written: [])
         }
         let target = try Desk()
@@ -336,6 +337,7 @@ internal import Testing
         #expect(
             settings.values { $0.source == .own } == [
                 "retention.bytes": "5000000", "delete.retention.ms": "90000000",
+                "min.insync.replicas": "2",
             ])
     }
 }

@@ -307,7 +307,10 @@ package final class RestoreRun {
             session.note(
                 "\(owner): this cluster has no \(KafkaAdmin.syncSetting), so it does not sync")
         }
-        if let wanted = settings[Self.minInSync].flatMap({ Int($0) }), wanted > brokerCount {
+        // Apus never asks for more than a topic's replicas, so there it stays for when brokers join.
+        if !canSync, let wanted = settings[Self.minInSync].flatMap({ Int($0) }),
+            wanted > brokerCount
+        {
             settings[Self.minInSync] = "\(brokerCount)"
             if !isQuiet {
                 session.note(
