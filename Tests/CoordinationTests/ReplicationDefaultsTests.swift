@@ -15,10 +15,14 @@ extension Scenario {
         return cluster
     }
 
-    fileprivate mutating func add(broker id: Int32, features more: [String] = []) throws {
+    /// - Parameter minimum: in its file.
+    fileprivate mutating func add(broker id: Int32, minimum: Int16? = nil) throws {
         var request = Self.registration(broker: id)
-        request.features += ([BrokerImage.recoveryFeature] + more).map { name in
-            .with { ($0.name, $0.maxSupportedVersion) = (name, 1) }
+        let levels: [(String, Int16?)] = [
+            (BrokerImage.recoveryFeature, 1), (ReplicationDefaults.ownMinimumFeature, minimum),
+        ]
+        for case (let name, let level?) in levels {
+            request.features.append(.with { ($0.name, $0.maxSupportedVersion) = (name, level) })
         }
         let epoch = commit(machine.registerBroker(request, context)).brokerEpoch
         commit(try machine.unfenceBroker(BrokerID(id), epoch: BrokerEpoch(epoch)))
@@ -160,8 +164,14 @@ extension Scenario {
     func files() throws {
         var cluster = try Scenario.unset(brokers: 3)
         cluster.create(Scenario.topic("t"))
-        try cluster.add(broker: 3, features: [ReplicationDefaults.ownMinimumFeature])
+        try cluster.add(broker: 3, minimum: 3)
+        #expect(cluster.minimum("t") == 2)
+        try cluster.add(broker: 4, minimum: 1)
         #expect(cluster.minimum("t") == 1)
+        cluster = try Scenario.unset(brokers: 0)
+        for id in 0..<3 as Range<Int32> { try cluster.add(broker: id, minimum: 3) }
+        cluster.create(Scenario.topic("t"))
+        #expect(cluster.image.topic(named: "t")?.hasImpliedMinimum == false)
         cluster = try Scenario.unset(brokers: 3, minimum: 1)
         cluster.create(Scenario.topic("t"))
         #expect(cluster.minimum("t") == 1)

@@ -198,7 +198,8 @@ struct Registration: Sendable {
             .with { ($0.name, $0.maxSupportedVersion) = (BrokerImage.recoveryFeature, 1) })
         if configuration.isSet(MetadataImage.minimumSetting) {
             let name = ReplicationDefaults.ownMinimumFeature
-            request.features.append(.with { ($0.name, $0.maxSupportedVersion) = (name, 1) })
+            let minimum = Int16(clamping: configuration.topicDefaults.minInSyncReplicas)
+            request.features.append(.with { ($0.name, $0.maxSupportedVersion) = (name, minimum) })
         }
         if configuration.sendsKeepAlives {
             request.features.append(

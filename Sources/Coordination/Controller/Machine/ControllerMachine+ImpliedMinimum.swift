@@ -65,11 +65,13 @@ extension ControllerMachine {
         func hasOne(_ resource: ConfigResource) -> Bool {
             image.configuration(of: resource)[MetadataImage.minimumSetting] != nil
         }
-        return settings.setsMinimum || hasOne(.clusterDefault)
-            || image.brokers.values.contains { broker in
-                broker.features.contains { $0.name == ReplicationDefaults.ownMinimumFeature }
-                    || hasOne(ConfigResource(.broker, "\(broker.id)"))
-            }
+        if settings.setsMinimum || hasOne(.clusterDefault) { return true }
+        let inFiles = image.brokers.values.compactMap { broker in
+            broker.features.first { $0.name == ReplicationDefaults.ownMinimumFeature }?.maximum
+        }
+        // A higher minimum in some of the files must not leave the other brokers with none.
+        return inFiles.contains(1) || !inFiles.isEmpty && inFiles.count == image.brokers.count
+            || image.brokers.keys.contains { hasOne(ConfigResource(.broker, "\($0)")) }
     }
 
     /// A broker of Kafka or of an earlier release does not say whether its file sets a minimum.
