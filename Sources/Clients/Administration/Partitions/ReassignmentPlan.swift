@@ -79,7 +79,8 @@ package struct ReassignmentPlan {
             throw .invalid(
                 "partition \(id) is to have \(count.counted("replica")), and "
                     + (open < count
-                        ? "there \(open == 1 ? "is" : "are") only \(open.counted("broker")) for them"
+                        ? "there \(open == 1 ? "is" : "are") only \(open.counted("broker")) for them; "
+                            + "add a broker, or lower the count with apus topic alter --replicas"
                         : "too few brokers have room for them"))
         }
         self.init(
