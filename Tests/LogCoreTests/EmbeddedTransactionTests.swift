@@ -163,7 +163,7 @@ struct EmbeddedTransactionTests {
         gate.waitUntilReached()
         #expect(try topic.values == ["1"], "what is not on disk yet is not read")
         let latest = try first.offset(of: .latest)
-        try second.append("other")
+        try second.append("other", durability: .pageCache)
         #expect(try second.endOffset == 1)
         DispatchQueue.global().async(group: group) { _ = try? first.append("3") }
         gate.open()

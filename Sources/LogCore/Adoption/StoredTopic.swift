@@ -71,8 +71,8 @@ extension TopicSettings {
     /// The smallest `segment.bytes` that Kafka takes.
     private static let smallestKafkaSegment = 1 << 20
 
-    /// The settings by Kafka's names. A synced topic stays synced in any cluster. Any other gets the broker's default,
-    /// because a store's own default is not a decision to opt out.
+    /// The settings by Kafka's names. A topic that its program has set to `synced` stays so in any cluster. Any
+    /// other gets the broker's default: what suited one program need not suit the cluster's clients.
     fileprivate var kafkaSettings: [(name: String, value: String)] {
         var settings: [(name: String, value: String)] = [
             ("cleanup.policy", cleanup.rawValue),
@@ -84,7 +84,9 @@ extension TopicSettings {
             ("segment.bytes", String(max(segmentBytes, Self.smallestKafkaSegment))),
             ("segment.ms", String(segmentAge.milliseconds)),
         ]
-        if durability == .synced { settings.append(("acknowledge.after.flush", "true")) }
+        if chosenDurability.value == .synced {
+            settings.append(("acknowledge.after.flush", "true"))
+        }
         if let compressionLevel, codec.levels != nil {
             settings.append(("compression.\(compression.rawValue).level", String(compressionLevel)))
         }

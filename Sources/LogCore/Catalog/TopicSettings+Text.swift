@@ -107,7 +107,21 @@ extension SettingText {
         .optional("batch.size", \.splitBatchBytes),
         .number("max.message.bytes", \.maximumBatchBytes),
         .choice("message.timestamp.type", \.timestamps),
-        .choice("durability", \.durability),
+        // Stored lists have `durability=page-cache` for topics whose programs chose nothing. So that word
+        // means the default, and the choice has a word of its own.
+        SettingText("durability") {
+            $0.chosenDurability.value == .synced ? Durability.synced.rawValue : nil
+        } read: { text, settings in
+            let value = Durability(rawValue: String(text))
+            if value == .synced { settings.durability = .synced }
+            return value != nil
+        },
+        SettingText("unsynced") {
+            $0.durability == .pageCache ? "true" : nil
+        } read: { text, settings in
+            if text == "true" { settings.durability = .pageCache }
+            return Bool(String(text)) != nil
+        },
         SettingText("retention.cursors") {
             $0.deletesAfterCursors.isEmpty
                 ? nil : $0.deletesAfterCursors.sorted().joined(separator: ",")

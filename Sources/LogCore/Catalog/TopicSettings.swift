@@ -61,6 +61,17 @@ public struct TopicSettings: Sendable, Hashable {
         public init() {}
     }
 
+    /// Tells a choice from the default. Settings that promise the same are equal.
+    struct ChosenDurability: Sendable, Hashable {
+        var value: Durability?
+
+        static func == (one: Self, other: Self) -> Bool {
+            one.value ?? .synced == other.value ?? .synced
+        }
+
+        func hash(into hasher: inout Hasher) { hasher.combine(value ?? .synced) }
+    }
+
     /// What becomes of old records.
     public var cleanup: Cleanup = .delete
     /// Without meaning where `cleanup` is `delete`.
@@ -97,8 +108,13 @@ public struct TopicSettings: Sendable, Hashable {
 
     /// Whose clock the records' timestamps come from.
     public var timestamps: Timestamps = .ofRecord
-    /// What an append promises that has no `durability` of its own.
-    public var durability: Durability = .pageCache
+    /// What an append promises that has no `durability` of its own: `synced`, unless you set another.
+    /// One that you set also holds for a topic that `LogStore.openTopic` finds.
+    public var durability: Durability {
+        get { chosenDurability.value ?? .synced }
+        set { chosenDurability.value = newValue }
+    }
+    var chosenDurability = ChosenDurability()
     /// Keeps an index on disk of where each key's records are, 32 bytes a record, so that
     /// `Topic.history(forKey:)` reads only those. It can be turned on and off at any time.
     public var indexesKeys = false

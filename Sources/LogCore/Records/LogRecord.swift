@@ -244,8 +244,8 @@ public enum Durability: String, Sendable, Hashable, CaseIterable {
     /// The records are with the operating system: they outlive a crash of the process, and the last
     /// ones not a power cut. Costs no wait for the disk.
     case pageCache = "page-cache"
-    /// The records, and all before them in the partition, are on the disk. Appends that wait at the
-    /// same time share a sync.
+    /// The default. The records, and all before them in the partition, are on the disk. Appends that
+    /// wait at the same time share a sync.
     case synced
 }
 

@@ -97,9 +97,11 @@ extension LogStore {
         return catalog
     }
 
-    func update(_ core: TopicCore, _ settings: TopicSettings) throws(LogStoreError) {
-        try settings.check()
+    func update(_ core: TopicCore, _ change: (inout TopicSettings) -> Void) throws(LogStoreError) {
         try changes.withLock { (_) throws(LogStoreError) in
+            var settings = core.settings
+            change(&settings)
+            try settings.check()
             var catalog = try withState { (state) throws(LogStoreError) in
                 guard state.topics[core.name] === core else { throw .unknownTopic(core.name) }
                 return state.catalog

@@ -232,22 +232,29 @@ public final class LogStore: Sendable {
     }
 
     /// The topic of that name, made when there is none. One that is there keeps its partitions and
-    /// its settings.
+    /// its settings, but takes a `durability` that has been set in `settings`.
     ///
     /// - Throws: as `createTopic`, but for `topicExists`.
     public func openTopic(
         _ name: String, partitions: Int = 1, settings: TopicSettings = TopicSettings()
     ) throws -> Topic {
+        let found: Topic
         do {
-            return try topic(name)
+            found = try topic(name)
         } catch LogStoreError.unknownTopic {
             do {
                 return try createTopic(name, partitions: partitions, settings: settings)
             } catch LogStoreError.topicExists {
                 // Another thread was faster.
-                return try topic(name)
+                found = try topic(name)
             }
         }
+        if let chosen = settings.chosenDurability.value, chosen != found.settings.durability,
+            !isClusterMember
+        {
+            try update(found.core) { $0.durability = chosen }
+        }
+        return found
     }
 
     /// Deletes a topic, its records and the cursors' positions in it. Those who follow it get

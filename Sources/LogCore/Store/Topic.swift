@@ -193,6 +193,6 @@ public struct Topic: Sendable {
     ///
     /// - Throws: `invalidSettings`; `storageFull` if the store's reserve is used up too.
     public func update(_ settings: TopicSettings) throws {
-        try store.update(core, settings)
+        try store.update(core) { $0 = settings }
     }
 }
