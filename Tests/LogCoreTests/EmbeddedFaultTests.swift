@@ -100,22 +100,41 @@ struct EmbeddedFaultTests {
         #expect(try !open().recovery.wasClosedCleanly)
     }
 
-    @Test("a synced append asks the disk, one in the page cache does not")
+    private var syncs: Int { scene.faults.syncs.load(ordering: .relaxed) }
+
+    @Test("an append asks the disk, unless it or its topic opts out")
     func durability() throws {
-        let store = try open()
-        let topic = try store.createTopic("t")
+        let topic = try open().createTopic("t")
+        func isSynced(_ durability: Durability?) throws -> Bool {
+            let before = syncs
+            try topic.append("x", durability: durability)
+            return syncs > before
+        }
         try topic.append("first")
-        let before = scene.faults.syncs.load(ordering: .relaxed)
-        try topic.append("in the page cache")
-        #expect(scene.faults.syncs.load(ordering: .relaxed) == before)
-        try topic.append("on the disk", durability: .synced)
-        #expect(scene.faults.syncs.load(ordering: .relaxed) > before)
+        #expect(try [nil, .pageCache, .synced].map(isSynced) == [true, false, true])
         var settings = topic.settings
-        settings.durability = .synced
+        settings.durability = .pageCache
         try topic.update(settings)
-        let after = scene.faults.syncs.load(ordering: .relaxed)
-        try topic.append("on the disk by the topic's settings")
-        #expect(scene.faults.syncs.load(ordering: .relaxed) > after)
+        #expect(try [nil, .pageCache, .synced].map(isSynced) == [false, false, true])
+    }
+
+    @Test(
+        "async appends to several partitions ask the disk, alone or beside others",
+        arguments: [1, 64])
+    func asyncDurability(tasks: Int) async throws {
+        let topic = try await open().createTopic("t", partitions: 3)
+        let records = (0..<20).map { NewRecord("x", key: RecordBytes("\($0)")) }
+        try await withThrowingTaskGroup(of: Void.self) { calls in
+            for _ in 0..<tasks {
+                calls.addTask {
+                    for one in try await topic.append(records) {
+                        let onDisk = try topic.partition(one.partition).core.log.recoveryPoint
+                        #expect(onDisk.rawValue >= one.offsets.upperBound)
+                    }
+                }
+            }
+            try await calls.waitForAll()
+        }
     }
 
     @Test("housekeeping compacts: of each key the newest stays, and is found")

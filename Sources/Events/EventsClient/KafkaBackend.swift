@@ -282,12 +282,16 @@ package struct KafkaBackend: EventBackend {
         }
     }
 
-    package func append(_ output: EventOutput) async throws {
+    package nonisolated(nonsending) func append(_ output: EventOutput) async throws {
         let session = try session
+        let turn = try WriteTurn(for: output, session, on: #isolation)
+        defer { turn?.pass(.finished) }
         for part in output.parts { try await session.require(part.topic) }
+        try await turn?.waitUntilEarlierOnes(are: .handedOver)
         var sending = try await translating { try BulkSend(session.kafka) }
         do {
             for part in output.parts { try await sending.add(RecordBulk(part)) }
+            turn?.pass(.handedOver)
             try await sending.wait()
         } catch {
             guard var error = EventLogError.translating(error) as? EventLogError else {
@@ -299,8 +303,13 @@ package struct KafkaBackend: EventBackend {
         }
     }
 
-    package func commit(_ output: EventOutput, instance: String?) async throws {
+    package nonisolated(nonsending) func commit(_ output: EventOutput, instance: String?)
+        async throws
+    {
         let session = try session
+        let turn = try WriteTurn(for: output, session, on: #isolation)
+        defer { turn?.pass(.finished) }
+        try await turn?.waitUntilEarlierOnes(are: .finished)
         let id = try await TransactionID(for: "apus", instance: instance, session)
         defer { id.release() }
         do {

@@ -14,7 +14,7 @@ package final class DiskQueue: Sendable {
     /// that it holds, is gone when that call goes on, which may want to open the directory again.
     private typealias Job = @Sendable () -> (@Sendable () -> Void)
 
-    private struct State {
+    private struct State: Sendable {
         /// Threads without a job.
         var idle: [DispatchQueue] = []
         /// All threads that were made.
@@ -25,6 +25,7 @@ package final class DiskQueue: Sendable {
         /// Calls that wait for something slower than the disk.
         var blocked = 0
         var isInline = false
+        var turns = Turns<ObjectIdentifier, Job>()
 
         /// How many more jobs may run now.
         func room(width: Int) -> Int { width + min(blocked, 64) - (threadCount - idle.count) }
@@ -73,6 +74,48 @@ package final class DiskQueue: Sendable {
                 return { continuation.resume(with: result) }
             }
         }
+    }
+
+    /// Runs `prepare` like any job, and then `body` after the bodies of all earlier calls in one of the lanes.
+    ///
+    /// - Parameter finish: runs after `body` on the same thread, but only if the queue has nothing else to do, and
+    ///   has threads for what comes meanwhile.
+    nonisolated(nonsending) func run<Prepared: Sendable, Success: Sendable>(
+        inOrderOf lanes: [ObjectIdentifier],
+        preparing prepare: @escaping @Sendable () throws -> Prepared,
+        _ body: @escaping @Sendable (Prepared) throws -> Success,
+        whenAlone finish: @escaping @Sendable (Success) throws -> Success = { $0 }
+    ) async throws -> Success {
+        let turn = state.withLock { $0.turns.take(in: lanes) }
+        return try await withCheckedThrowingContinuation { continuation in
+            submit { [self] in
+                let prepared = Result { try prepare() }
+                let job: Job = { [self] in
+                    let result = Result { try body(prepared.get()) }
+                    let isAlone = advance { $0.end(turn) }
+                    let last = isAlone ? Result { try finish(result.get()) } : result
+                    return { continuation.resume(with: last) }
+                }
+                advance { $0.begin(turn, with: job).map { [$0] } ?? [] }
+                return {}
+            }
+        }
+    }
+
+    /// Queues the jobs whose turn has come. The caller is a job, so its thread will get to them.
+    ///
+    /// - Returns: whether the caller is alone, as `whenAlone` means it.
+    @discardableResult
+    private func advance(_ step: (inout Turns<ObjectIdentifier, Job>) -> [Job]) -> Bool {
+        let (inline, isAlone) = state.withLock { state -> ([Job], Bool) in
+            let jobs = step(&state.turns)
+            if state.isInline { return (jobs, false) }
+            for job in jobs { state.waiting.append(job) }
+            let isIdle = state.turns.isEmpty && state.head == state.waiting.count
+            return ([], isIdle && width > 1 && state.threadCount - state.idle.count == 1)
+        }
+        for job in inline { job()() }
+        return isAlone
     }
 
     /// Lets one more job run until `narrow`, so that a call which waits for the archive holds up no other.

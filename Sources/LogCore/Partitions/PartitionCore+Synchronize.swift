@@ -28,27 +28,39 @@ extension PartitionCore {
         try first.partition.storeLog.confirmDirectory()
     }
 
-    /// As the form that blocks; for a single target no thread waits.
+    /// As the form that blocks, but no thread waits.
     static func synchronize(
         _ targets: [SyncTarget], _ disk: DiskQueue
     ) async throws {
-        if targets.count == 1 {
-            let (partition, offset) = targets[0]
-            switch await partition.commit(upTo: offset) {
-            case nil: return try partition.storeLog.confirmDirectory()
-            // Too much waits in the background: then a thread of ours waits.
-            case .syncRefused: break
-            // That thread can also use the reserve.
-            case .io(let error) where error.isNoSpace: break
-            case .some(let error): throw partition.translate(error)
-            }
+        guard let first = targets.first else { return }
+        guard let (partition, error) = await commit(targets) else {
+            return try first.partition.storeLog.confirmDirectory()
+        }
+        switch error {
+        // Too much waits in the background: then a thread of ours waits.
+        case .syncRefused: break
+        // That thread can also use the reserve.
+        case .io(let error) where error.isNoSpace: break
+        default: throw partition.translate(error)
         }
         try await disk.run { try synchronize(targets) }
     }
 
-    private func commit(upTo offset: Int64) async -> LogError? {
+    private typealias Failure = (partition: PartitionCore, error: LogError)
+
+    /// Waits for all targets, of which there is one at least. Returns the first failure.
+    private static func commit(_ targets: [SyncTarget]) async -> Failure? {
         await withCheckedContinuation { continuation in
-            log.commit(upTo: Offset(offset)) { continuation.resume(returning: $0) }
+            let state = Guarded<(left: Int, failure: Failure?)>((targets.count, nil))
+            for (partition, offset) in targets {
+                partition.log.commit(upTo: Offset(offset)) { error in
+                    let (left, failure) = state.withLock { state in
+                        state = (state.left - 1, state.failure ?? error.map { (partition, $0) })
+                        return state
+                    }
+                    if left == 0 { continuation.resume(returning: failure) }
+                }
+            }
         }
     }
 }

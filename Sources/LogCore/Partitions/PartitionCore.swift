@@ -76,14 +76,21 @@ final class PartitionCore: Sendable {
         if indices?.isEmpty ?? records.isEmpty {
             return try appendNothing(expected: expected, now: clock.wall())
         }
-        let encoded = try encode(records, at: indices, settings)
+        return try append(encode(records, at: indices, settings), settings, expected: expected)
+    }
+
+    /// The steps of `append` that follow `encode`.
+    @inline(__always)
+    func append(
+        _ encoded: Encoded, _ settings: TopicSettings, expected: Int64? = nil
+    ) throws(LogStoreError) -> Appended {
         prepareKeyIndex(for: encoded, settings)
         try transactions.reserve.requireWhole()
         return try append(encoded, expected: expected)
     }
 
     /// The records of one append, ready to be written once.
-    struct Encoded {
+    struct Encoded: Sendable {
         let batches: Bytes
         let recordCount: Int
         let time: Timestamp

@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 extension LogStore {
     /// Appends to several partitions and topics, and moves cursors: all of it or nothing, for readers and
     /// after every crash.
@@ -57,8 +59,23 @@ extension LogStore {
         return success
     }
 
-    private func commit(_ transaction: Transaction) async throws {
-        if let pending = try await disk.run({ try self.submit(transaction) }) {
+    private nonisolated(nonsending) func commit(_ transaction: Transaction) async throws {
+        let topics = transaction.parts.map(\.topic)
+        // The queue's threads may keep their closures for a moment after this call, but not the store.
+        let waiting = Guarded<Transaction?>(transaction)
+        let lanes = topics.map { ObjectIdentifier($0) }
+        let step: @Sendable (()) throws -> PendingTransaction? = { _ in
+            let transaction = waiting.withLock { $0.take() }
+            let pending = try transaction.flatMap { try $0.store.submit($0) }
+            for topic in topics { topic.lastTransaction.withLock { $0 = pending } }
+            return pending
+        }
+        if let pending = try await disk.run(inOrderOf: lanes, preparing: {}, step) {
+            defer {
+                for topic in topics {
+                    topic.lastTransaction.withLock { if $0 === pending { $0 = nil } }
+                }
+            }
             // Its one thread commits all that have come by then.
             try await committing.run { try self.committer.finish(pending) }
         }

@@ -199,13 +199,9 @@ public final class LogStore: Sendable {
     ///
     /// - Throws: `unknownTopic`; `closed`.
     public func topic(_ name: String) throws -> Topic {
-        let found = state.withLock { state -> Result<TopicCore, LogStoreError> in
-            if state.isClosed { return .failure(.closed) }
-            return state.topics[name].map { .success($0) } ?? .failure(.unknownTopic(name))
-        }
-        let core = try found.get()
-        core.touch()
-        return Topic(store: self, core: core)
+        let topic = try untouchedTopic(name)
+        topic.core.touch()
+        return topic
     }
 
     /// Makes a topic. It is on disk, with its settings, when this returns; after a crash meanwhile

@@ -1,8 +1,9 @@
-/// The forms for async code. Each does what its namesake does, on the store's own threads.
+/// The forms for async code. Each does what its namesake does, on the store's own threads. Appends and transactions
+/// reach a topic in the order in which they were called.
 extension Topic {
     /// As the form that blocks.
     @discardableResult
-    public func append(
+    public nonisolated(nonsending) func append(
         _ value: RecordBytes?, key: RecordBytes? = nil, headers: [LogHeader] = [],
         timestamp: Int64? = nil, durability: Durability? = nil
     ) async throws -> Appended {
@@ -13,34 +14,30 @@ extension Topic {
 
     /// As the form that blocks.
     @discardableResult
-    public func append(
+    public nonisolated(nonsending) func append(
         _ record: NewRecord, durability: Durability? = nil
     ) async throws -> Appended {
-        let appended = try await store.disk.run {
-            try core.append(record, core.settings)
-        }
-        try await synchronize([appended], durability)
-        return appended
+        try await append([record], durability: durability)[0]
     }
 
     /// As the form that blocks.
     @discardableResult
-    public func append(
+    public nonisolated(nonsending) func append(
         _ records: [NewRecord], durability: Durability? = nil,
         partitioner: (@Sendable (_ record: NewRecord, _ partitions: Int) -> Int)? = nil
     ) async throws -> [Appended] {
-        let appended = try await store.disk.run {
-            try core.append(records, by: partitioner)
+        try await store.appendInOrder(to: [core], isSynced: core.isSynced(durability)) { [core] in
+            [try LogStore.Write(records, to: core, by: partitioner)]
         }
-        try await synchronize(appended, durability)
-        return appended
     }
 
-    private func synchronize(
-        _ appended: [Appended], _ durability: Durability?
-    ) async throws {
-        guard core.isSynced(durability) else { return }
-        try await core.synchronize(appended, store.disk)
+    /// Runs an append that encodes its records only when its turn has come, because it may not be wanted then.
+    nonisolated(nonsending) func appendInOrder(
+        _ durability: Durability?, _ append: @escaping @Sendable (TopicCore) throws -> Appended
+    ) async throws -> Appended {
+        try await store.appendInOrder(to: [core], isSynced: core.isSynced(durability)) { [core] in
+            [LogStore.Write(topic: core) { [try append(core)] }]
+        }[0]
     }
 
     /// As the form that blocks.
@@ -62,7 +59,7 @@ extension Topic {
 extension LogPartition {
     /// As the form that blocks.
     @discardableResult
-    public func append(
+    public nonisolated(nonsending) func append(
         _ value: RecordBytes?, key: RecordBytes? = nil, headers: [LogHeader] = [],
         timestamp: Int64? = nil, expectedEndOffset: Int64? = nil, durability: Durability? = nil
     ) async throws -> Appended {
@@ -73,18 +70,19 @@ extension LogPartition {
 
     /// As the form that blocks.
     @discardableResult
-    public func append(
+    public nonisolated(nonsending) func append(
         _ records: [NewRecord], expectedEndOffset: Int64? = nil, durability: Durability? = nil
     ) async throws -> Appended {
-        let disk = topic.store.disk
-        let settings = topic.settings
-        let appended = try await disk.run {
-            try core.append(records, settings, expected: expectedEndOffset)
+        if expectedEndOffset == nil, !records.isEmpty {
+            let (core, topic, store) = (core, topic.core, topic.store)
+            return try await store.appendInOrder(to: [topic], isSynced: topic.isSynced(durability))
+            {
+                [try LogStore.Write(records, to: core, of: topic)]
+            }[0]
         }
-        if topic.core.isSynced(durability) {
-            try await topic.core.synchronize([appended], disk)
+        return try await topic.appendInOrder(durability) { [core] topic in
+            try core.append(records, topic.settings, expected: expectedEndOffset)
         }
-        return appended
     }
 
     /// As the form that blocks.

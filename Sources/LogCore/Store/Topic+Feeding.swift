@@ -39,6 +39,14 @@ extension LogPartition {
 }
 
 extension LogStore {
+    /// As `topic`, but it opens no files, and so does not block.
+    package func untouchedTopic(_ name: String) throws -> Topic {
+        guard let core = try withState({ $0.topics[name] }) else {
+            throw LogStoreError.unknownTopic(name)
+        }
+        return Topic(store: self, core: core)
+    }
+
     /// Hands a reader's warning to `Options.onMessage`, or else writes it to standard error.
     package func warn(_ message: String) {
         let isUnheard = (world.log as? MessageLog)?.hasListener == false

@@ -55,7 +55,7 @@ extension Topic {
 
     /// As the form that blocks.
     @discardableResult
-    public func append(
+    public nonisolated(nonsending) func append(
         _ value: RecordBytes?, headers: [LogHeader] = [], timestamp: Int64? = nil,
         ifUnchanged version: KeyVersion, durability: Durability? = nil
     ) async throws -> Appended {
@@ -65,14 +65,14 @@ extension Topic {
 
     /// As the form that blocks.
     @discardableResult
-    public func append(
+    public nonisolated(nonsending) func append(
         _ records: [NewRecord], ifUnchanged version: KeyVersion, durability: Durability? = nil
     ) async throws -> Appended {
-        let partition = try partition(forKey: version.key)
-        if core.hasMovedKeys {
-            try await store.disk.run { try core.requireUnmoved(version.key, in: partition.index) }
+        let partition = try partition(forKey: version.key).core
+        return try await appendInOrder(durability) { topic in
+            try topic.requireUnmoved(version.key, in: partition.index)
+            return try partition.append(records, topic.settings, ifUnchanged: version)
         }
-        return try await partition.append(records, ifUnchanged: version, durability: durability)
     }
 }
 
@@ -109,16 +109,11 @@ extension LogPartition {
 
     /// As the form that blocks.
     @discardableResult
-    public func append(
+    public nonisolated(nonsending) func append(
         _ records: [NewRecord], ifUnchanged version: KeyVersion, durability: Durability? = nil
     ) async throws -> Appended {
-        let disk = topic.store.disk
-        let appended = try await disk.run {
+        try await topic.appendInOrder(durability) { [core] topic in
             try core.append(records, topic.settings, ifUnchanged: version)
         }
-        if topic.core.isSynced(durability) {
-            try await topic.core.synchronize([appended], disk)
-        }
-        return appended
     }
 }

@@ -16,6 +16,8 @@ final class TopicCore: Sendable {
     private let turn = Atomic<Int>(0)
     /// As `TopicCatalog.Line.earlierCounts`. Set before `count` grows.
     let earlierCounts = Guarded<[Int]>([])
+    /// The last async transaction that writes here, until it has ended. A later async append must not pass it.
+    let lastTransaction = Guarded<PendingTransaction?>(nil)
     private let currentSettings: Guarded<TopicSettings>
 
     init(name: String, id: TopicID, partitions: [PartitionCore?], settings: TopicSettings) {
@@ -101,30 +103,44 @@ final class TopicCore: Sendable {
     func append(
         _ records: [NewRecord], by partitioner: ((NewRecord, Int) -> Int)?
     ) throws(LogStoreError) -> [Appended] {
-        let settings = settings
         if partitionCount == 1, partitioner == nil {
             return records.isEmpty ? [] : [try partition(0).append(records, settings)]
         }
-        let routes = try route(records, by: partitioner)
-        if routes.count == 1 {
-            return [
-                try partition(routes[0].partition).append(records, at: routes[0].places, settings)
-            ]
+        return try append(encode(records, by: partitioner))
+    }
+
+    /// The batch for one partition.
+    typealias Part = (partition: PartitionCore, encoded: PartitionCore.Encoded)
+
+    /// The first step of `append`. It changes nothing, so a record that is refused leaves every partition as it is.
+    func encode(
+        _ records: [NewRecord], by partitioner: ((NewRecord, Int) -> Int)?
+    ) throws(LogStoreError) -> [Part] {
+        if records.isEmpty { return [] }
+        let settings = settings
+        if partitioner == nil, records.count == 1 || partitionCount == 1 {
+            let partition = try partition(defaultPartition(of: records[0].key))
+            return [(partition, try partition.encode(records, at: nil, settings))]
         }
-        // All are encoded first, so that a record which is refused leaves every partition unchanged.
-        var parts: [(partition: PartitionCore, encoded: PartitionCore.Encoded)] = []
-        parts.reserveCapacity(routes.count)
-        for (index, places) in routes {
+        var parts: [Part] = []
+        for (index, places) in try route(records, by: partitioner) {
             let partition = try partition(index)
             parts.append((partition, try partition.encode(records, at: places, settings)))
         }
+        return parts
+    }
+
+    /// The second step of `append`.
+    func append(_ parts: [Part]) throws(LogStoreError) -> [Appended] {
+        let settings = settings
+        if parts.count == 1 { return [try parts[0].partition.append(parts[0].encoded, settings)] }
         for (partition, encoded) in parts { partition.prepareKeyIndex(for: encoded, settings) }
         return try write(parts)
     }
 
     /// Writes nothing unless all of it fits. If something else takes the room meanwhile, the rest goes into
     /// the reserve.
-    private func write(_ parts: [(partition: PartitionCore, encoded: PartitionCore.Encoded)])
+    private func write(_ parts: [Part])
         throws(LogStoreError) -> [Appended]
     {
         guard let first = parts.first else { return [] }
@@ -229,7 +245,7 @@ final class TopicCore: Sendable {
     }
 
     /// Whether partitions were added without `movingKeys`.
-    var hasMovedKeys: Bool { partitionCount > 1 && earlierCounts.withLock { !$0.isEmpty } }
+    private var hasMovedKeys: Bool { partitionCount > 1 && earlierCounts.withLock { !$0.isEmpty } }
 
     /// Refuses a condition on `key` that would not see the records which it has in an earlier partition.
     /// Blocks if `hasMovedKeys`.
@@ -266,15 +282,6 @@ final class TopicCore: Sendable {
     func synchronize(_ appended: [Appended]) throws(LogStoreError) {
         try finishingChange(appending: appended) { () throws(LogStoreError) in
             try PartitionCore.synchronize(targets(appended))
-        }
-    }
-
-    /// As the form that blocks.
-    func synchronize(_ appended: [Appended], _ disk: DiskQueue) async throws {
-        do {
-            try await PartitionCore.synchronize(targets(appended), disk)
-        } catch let error as LogStoreError {
-            throw error.afterChange(appending: appended)
         }
     }
 }

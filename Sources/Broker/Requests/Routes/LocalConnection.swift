@@ -10,6 +10,14 @@ final class LocalConnection: InProcessConnection, Sendable {
     /// nil once the request is answered or given up.
     private let open: Guarded<Open?>
 
+    private let pause = Guarded(Pause())
+
+    /// A handler mutes a connection until it has carried the request out, so that the next one cannot pass it.
+    private struct Pause {
+        var mutes = 0
+        var next: (@Sendable () -> Void)?
+    }
+
     private struct Open {
         let answer: @Sendable ([Payload]) -> Void
         /// Run if the connection is closed before the response.
@@ -49,8 +57,21 @@ final class LocalConnection: InProcessConnection, Sendable {
         }
     }
 
+    /// Calls `next` once a socket's next request would be read. Call it after the request has been served.
+    func whenCarriedOut(_ next: @escaping @Sendable () -> Void) {
+        changePause { $0.next = next }
+    }
+
+    func mute() { changePause { $0.mutes += 1 } }
+    func unmute() { changePause { $0.mutes -= 1 } }
     // No request follows.
-    func mute() {}
-    func unmute() {}
     func finish(_: String) {}
+
+    private func changePause(_ change: (inout Pause) -> Void) {
+        let next = pause.withLock { pause in
+            change(&pause)
+            return pause.mutes <= 0 ? pause.next.take() : nil
+        }
+        next?()
+    }
 }

@@ -45,26 +45,35 @@ package struct LocalRoute: Sendable {
     }
 
     /// For a request without a user.
+    ///
+    /// - Parameter carriedOut: called once after `start`, on the loop, when no later request can pass this one.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     package func prepare<Request: RequestMessage>(
         _ request: Request, version: Int16, clientID: String,
+        carriedOut: (@Sendable () -> Void)? = nil,
         answer: @escaping @Sendable (Request.Response?) -> Void
     ) -> LocalCall {
         let head = RequestHead(
             apiKey: Request.apiKey, version: version, correlationID: 0, clientID: clientID)
-        return prepare(request, head, from: "127.0.0.1", answer: answer)
+        return prepare(request, head, from: "127.0.0.1", carriedOut: carriedOut, answer: answer)
     }
 
     /// - Parameter answer: called once after `start`, on any thread; with nil if there is no response.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func prepare<Request: RequestMessage>(
         _ request: Request, _ head: RequestHead, from address: String,
+        carriedOut: (@Sendable () -> Void)? = nil,
         answer: @escaping @Sendable (Request.Response?) -> Void
     ) -> LocalCall {
         let payloads = request.frame(
             version: head.version, correlationID: 0, clientID: head.clientID)
         guard let frame = payloads.flatMap(Self.content) else {
-            return LocalCall(start: { loop.execute { answer(nil) } })
+            return LocalCall(start: {
+                loop.execute {
+                    carriedOut?()
+                    answer(nil)
+                }
+            })
         }
         let connection = LocalConnection(
             id: world.random.next(), on: loop, from: address, listener: listener
@@ -80,7 +89,12 @@ package struct LocalRoute: Sendable {
             if Self.isShort(payloads) { decode() } else { submit(decode) }
         }
         return LocalCall(
-            start: { loop.execute { router.serve(frame, on: connection, as: head.principal) } },
+            start: {
+                loop.execute {
+                    router.serve(frame, on: connection, as: head.principal)
+                    if let carriedOut { connection.whenCarriedOut(carriedOut) }
+                }
+            },
             cancel: { connection.close("the request was given up") })
     }
 

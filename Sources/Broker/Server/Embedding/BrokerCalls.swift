@@ -47,8 +47,9 @@ final class BrokerCalls: Sendable {
         var waiters: [UInt64: Waiter] = [:]
     }
 
-    private let state = Guarded(State())
+    private let state = Guarded(State(), rank: .branch)
     private let nextID = Atomic<UInt64>(0)
+    private let order = CallOrder()
 
     var isOpen: Bool { state.withLock { $0.isOpen } }
 
@@ -78,14 +79,20 @@ final class BrokerCalls: Sendable {
 
     /// Sends a request to this broker's handlers.
     ///
-    /// - Parameter affinity: chooses the event loop. Not negative.
+    /// - Parameters:
+    ///   - affinity: chooses the event loop. Not negative.
+    ///   - partition: the request is carried out after all earlier ones that name it here.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
-    func send<Request: RequestMessage>(
-        _ request: Request, version: Int16, affinity: Int
+    nonisolated(nonsending) func send<Request: RequestMessage>(
+        _ request: Request, version: Int16, affinity: Int, inOrderOf partition: String? = nil
     ) async throws -> Request.Response {
         let response: Request.Response? = try await call { broker, answer in
-            broker.routes[affinity % broker.routes.count]
-                .prepare(request, version: version, clientID: "apus-embedded", answer: answer)
+            let route = broker.routes[affinity % broker.routes.count]
+            return order.call(in: partition) { carriedOut in
+                route.prepare(
+                    request, version: version, clientID: "apus-embedded", carriedOut: carriedOut,
+                    answer: answer)
+            }
         }
         guard let response else {
             throw NodeError(.rejected, "the node could not serve a \(Request.apiKey) request")
@@ -95,7 +102,7 @@ final class BrokerCalls: Sendable {
 
     /// Starts what `prepare` returns, and waits for its result.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
-    func call<Value: Sendable>(
+    nonisolated(nonsending) func call<Value: Sendable>(
         _ prepare: (LocalBroker, @escaping @Sendable (Value) -> Void) -> LocalCall
     ) async throws -> Value {
         let id = nextID.add(1, ordering: .relaxed).newValue

@@ -41,14 +41,15 @@ public struct ReplicatedPartition: Sendable {
 
     /// Appends one record. See `append(_:acks:)`.
     @discardableResult
-    public func append(
+    public nonisolated(nonsending) func append(
         _ value: RecordBytes?, key: RecordBytes? = nil, headers: [LogHeader] = [], acks: Acks = .all
     ) async throws -> Appended {
         try await append([NewRecord(value, key: key, headers: headers)], acks: acks)
     }
 
     /// Appends records as one batch: all of them or none, with no other record between them. It returns when
-    /// `acks` is met, so a writer cannot get ahead of the replicas. Several tasks may append at once.
+    /// `acks` is met, so a writer cannot get ahead of the replicas. Several tasks may append at once,
+    /// and the partition gets their records in the order of the calls.
     ///
     /// The batch may have at most the topic's `max.message.bytes`.
     ///
@@ -56,7 +57,9 @@ public struct ReplicatedPartition: Sendable {
     ///   `CancellationError`, after which the records may or may not be in the partition. After
     ///   `invalidRecords` they are not.
     @discardableResult
-    public func append(_ records: [NewRecord], acks: Acks = .all) async throws -> Appended {
+    public nonisolated(nonsending) func append(_ records: [NewRecord], acks: Acks = .all)
+        async throws -> Appended
+    {
         if records.isEmpty { throw NodeError(.invalidRecords, "there are no records to append") }
         guard Int(try image.leader.rawValue) == node.id else { throw notLeader }
         let now = PosixClock().wall()
@@ -72,7 +75,8 @@ public struct ReplicatedPartition: Sendable {
         var request = ProduceRequest()
         (request.acks, request.topicData) = (acks.rawValue, [named])
         request.timeoutMs = node.timeoutMilliseconds
-        let response = try await send(request, version: 13)
+        let response = try await node.calls.send(
+            request, version: 13, affinity: index, inOrderOf: name)
         let result = try Self.only(response.responses.first?.partitionResponses)
         guard result.errorCode == 0 else {
             let error = NodeError(response: result.errorCode, result.errorMessage)

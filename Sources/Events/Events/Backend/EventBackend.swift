@@ -64,10 +64,10 @@ package protocol EventBackend: Sendable {
     /// Deletes the topic if it exists.
     func delete(_ topic: String) async throws
 
-    /// Returns when the records are durable.
-    func append(_ output: EventOutput) async throws
+    /// Returns when the records are durable. The calls of one actor reach each partition in their order.
+    nonisolated(nonsending) func append(_ output: EventOutput) async throws
     /// The same, for all records or none.
-    func commit(_ output: EventOutput, instance: String?) async throws
+    nonisolated(nonsending) func commit(_ output: EventOutput, instance: String?) async throws
 
     /// Tells the program that a reader keeps retrying, or that a job gives no results.
     func reportStall(_ message: String)

@@ -169,31 +169,22 @@ struct StoreBackend: EventBackend {
         }
     }
 
-    func append(_ output: EventOutput) async throws {
-        var hasWritten = false
+    nonisolated(nonsending) func append(_ output: EventOutput) async throws {
         do {
-            let topics = try await base.perform {
-                try output.parts.map { try base.programTopic($0.topic) }
-            }
-            for (topic, part) in zip(topics, output.parts) {
-                let isSmall = output.bytes < Self.pieceBytes
-                for piece in isSmall ? [part.records] : part.records.pieces(of: Self.pieceBytes) {
-                    if let index = part.partition {
-                        try await topic.partition(index).append(piece, durability: .synced)
-                    } else {
-                        try await topic.append(piece, durability: .synced)
-                    }
-                    hasWritten = true
+            let isSmall = output.bytes < Self.pieceBytes
+            let lists = try output.parts.flatMap { part in
+                let topic = try base.topic(toWrite: part.topic)
+                return (isSmall ? [part.records] : part.records.pieces(of: Self.pieceBytes)).map {
+                    LogStore.Addressed($0, to: topic, partition: part.partition)
                 }
             }
+            try await base.appendSynced(lists)
         } catch {
-            guard var error = EventLogError.wrapping(error) as? EventLogError else { throw error }
-            if hasWritten { error.isOutcomeUnknown = true }
-            throw error
+            throw EventLogError.wrapping(error)
         }
     }
 
-    func commit(_ output: EventOutput, instance: String?) async throws {
+    nonisolated(nonsending) func commit(_ output: EventOutput, instance: String?) async throws {
         try await base.commit(output) { _ in }
     }
 
@@ -277,6 +268,12 @@ extension LogStore {
         return try topic(name)
     }
 
+    /// Like `programTopic`, but it does not block. So a write takes its turn before it first suspends.
+    fileprivate func topic(toWrite name: String) throws -> Topic {
+        if let error = EventLogError(checking: name) { throw error }
+        return try untouchedTopic(name)
+    }
+
     /// Runs blocking calls on the store's threads, and translates their errors.
     func perform<Success: Sendable>(_ body: @escaping @Sendable () throws -> Success) async throws
         -> Success
@@ -285,11 +282,13 @@ extension LogStore {
     }
 
     /// Writes the records in one transaction, with what `more` adds to it.
-    func commit(_ output: EventOutput, and more: (inout Transaction) throws -> Void) async throws {
-        let topics = try await perform { try output.parts.map { try self.programTopic($0.topic) } }
+    nonisolated(nonsending) func commit(
+        _ output: EventOutput, and more: (inout Transaction) throws -> Void
+    ) async throws {
         do {
             try await transaction { transaction in
-                for (topic, part) in zip(topics, output.parts) {
+                for part in output.parts {
+                    let topic = try topic(toWrite: part.topic)
                     if let index = part.partition {
                         try transaction.append(part.records, to: try topic.partition(index))
                     } else {

@@ -41,6 +41,34 @@ struct ReplicatedPartitionTests {
         await node.stop()
     }
 
+    @Test("an actor's appends keep their order, also a small one after a large one")
+    func order() async throws {
+        actor Writer {
+            var count = 0
+
+            func append(_ copies: Int, to partition: ReplicatedPartition) async throws -> (
+                Int, Int64
+            ) {
+                count += 1
+                let number = count
+                let records = Array(repeating: NewRecord("x"), count: copies)
+                return (number, try await partition.append(records).offset)
+            }
+        }
+        let node = try await Node.temporary(options: .patient())
+        let (partition, writer) = (try await node.firstPartition(), Writer())
+        let results = try await withThrowingTaskGroup(of: (Int, Int64).self) { calls in
+            for call in 0..<100 {
+                calls.addTask {
+                    try await writer.append(call % 25 == 0 ? 30_000 : 1, to: partition)
+                }
+            }
+            return try await calls.reduce(into: []) { $0.append($1) }
+        }
+        #expect(results.sorted { $0.1 < $1.1 }.map(\.0) == Array(1...100))
+        await node.stop()
+    }
+
     @Test("following waits for records, and ends on cancellation, deletion and stop")
     func endings() async throws {
         let node = try await Node.temporary(options: .patient())
