@@ -131,6 +131,8 @@ struct KeysScenario: Scenario {
         else { throw BenchmarkFailed("usage: \(command) DIRECTORY KEYS ROUNDS") }
         var settings = TopicSettings()
         settings.indexesKeys = true
+        // As SQLite with `synchronous=NORMAL`.
+        settings.durability = .pageCache
         let topic: Topic
         do {
             topic = try LogStore.open(arguments[0]).createTopic("events", settings: settings)

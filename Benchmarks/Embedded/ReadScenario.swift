@@ -33,7 +33,9 @@ struct ReadScenario: Scenario {
             let value = RecordBytes([UInt8](repeating: 0x61, count: Self.recordBytes))
             // An append is a batch, which a random read reads as a whole: here some 4 KiB.
             let records = [NewRecord](repeating: NewRecord(value), count: 37)
-            for _ in 0..<max(1, count / records.count) { try topic.append(records) }
+            for _ in 0..<max(1, count / records.count) {
+                try topic.append(records, durability: .pageCache)
+            }
             return try topic.partition(0)
         } catch { throw BenchmarkFailed("\(error)") }
     }

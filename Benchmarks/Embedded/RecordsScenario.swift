@@ -2,7 +2,7 @@ internal import ApusPrimitives
 internal import Glibc
 internal import LogCore
 
-/// 100-byte records appended through the embedding API by one thread, beside what a Swift program
+/// 100-byte records appended through the embedding API, beside what a Swift program
 /// takes otherwise: a table of SQLite, and a plain file.
 ///
 /// The same records, as many to a batch (to a transaction, to a `write`), in the same run. SQLite
@@ -20,6 +20,18 @@ struct RecordsScenario: Scenario {
             var rates = Rates()
             for _ in 0..<bench.rounds { try rates.measure(bench, batch) }
             figures += rates.figures(batch)
+            guard batch == 1 else { continue }
+            // SQLite has one writer at a time, so more tasks would not raise its rate.
+            for tasks in [1, 64] {
+                var best = 0.0
+                for _ in 0..<bench.rounds {
+                    best = max(best, try Self.awaiting(bench, tasks: tasks))
+                }
+                figures.append(
+                    Figure(
+                        what: "1 a batch, synced, async with \(tasks) at once, beside SQLite FULL",
+                        unit: "records/s", ours: best, limit: rates.sqliteSynced))
+            }
         }
         return figures
     }
@@ -90,6 +102,28 @@ struct RecordsScenario: Scenario {
                 try store.close()
                 return Double(count * batch) / seconds
             } catch { throw BenchmarkFailed("\(error)") }
+        }
+    }
+
+    /// Each task appends single records with the default settings. Returns records a second.
+    private static func awaiting(_ bench: Workbench, tasks: Int) throws(BenchmarkFailed) -> Double {
+        let count = bench.scaled(1000)
+        let value = RecordBytes([UInt8](repeating: 0x61, count: recordBytes))
+        return try bench.withDirectory { (path) throws(BenchmarkFailed) in
+            try blocking {
+                let store = try await LogStore.open(path + "/store")
+                let topic = try await store.createTopic("records")
+                let start = monotonicSeconds()
+                try await withThrowingTaskGroup(of: Void.self) { writers in
+                    for _ in 0..<tasks {
+                        writers.addTask { for _ in 0..<count { try await topic.append(value) } }
+                    }
+                    try await writers.waitForAll()
+                }
+                let seconds = monotonicSeconds() - start
+                try await store.close()
+                return Double(count * tasks) / seconds
+            }
         }
     }
 

@@ -56,7 +56,7 @@ struct TailScenario: Scenario {
                 for _ in 0..<count {
                     usleep(pauseMicroseconds)
                     let sent = unsafe withUnsafeBytes(of: now) { unsafe RecordBytes(copying: $0) }
-                    try topic.append(NewRecord(sent))
+                    try topic.append(NewRecord(sent), durability: .pageCache)
                 }
                 isDone.sleep()
                 try store.close()

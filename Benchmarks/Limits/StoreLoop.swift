@@ -11,9 +11,9 @@ enum StoreLoop {
             let store = try LogStore.open(path)
             let partition = try store.createTopic("t").partition(0)
             let value = RecordBytes([UInt8](repeating: 0x61, count: 100))
-            for _ in 0..<blockSize { try partition.append(value) }
+            for _ in 0..<blockSize { try partition.append(value, durability: .pageCache) }
             for _ in 0...loans / blockSize { try partition.forEachRecord { _, _, _, _ in } }
-            for _ in 0...appends { try partition.append(value) }
+            for _ in 0...appends { try partition.append(value, durability: .pageCache) }
             for _ in 0...reads { _ = try partition.read(from: .offset(0), maxRecords: 1) }
             try store.close()
         } catch { throw BenchmarkFailed("\(error)") }

@@ -2,7 +2,7 @@ import LogCore
 
 let store = try LogStore.open("shop-data")
 let orders = try store.openTopic("orders")
-try orders.append("created", key: "order-17", durability: .synced)
+try orders.append("created", key: "order-17")
 
 let billing = orders.follow(try store.cursor(named: "billing"))
 for try await record in billing {  // waits for new records until you press Ctrl-C

@@ -116,7 +116,9 @@ struct StoredStoreTests {
         for _ in 0..<2 {
             let store = try LogStore.open(path)
             #expect(store.recovery.wasClosedCleanly && store.recovery.findings.isEmpty)
-            #expect(try state(of: store, plain) == expectedState(of: name))
+            // Its `page-cache` was the default then, so those topics are synced now.
+            let expected = try expectedState(of: name).replacing(" page-cache ", with: " synced ")
+            #expect(try state(of: store, plain) == expected)
             try store.close()
         }
     }

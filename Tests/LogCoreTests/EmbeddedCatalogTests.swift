@@ -161,6 +161,24 @@ struct EmbeddedCatalogTests {
         #expect(try TopicSettings(words: TopicSettings().words.map { $0[...] }) == TopicSettings())
     }
 
+    @Test("only a choice opts out of syncs, and openTopic applies a choice")
+    func chosenDurability() throws {
+        #expect(try TopicSettings(words: ["durability=page-cache"]).durability == .synced)
+        var settings = TopicSettings.compacted
+        try open().createTopic("t")
+        for chosen in [Durability.pageCache, .synced] {
+            settings.durability = chosen
+            try open().openTopic("t", settings: settings).store.close()
+            let store = try open()
+            let found = try store.openTopic("t", settings: .compacted).settings
+            #expect(found.durability == chosen && found.cleanup == .delete)
+            try store.close()
+            let adopted = try StoredTopic.list(in: path, files)[0].settings
+            let pinned = adopted.filter { $0.name == "acknowledge.after.flush" }.map(\.value)
+            #expect(pinned == (chosen == .synced ? ["true"] : []))
+        }
+    }
+
     @Test("a cluster that adopts topics is noted, whatever its id, and settings stay")
     func adoption() throws {
         let id: TopicID

@@ -17,8 +17,8 @@ func takeOrders() async throws {
     let orders = try await store.createTopic("orders")
 
     // `synced`: on disk before the customer sees "thank you".
-    try await orders.append("created 2 tea", key: "order-1", durability: .synced)
-    try await orders.append("created 1 coffee", key: "order-2", durability: .synced)
+    try await orders.append("created 2 tea", key: "order-1")
+    try await orders.append("created 1 coffee", key: "order-2")
     try await orders.append([
         NewRecord("paid", key: "order-1"), NewRecord("paid", key: "order-2"),
     ])

@@ -1,10 +1,14 @@
 import LogCore
 
-/// Appends a payment that is on disk when this returns, and makes that the rule for the topic.
+/// Appends a payment, which is on disk when this returns, and a click that a power cut may take.
 public func confirmPayment(of orders: Topic) throws {
-    try orders.append("paid", key: "order-18", durability: .synced)  // this append
+    try orders.append("paid", key: "order-18")
 
-    var settings = orders.settings
-    settings.durability = .synced  // every append to the topic
-    try orders.update(settings)
+    let store = orders.store
+    var settings = TopicSettings()
+    settings.durability = .pageCache  // every append to the topic
+    let clicks = try store.openTopic("clicks", settings: settings)
+
+    try clicks.append("basket")
+    try clicks.append("bought", durability: .synced)  // or decide for one append
 }

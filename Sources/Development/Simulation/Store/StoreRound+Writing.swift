@@ -4,7 +4,7 @@ internal import LogCore
 
 /// What the writer of a `StoreRound` does.
 extension StoreRound {
-    /// The first is trimmed by size, and the second is compacted.
+    /// The first is unsynced and trimmed by size, and the second is compacted.
     static let topics = ["events", "table"]
     static let cursor = "c"
 
@@ -14,7 +14,7 @@ extension StoreRound {
         settings.indexesKeys = true
         // So that markers go, too.
         settings.compaction.deletedKeyRetention = .zero
-        if name == "events" { settings.retentionBytes = 2500 }
+        if name == "events" { (settings.retentionBytes, settings.durability) = (2500, .pageCache) }
         try opened().createTopic(name, partitions: name == "events" ? 2 : 1, settings: settings)
     }
 
