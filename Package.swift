@@ -383,16 +383,13 @@ let others: [Target] = [
         dependencies: named(["Arguments", "CEpoll", "CTLS", "Daemon", "EventsClient"]),
         path: "Benchmarks",
         exclude: [
-            "Alias", "CEpoll", "Main", "README.md", "RESULTS.md", "KAFKA.md", "METHOD.md",
+            "CEpoll", "Main", "README.md", "RESULTS.md", "KAFKA.md", "METHOD.md",
             "StreamsJobs.java", "quix_count.py",
         ], swiftSettings: settings),
     // No product may contain this target. Then a package that depends on Apus does not see it, and can
     // have its own `Benchmarks`. A product of that name would silently replace the user's program.
     .executableTarget(
         name: "Benchmarks", dependencies: ["ApusBenchmarkSuite"], path: "Benchmarks/Main",
-        swiftSettings: settings),
-    .executableTarget(
-        name: "ApusBenchmarks", dependencies: ["ApusBenchmarkSuite"], path: "Benchmarks/Alias",
         swiftSettings: settings),
     .systemLibrary(name: targetName("CEpoll"), path: "Benchmarks/CEpoll"),
     // What the interop suite runs as a user's program, so it sees only the public API.

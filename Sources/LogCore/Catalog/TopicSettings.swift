@@ -129,22 +129,3 @@ public struct TopicSettings: Sendable, Hashable {
         return settings
     }
 }
-
-extension TopicSettings {
-    private static let defaultSplitBytes = 64 << 10
-
-    /// `splitBatchBytes`, or 64 KiB if that is not set.
-    @available(*, deprecated, message: "use splitBatchBytes")
-    public var batchBytes: Int {
-        get { splitBatchBytes ?? Self.defaultSplitBytes }
-        set { splitBatchBytes = newValue }
-    }
-
-    /// `maximumBatchBytes`. Setting it also turns splitting on, so that it limits single records
-    /// rather than whole appends.
-    @available(*, deprecated, message: "use maximumBatchBytes, and splitBatchBytes if needed")
-    public var maximumRecordBytes: Int {
-        get { maximumBatchBytes }
-        set { (maximumBatchBytes, splitBatchBytes) = (newValue, batchBytes) }
-    }
-}

@@ -1,5 +1,10 @@
-import Glibc
 import LogCore
+
+#if os(macOS)
+import Darwin
+#else
+import Glibc
+#endif
 
 /// The two halves of the test that kills the service.
 enum Trial {

@@ -1,6 +1,6 @@
 import LogCore
 
-// The code of docs/backups.md. The shop itself does not run it.
+// The code of docs/library/store-backups.md. The shop itself does not run it.
 
 func backUpHourly(_ store: LogStore) async throws {
     while true {

@@ -81,7 +81,7 @@ private struct Program {
     private let output = Pipe()
 
     init(_ arguments: [String]) throws {
-        process.executableURL = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
+        process.executableURL = Bundle.main.executableURL
         process.arguments = arguments
         process.standardInput = input
         process.standardOutput = output

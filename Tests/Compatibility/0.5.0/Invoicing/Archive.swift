@@ -1,6 +1,6 @@
 import ApusClient
 
-// The code of docs/client-consuming.md. It is compiled, and not run.
+// The code of docs/client/consuming.md. It is compiled, and not run.
 
 /// Stands for a database that stores orders together with their offsets.
 actor Archive {

@@ -1,5 +1,10 @@
 import ApusEventsNode
+
+#if os(macOS)
+import Darwin
+#else
 import Glibc
+#endif
 
 /// One program on a store, a node or any Kafka cluster. Only `withLog` knows which.
 @main @MainActor

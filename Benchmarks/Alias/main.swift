@@ -1,4 +1,0 @@
-internal import ApusBenchmarkSuite
-
-// `ApusBenchmarks` is a deprecated name of `Benchmarks`.
-runBenchmarks()
