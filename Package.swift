@@ -98,7 +98,9 @@ func tests(_ folder: String, _ imports: [String], exclude: [String] = []) -> Tar
 /// `TidyTests` holds the sources to this list, and `scripts/picture` draws it.
 let sources: [Target] = [
     cModule("Base/CPlatform"),
-    cModule("Base/CTLS", ["CPlatform"]),
+    cModule("Base/CSockets", ["CPlatform"]),
+    cModule("Base/CChildren", ["CPlatform"]),
+    cModule("Base/CTLS", ["CPlatform", "CSockets"]),
     cModule("Base/COldGlibc"),
     systemLibrary("Base/CZstd", package: "libzstd"),
     systemLibrary("Base/CLZ4", package: "liblz4"),
@@ -123,7 +125,7 @@ let sources: [Target] = [
         ["Archive", "Codecs", "LogEngine", "ObjectStorage", "Primitives", "RecordFormat"]),
 
     module("Network/WireProtocol", ["Primitives"], exclude: ["Definitions"]),
-    module("Network/Networking", ["CPlatform", "CTLS", "Primitives"]),
+    module("Network/Networking", ["CPlatform", "CSockets", "CTLS", "Primitives"]),
     module("Network/HTTP", ["Networking", "Primitives"]),
     module("Network/Security", ["CTLS", "JSONText", "Primitives"]),
     module(
@@ -296,7 +298,8 @@ let sources: [Target] = [
     program(
         "apus",
         [
-            "Administration", "Arguments", "Balancing", "Catalogs", "Client", "ClusterBackup",
+            "Administration", "Arguments", "Balancing", "CChildren", "CPlatform", "Catalogs",
+            "Client", "ClusterBackup",
             "ConnectData", "ConnectSQL", "Connectors", "EventsClient", "HTTP",
             "EventsSQL", "Health", "KeyPlacement",
             "JSONText", "LogCore", "LogEngine", "LogInspection", "Metadata", "Networking",

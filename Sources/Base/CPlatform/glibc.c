@@ -58,16 +58,6 @@ int apus_volume_capacity(const char *path, struct apus_capacity *capacity) {
     return result;
 }
 
-int apus_silence_socket(int socket) {
-    (void)socket;
-    return 0;
-}
-
-_Bool apus_would_share_port(const struct apus_address *address) {
-    (void)address;
-    return 0;
-}
-
 int64_t apus_monotonic_nanoseconds(void) {
     struct timespec now;
     clock_gettime(CLOCK_MONOTONIC, &now);

@@ -1,26 +1,22 @@
-// What only Linux can do, or does faster. portable.c and portable_children.c have the same functions.
+// What only Linux can do, or does faster. portable.c has the same functions.
 #include "system.h"
 #ifndef APUS_PORTABLE
 #include <fcntl.h>
 #include <link.h>
 #include <malloc.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
-#include <pthread.h>
 #include <sched.h>
 #include <stdio.h>
 #include <sys/mman.h>
-#include <sys/prctl.h>
 #include <sys/resource.h>
-#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <sys/sysinfo.h>
 #include <sys/utsname.h>
 #include <sys/vfs.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 // MARK: Files
+
+const long apus_most_descriptors = LONG_MAX;
 
 long apus_write_vectors_at(int descriptor, const struct apus_vector *vectors, int count, long position) {
     return RETRIED(pwritev(descriptor, (const struct iovec *)vectors, count, position));
@@ -84,38 +80,6 @@ _Bool apus_can_sync_volume(int descriptor) {
 
 int apus_sync_volume(int descriptor) { return CHECKED(syncfs(descriptor)); }
 
-// MARK: Sockets
-
-int apus_open_socket(const struct apus_address *address) {
-    return CHECKED(socket(apus_is_ipv6(address) ? AF_INET6 : AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-}
-
-int apus_accept(int listener, struct apus_address *peer) {
-    peer->length = sizeof peer->storage;
-    return RETRIED(accept4(listener, (struct sockaddr *)peer->storage, &peer->length, SOCK_NONBLOCK | SOCK_CLOEXEC));
-}
-
-void apus_cork(int socket, _Bool is_on) { setsockopt(socket, IPPROTO_TCP, TCP_CORK, &(int){is_on}, sizeof(int)); }
-
-// A peer that is alive and does not read answers each probe of its window, so at most one is ever open.
-long apus_unacknowledged_milliseconds(int socket) {
-    struct tcp_info info = {0};
-    if (getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info}) != 0) return -1;
-    if (info.tcpi_retransmits > 0 || info.tcpi_probes > 1) return info.tcpi_last_ack_recv;
-    return info.tcpi_unacked > 0 || info.tcpi_backoff > 0 ? 0 : -1;
-}
-
-long apus_send(int socket, const struct apus_vector *vectors, int count, _Bool more) {
-    struct msghdr message = {.msg_iov = (struct iovec *)vectors, .msg_iovlen = (size_t)count};
-    return RETRIED(sendmsg(socket, &message, MSG_NOSIGNAL | (more ? MSG_MORE : 0)));
-}
-
-_Bool apus_can_send_files(void) { return 1; }
-
-long apus_send_file(int socket, int file, long position, size_t count) {
-    return RETRIED(sendfile(socket, file, &(off_t){position}, count));
-}
-
 // MARK: Threads
 
 const size_t apus_thread_stack_bytes = 0;
@@ -160,48 +124,6 @@ static int release_read_only(struct dl_phdr_info *program, size_t size, void *un
 void apus_release_start_data(void) {
     dl_iterate_phdr(release_read_only, NULL);
     malloc_trim(0);
-}
-
-// MARK: Children
-
-void apus_catch_parent_signals(void) {
-    sigset_t set = apus_signal_set(apus_parent_signals);
-    pthread_sigmask(SIG_BLOCK, &set, NULL);
-}
-
-struct apus_signal apus_next_signal(int64_t milliseconds) {
-    sigset_t set = apus_signal_set(apus_parent_signals);
-    struct timespec time = {.tv_sec = milliseconds / 1000, .tv_nsec = milliseconds % 1000 * 1000000};
-    siginfo_t information;
-    int number = sigtimedwait(&set, &information, &time);
-    if (number <= 0) return (struct apus_signal){0};
-    return (struct apus_signal){number, number == SIGCHLD, information.si_code == SI_KERNEL};
-}
-
-int apus_start(const char *program, char *const arguments[], int output, int errors, _Bool is_attendant) {
-    apus_keep_exit_codes();
-    // The child has this process's memory until it becomes the program, so it can leave its errno here.
-    volatile int failure = 0;
-    pid_t child = vfork();
-    if (child == 0) {
-        sigset_t none;
-        sigemptyset(&none);
-        signal(SIGPIPE, SIG_DFL);
-        if (is_attendant) {
-            setpgid(0, 0);
-            prctl(PR_SET_PDEATHSIG, SIGKILL);
-        }
-        if (output >= 0) dup2(output, STDOUT_FILENO);
-        if (errors >= 0) dup2(errors, STDERR_FILENO);
-        sigprocmask(SIG_SETMASK, &none, NULL);
-        execvp(program, arguments);
-        failure = errno;
-        _exit(127);
-    }
-    if (child < 0) return -errno;
-    if (failure == 0) return child;
-    waitpid(child, NULL, 0);
-    return -failure;
 }
 
 #endif

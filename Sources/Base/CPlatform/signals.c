@@ -1,10 +1,7 @@
-// The calls about signals and children that are the same on every system.
+// The calls about signals that are the same on every system.
 #include "system.h"
 #include <pthread.h>
-#include <sys/wait.h>
 #include <unistd.h>
-
-const int apus_parent_signals[] = {SIGCHLD, SIGINT, SIGTERM, SIGHUP, SIGQUIT, 0};
 
 sigset_t apus_signal_set(const int *numbers) {
     sigset_t set;
@@ -47,18 +44,3 @@ void apus_wait_for_stop(void) {
 }
 
 void apus_request_stop(void) { kill(getpid(), SIGTERM); }
-
-// MARK: Children
-
-void apus_keep_exit_codes(void) {
-    if (apus_is_ignored(SIGCHLD)) signal(SIGCHLD, SIG_DFL);
-}
-
-void apus_signal_child(int child, int number) { kill(child, number); }
-void apus_kill_child(int child) { kill(child, SIGKILL); }
-
-int apus_reap_child(int child, _Bool waits) {
-    int status;
-    if (waitpid(child, &status, waits ? 0 : WNOHANG) != child) return -1;
-    return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
-}

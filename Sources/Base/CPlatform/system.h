@@ -1,4 +1,4 @@
-// What the files of this target share. Each includes it first.
+// What the files of this target, CSockets and CChildren share. Each includes it first.
 #ifndef APUS_SYSTEM_H
 #define APUS_SYSTEM_H
 
@@ -9,7 +9,6 @@
 #include "cplatform.h"
 #include <limits.h>
 #include <signal.h>
-#include <sys/socket.h>
 #include <sys/uio.h>
 
 // A build for Linux takes the portable code if it defines APUS_PORTABLE.
@@ -33,13 +32,6 @@ _Static_assert(
         offsetof(struct apus_vector, start) == offsetof(struct iovec, iov_base) &&
         offsetof(struct apus_vector, count) == offsetof(struct iovec, iov_len),
     "a vector is passed to the system as an iovec");
-_Static_assert(
-    sizeof(((struct apus_address *)0)->storage) == sizeof(struct sockaddr_storage) &&
-        sizeof(socklen_t) == sizeof(uint32_t),
-    "an address is passed to the system as a sockaddr_storage and a socklen_t");
-
-// How many events one wait returns at most.
-enum { EVENTS_AT_ONCE = 256 };
 
 // MARK: From linux.c or portable.c
 
@@ -52,23 +44,9 @@ extern const size_t apus_thread_stack_bytes;
 // Whether the system can tell without a mapping that these pages are cached. False means that it is unknown.
 _Bool apus_counts_as_cached(int descriptor, long position, long bytes, long pages);
 
-// MARK: From glibc.c or darwin.c
-
-// Keeps writes to the socket from raising SIGPIPE, where MSG_NOSIGNAL cannot be relied on for that.
-int apus_silence_socket(int socket);
-
-// Whether binding the address would succeed, although another socket has its port and would get the same IPv4 clients.
-_Bool apus_would_share_port(const struct apus_address *address);
-
 // MARK: From signals.c
-
-// The signals of apus_catch_parent_signals. The list ends with 0.
-extern const int apus_parent_signals[];
 
 sigset_t apus_signal_set(const int *numbers);
 _Bool apus_is_ignored(int number);
-
-// A process that ignores SIGCHLD is not told how its children ended.
-void apus_keep_exit_codes(void);
 
 #endif

@@ -8,6 +8,7 @@
 // - A batch takes whole records. OpenSSL 3.0 fails if it has to update its keys while a record is half written.
 #include "cplatform.h"
 #include "cplatform_tls.h"
+#include "csockets.h"
 #include "openssl.h"
 #include <errno.h>
 #include <pthread.h>

@@ -1,4 +1,4 @@
-// Everything that Apus asks of the operating system.
+// What Apus asks of the operating system, except sockets (CSockets) and child processes (CChildren).
 //
 // These headers show Swift no type or function of the C library, only its error numbers. So the Swift code is
 // the same on every system, and what compiles here compiles there. README.md says which file implements what.
@@ -17,10 +17,10 @@
 #error "Apus builds only on Linux with glibc and on macOS. On another system, use a Linux container."
 #else
 
+#include "cplatform_addresses.h"
 #include "cplatform_files.h"
 #include "cplatform_memory.h"
 #include "cplatform_process.h"
-#include "cplatform_sockets.h"
 #include <errno.h>
 
 #endif

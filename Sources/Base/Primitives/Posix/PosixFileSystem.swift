@@ -8,7 +8,7 @@ extension FileError {
 
     /// Returns the result of such a call, unless it failed.
     @inline(__always) @discardableResult
-    static func check(
+    package static func check(
         _ result: CInt, _ operation: @autoclosure () -> String, _ path: String
     ) throws(FileError) -> CInt {
         if result < 0 { throw failed(Int(result), operation(), path) }

@@ -35,4 +35,20 @@ extension PosixProcess {
 
     /// Ends the process without running exit handlers, which other threads could trip over.
     package static func exitImmediately(_ code: Int32) -> Never { apus_exit_immediately(code) }
+
+    /// A variable of the environment; nil where it is not set.
+    public static func variable(_ name: String) -> String? {
+        unsafe apus_variable(name).map { unsafe String(cString: $0) }
+    }
+
+    /// Sets a variable for this process and those that it starts. Called while it has one thread.
+    public static func setVariable(_ name: String, to value: String) {
+        unsafe apus_set_variable(name, value)
+    }
+
+    /// The directory of this program's own file; nil where it cannot be told.
+    public static func programDirectory() -> String? {
+        guard let path = unsafe String(taking: apus_program_path()) else { return nil }
+        return "/" + path.split(separator: "/").dropLast().joined(separator: "/")
+    }
 }

@@ -1,4 +1,4 @@
-internal import CApusPlatform
+internal import CApusSockets
 
 /// What a descriptor is ready for.
 struct Readiness: OptionSet {

@@ -1,5 +1,6 @@
 internal import ApusPrimitives
 internal import CApusPlatform
+internal import CApusSockets
 
 /// An IPv4 or IPv6 address with a port.
 struct SocketAddress {

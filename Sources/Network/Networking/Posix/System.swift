@@ -1,4 +1,5 @@
 internal import CApusPlatform
+internal import CApusSockets
 
 /// What a call on a non-blocking descriptor came to. An interrupted call is repeated and never seen
 /// here.

@@ -1,7 +1,9 @@
+internal import ApusPrimitives
+internal import CApusChildren
 internal import CApusPlatform
 
 /// A program that this process started. Used by the thread that started it.
-public final class ChildProcess {
+final class ChildProcess {
     private let id: CInt
     /// As a shell tells it; nil while it runs.
     private var code: Int32?
@@ -9,7 +11,7 @@ public final class ChildProcess {
     /// Starts a program in the terminal's foreground, with this process' streams.
     ///
     /// - Parameter program: a path, or a name that is looked for on PATH.
-    public convenience init(_ program: String, _ arguments: [String]) throws(FileError) {
+    convenience init(_ program: String, _ arguments: [String]) throws(FileError) {
         try self.init(program, arguments, output: -1, errors: -1, isAttendant: false)
     }
 
@@ -18,7 +20,7 @@ public final class ChildProcess {
     /// - Parameters:
     ///   - output: the file that takes its standard output.
     ///   - errors: the file that takes its standard error.
-    public convenience init(
+    convenience init(
         attendant program: String, _ arguments: [String], output: String, errors: String
     ) throws(FileError) {
         let output = try Self.open(output)
@@ -46,12 +48,12 @@ public final class ChildProcess {
     }
 
     /// Its exit code, or 128 and the number of the signal that ended it; nil while it runs.
-    public func exitCode() -> Int32? { reap(waits: false) }
+    func exitCode() -> Int32? { reap(waits: false) }
 
-    public func send(_ signal: Int32) { if code == nil { apus_signal_child(id, signal) } }
+    func send(_ signal: Int32) { if code == nil { apus_signal_child(id, signal) } }
 
     /// Ends it at once, and returns when it is gone.
-    public func kill() {
+    func kill() {
         if code == nil { apus_kill_child(id) }
         while reap(waits: true) == nil {}
     }
@@ -63,8 +65,8 @@ public final class ChildProcess {
 }
 
 /// What a process with children waits for: the end of one, and signals that ask it to stop.
-public struct ChildSignals: Sendable {
-    public enum Event: Sendable, Equatable {
+struct ChildSignals: Sendable {
+    enum Event: Sendable, Equatable {
         /// A child may have ended.
         case child
         /// - Parameter isFromTerminal: whether each process in the terminal's foreground got it.
@@ -72,31 +74,13 @@ public struct ChildSignals: Sendable {
     }
 
     /// Keeps these signals for `next`. Call it before there are other threads.
-    public init() { apus_catch_parent_signals() }
+    init() { apus_catch_parent_signals() }
 
     /// The next event; nil if there is none for so long.
-    public func next(atMost milliseconds: Int64) -> Event? {
+    func next(atMost milliseconds: Int64) -> Event? {
         let signal = apus_next_signal(milliseconds)
         if signal.number == 0 { return nil }
         if signal.is_about_child { return .child }
         return .stop(signal: signal.number, isFromTerminal: signal.is_from_terminal)
-    }
-}
-
-extension PosixProcess {
-    /// A variable of the environment; nil where it is not set.
-    public static func variable(_ name: String) -> String? {
-        unsafe apus_variable(name).map { unsafe String(cString: $0) }
-    }
-
-    /// Sets a variable for this process and those that it starts. Called while it has one thread.
-    public static func setVariable(_ name: String, to value: String) {
-        unsafe apus_set_variable(name, value)
-    }
-
-    /// The directory of this program's own file; nil where it cannot be told.
-    public static func programDirectory() -> String? {
-        guard let path = unsafe String(taking: apus_program_path()) else { return nil }
-        return "/" + path.split(separator: "/").dropLast().joined(separator: "/")
     }
 }

@@ -9,17 +9,14 @@
 //
 // Invariants: `polled[i]` and `watches[i]` describe one descriptor, and `place_of` leads from it to i. Place 0 is the
 // wake-up pipe. A descriptor whose directions are all muted is negative in `polled`, so that poll ignores it.
-#include "system.h"
+#include "sockets.h"
 #ifdef APUS_PORTABLE
-#include "portable.h"
+#include "../CPlatform/portable.h"
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
-
-// OPEN_MAX of macOS, whose poll takes no more. Its setrlimit may refuse more, too.
-const long apus_most_descriptors = 10240;
 
 // The longest wait while a connection's reading is muted.
 enum { RESET_CHECK_MILLISECONDS = 100 };

@@ -1,8 +1,10 @@
 // TCP sockets, their addresses, and the wait for many of them. No socket blocks or raises SIGPIPE.
-#ifndef APUS_CPLATFORM_SOCKETS_H
-#define APUS_CPLATFORM_SOCKETS_H
+// The rules of cplatform.h apply.
+#ifndef APUS_CSOCKETS_H
+#define APUS_CSOCKETS_H
 
-#include "cplatform_memory.h"
+#include <stddef.h>
+#include <stdint.h>
 
 // MARK: Addresses
 
@@ -25,10 +27,6 @@ int apus_describe_address(const struct apus_address *address, char *host, size_t
 // it returns -1 and sets `problem` to a text that the caller does not free. It blocks. A NULL host is every
 // address of this machine if `listens`, and otherwise its loopback address.
 long apus_resolve(const char *host, uint16_t port, _Bool listens, struct apus_address **list, const char **problem);
-
-// Between a numeric address and its 4 or 16 bytes. They return whether it is one.
-_Bool apus_parse_ip(const char *text, uint8_t *bytes, size_t count);
-_Bool apus_format_ip(const uint8_t *bytes, size_t count, char *text, size_t size);
 
 // MARK: Sockets
 
@@ -69,8 +67,8 @@ void apus_cork(int socket, _Bool is_on);
 // Receives into `first` and, when that is full, into `second`.
 long apus_receive(int socket, void *first, size_t first_count, void *second, size_t second_count);
 
-// `more` is a hint to hold a last partial packet back for what follows.
-long apus_send(int socket, const struct apus_vector *vectors, int count, _Bool more);
+// `vectors` are `struct apus_vector`s. `more` is a hint to hold a last partial packet back for what follows.
+long apus_send(int socket, const void *vectors, int count, _Bool more);
 
 // Sends from a file without a copy in this process, if apus_can_send_files. Returns 0 if the file ends at `position`.
 // It may raise SIGPIPE in the calling thread.

@@ -1,7 +1,7 @@
-// The functions of linux.c about children, without sigtimedwait and a parent-death signal. Pipes stand in for both.
-#include "system.h"
+// The functions of linux_children.c, without sigtimedwait and a parent-death signal. Pipes stand in for both.
+#include "children.h"
 #ifdef APUS_PORTABLE
-#include "portable.h"
+#include "../CPlatform/portable.h"
 #include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>

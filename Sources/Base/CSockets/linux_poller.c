@@ -1,5 +1,5 @@
 // The poller on epoll. portable_poller.c has the same functions.
-#include "system.h"
+#include "sockets.h"
 #ifndef APUS_PORTABLE
 #include <stdlib.h>
 #include <sys/epoll.h>
@@ -10,8 +10,6 @@ _Static_assert(
     APUS_READABLE == EPOLLIN && APUS_WRITABLE == EPOLLOUT && APUS_BROKEN == (EPOLLERR | EPOLLHUP) &&
         APUS_PEER_ENDED == EPOLLRDHUP && APUS_CHANGES_ONLY == EPOLLET,
     "readiness is passed to epoll as it is");
-
-const long apus_most_descriptors = LONG_MAX;
 
 struct apus_poller {
     int epoll;
