@@ -17,6 +17,22 @@
 
 // MARK: Open files
 
+void apus_fill_closed_streams(void) {
+    for (int stream = STDIN_FILENO; stream <= STDERR_FILENO; stream++) {
+        if (fcntl(stream, F_GETFD) >= 0) continue;
+        int placeholder = open("/dev/null", (stream == STDIN_FILENO ? O_WRONLY : O_RDONLY) | O_CLOEXEC);
+        // Another thread was faster.
+        if (placeholder > STDERR_FILENO) close(placeholder);
+    }
+}
+
+int apus_above_streams(int descriptor) {
+    if (descriptor < 0 || descriptor > STDERR_FILENO) return descriptor;
+    int moved = CHECKED(fcntl(descriptor, F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
+    close(descriptor);
+    return moved;
+}
+
 int apus_open(const char *path, int mode) {
     static const int flags[] = {
         [APUS_OPEN_READ] = O_RDONLY,
@@ -28,7 +44,7 @@ int apus_open(const char *path, int mode) {
         [APUS_OPEN_EXPORT] = O_RDWR | O_CREAT,
     };
     _Bool is_for_user = mode == APUS_OPEN_OUTPUT || mode == APUS_OPEN_EXPORT;
-    return RETRIED(open(path, flags[mode] | O_CLOEXEC, is_for_user ? 0666 : 0640));
+    return OPENED(RETRIED(open(path, flags[mode] | O_CLOEXEC, is_for_user ? 0666 : 0640)));
 }
 
 // The descriptor is free whatever close returns, so it is never called twice.

@@ -57,6 +57,7 @@ int apus_set_flags(int descriptor, _Bool blocks) {
 
 int apus_open_pipe(int ends[2], _Bool blocks) {
     int opened[2];
+    apus_fill_closed_streams();
     if (pipe(opened) != 0) return -errno;
     int result = apus_set_flags(opened[0], blocks);
     if (result >= 0) result = apus_set_flags(opened[1], blocks);

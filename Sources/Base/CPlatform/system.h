@@ -27,11 +27,23 @@
     retried_;                                           \
 })
 
+// The result of a checked call that returns a new descriptor, which is then none of the standard streams.
+#define OPENED(result) (apus_fill_closed_streams(), apus_above_streams(result))
+
 _Static_assert(
     sizeof(struct apus_vector) == sizeof(struct iovec) &&
         offsetof(struct apus_vector, start) == offsetof(struct iovec, iov_base) &&
         offsetof(struct apus_vector, count) == offsetof(struct iovec, iov_len),
     "a vector is passed to the system as an iovec");
+
+// MARK: From files.c
+
+// Puts a placeholder on each closed standard stream, so that no file gets its number even for a moment. Another thread
+// could print into it then. Using the stream still fails with EBADF, and a program that is started finds it closed.
+void apus_fill_closed_streams(void);
+
+// Moves a descriptor that got a standard stream's number all the same, or closes it and fails. It passes an error on.
+int apus_above_streams(int descriptor);
 
 // MARK: From linux.c or portable.c
 

@@ -27,8 +27,8 @@ int apus_poller_create(struct apus_poller **created) {
     struct apus_poller *poller = malloc(sizeof *poller);
     if (!poller) return -ENOMEM;
     poller->wakeup = -1;
-    int result = poller->epoll = CHECKED(epoll_create1(EPOLL_CLOEXEC));
-    if (result >= 0) result = poller->wakeup = CHECKED(eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC));
+    int result = poller->epoll = OPENED(CHECKED(epoll_create1(EPOLL_CLOEXEC)));
+    if (result >= 0) result = poller->wakeup = OPENED(CHECKED(eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)));
     if (result >= 0) result = control(poller, EPOLL_CTL_ADD, poller->wakeup, EPOLLIN | EPOLLET, APUS_WAKE_TAG);
     if (result < 0) apus_poller_destroy(poller);
     else *created = poller;

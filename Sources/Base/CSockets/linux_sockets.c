@@ -6,12 +6,14 @@
 #include <sys/sendfile.h>
 
 int apus_open_socket(const struct apus_address *address) {
-    return CHECKED(socket(apus_is_ipv6(address) ? AF_INET6 : AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+    int family = apus_is_ipv6(address) ? AF_INET6 : AF_INET;
+    return OPENED(CHECKED(socket(family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)));
 }
 
 int apus_accept(int listener, struct apus_address *peer) {
     peer->length = sizeof peer->storage;
-    return RETRIED(accept4(listener, (struct sockaddr *)peer->storage, &peer->length, SOCK_NONBLOCK | SOCK_CLOEXEC));
+    int flags = SOCK_NONBLOCK | SOCK_CLOEXEC;
+    return OPENED(RETRIED(accept4(listener, (struct sockaddr *)peer->storage, &peer->length, flags)));
 }
 
 void apus_cork(int socket, _Bool is_on) { setsockopt(socket, IPPROTO_TCP, TCP_CORK, &(int){is_on}, sizeof(int)); }

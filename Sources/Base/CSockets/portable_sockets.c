@@ -14,13 +14,13 @@ static int prepared(int socket) {
 }
 
 int apus_open_socket(const struct apus_address *address) {
-    int opened = CHECKED(socket(apus_is_ipv6(address) ? AF_INET6 : AF_INET, SOCK_STREAM, 0));
+    int opened = OPENED(CHECKED(socket(apus_is_ipv6(address) ? AF_INET6 : AF_INET, SOCK_STREAM, 0)));
     return opened < 0 ? opened : prepared(opened);
 }
 
 int apus_accept(int listener, struct apus_address *peer) {
     peer->length = sizeof peer->storage;
-    int accepted = RETRIED(accept(listener, (struct sockaddr *)peer->storage, &peer->length));
+    int accepted = OPENED(RETRIED(accept(listener, (struct sockaddr *)peer->storage, &peer->length)));
     if (accepted < 0) return accepted;
     // On macOS this fails for a connection that its peer has reset already. The listener is sound.
     return prepared(accepted) < 0 ? -ECONNABORTED : accepted;

@@ -4,7 +4,7 @@
 // the same on every system, and what compiles here compiles there. README.md says which file implements what.
 //
 // Unless its comment says otherwise, a call that fails returns the negative of its error number, and a call
-// that a signal interrupts is repeated. Every descriptor is closed on exec.
+// that a signal interrupts is repeated. Every descriptor is closed on exec, and none is 0, 1 or 2.
 #ifndef APUS_CPLATFORM_H
 #define APUS_CPLATFORM_H
 
