@@ -16,6 +16,7 @@ const char *apus_variable(const char *name) { return getenv(name); }
 void apus_set_variable(const char *name, const char *value) { setenv(name, value, 1); }
 
 int apus_host_name(char *name, size_t size) { return CHECKED(gethostname(name, size)); }
+int apus_process_id(void) { return getpid(); }
 uint32_t apus_user(void) { return geteuid(); }
 uint32_t apus_group(void) { return getegid(); }
 

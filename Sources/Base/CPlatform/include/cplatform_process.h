@@ -18,6 +18,7 @@ char **apus_environment(void);
 // The real path of this program's file, which the caller frees with apus_free; or NULL.
 char *apus_program_path(void);
 int apus_host_name(char *name, size_t size);
+int apus_process_id(void);
 uint32_t apus_user(void);
 uint32_t apus_group(void);
 int apus_allowed_processors(void);

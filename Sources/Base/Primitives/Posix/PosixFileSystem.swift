@@ -215,9 +215,12 @@ extension FileSystem {
 
 private final class PosixLock: FileLock {
     private let file: any File
+    private let owner = PosixProcess.id
     init(file: any File) { self.file = file }
 
     deinit {
+        // A forked child shares the lock, and would release it for its parent too.
+        guard PosixProcess.id == owner else { return }
         // The lock lives as long as any copy of the descriptor, and a process that is just being started by
         // another thread has one for a moment.
         if let descriptor = file.descriptor { apus_unlock(descriptor) }

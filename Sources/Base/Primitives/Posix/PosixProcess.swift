@@ -32,6 +32,9 @@ public enum PosixProcess {
         return .success(storage.bytes(0..<got))
     }
 
+    /// A forked child has another one than its parent.
+    package static var id: Int32 { apus_process_id() }
+
     package static var writesToTerminal: Bool { apus_is_terminal(APUS_STANDARD_OUTPUT) }
     package static var readsFromTerminal: Bool { apus_is_terminal(APUS_STANDARD_INPUT) }
 
