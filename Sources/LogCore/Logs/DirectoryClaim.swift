@@ -25,6 +25,8 @@ final class DirectoryClaim: Sendable {
 
     /// This is ENOENT on Linux and on macOS.
     private static let missingFileCode: CInt = 2
+    /// This is EPERM on both.
+    private static let forbiddenCode: CInt = 1
 
     static let witnessName = "apus-open"
 
@@ -36,6 +38,7 @@ final class DirectoryClaim: Sendable {
     private let held = Guarded<HeldLock?>(nil, rank: .pooledFile)
     private let isLost = Atomic(false)
     private let confirmedAt = Atomic(Int64.min)
+    private let owner = PosixProcess.id
 
     init(of directory: String) {
         lockPath = directory + "/" + LogDirectory.lockName
@@ -72,8 +75,13 @@ final class DirectoryClaim: Sendable {
         confirmedAt.store(now.rawValue, ordering: .relaxed)
     }
 
-    /// Throws if the claim is lost.
+    /// Throws if the claim is lost. A forked child never has it.
     func check() throws(FileError) {
+        guard PosixProcess.id == owner else {
+            throw FileError(
+                operation: "use a store that the parent process has opened", path: lockPath,
+                code: Self.forbiddenCode)
+        }
         if !isLost.load(ordering: .relaxed), !isEmptied, isUnchanged || isSameFile() { return }
         isLost.store(true, ordering: .relaxed)
         throw FileError(
