@@ -45,11 +45,12 @@ public final class ReadOnlyStore: Sendable {
     }
 
     /// Opens the directory of a store. A relative path starts from the working directory as it is now.
+    /// A `file:` URL means its path.
     ///
     /// - Throws: `io` if the directory is missing or cannot be read; `damaged` for a backup that is
     ///   being written or was interrupted.
     public static func open(_ path: String, options: Options = Options()) throws -> ReadOnlyStore {
-        try open(LogStore.absolute(path), options: options, files: PosixFileSystem())
+        try open(LogStore.absolute(StorePath.of(path)), options: options, files: PosixFileSystem())
     }
 
     /// As the form that blocks.

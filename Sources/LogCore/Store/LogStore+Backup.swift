@@ -39,7 +39,7 @@ extension LogStore {
     public func backup(to path: String) throws -> BackupSummary {
         do {
             return try compactor.whilePaused {
-                try retention.withLock { _ in try backUp(to: path) }
+                try retention.withLock { _ in try backUp(to: StorePath.of(path)) }
             }
         } catch let error as FileError {
             throw LogStoreError(error)

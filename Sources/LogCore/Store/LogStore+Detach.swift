@@ -9,7 +9,8 @@ extension LogStore {
     ///
     /// - Throws: `locked` while a broker or a store has the directory open; `storageFull`, `io`.
     public static func detach(_ path: String) throws {
-        let membership = ClusterMembership(path: absolute(path), files: PosixFileSystem())
+        let path = try absolute(StorePath.of(path))
+        let membership = ClusterMembership(path: path, files: PosixFileSystem())
         let lockPath = membership.path + "/" + LogDirectory.lockName
         try translatingErrors {
             guard let lock = try membership.files.lock(lockPath) else {

@@ -34,7 +34,8 @@ extension LogStore {
     public static func restore(
         from archive: ArchiveSettings, to path: String, options: RestoreOptions
     ) throws -> RestoreSummary {
-        try restore(from: archive, to: absolute(path), options: options, world: silentWorld)
+        let path = try absolute(StorePath.of(path))
+        return try restore(from: archive, to: path, options: options, world: silentWorld)
     }
 
     /// As the form that blocks.

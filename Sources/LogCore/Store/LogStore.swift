@@ -94,7 +94,7 @@ public final class LogStore: Sendable {
     // MARK: Opening
 
     /// Opens the directory, made when missing. A relative path starts from the working directory as
-    /// it is now.
+    /// it is now. A `file:` URL means its path.
     ///
     /// After a clean `close` this reads a few small files. After a crash the end of each partition
     /// is checked, from where it is known to be on disk, and what was not finished is cut off:
@@ -109,7 +109,7 @@ public final class LogStore: Sendable {
         progress: @escaping @Sendable (RecoveryProgress) -> Void = { _ in }
     ) throws -> LogStore {
         try open(
-            absolute(path), options: options,
+            absolute(StorePath.of(path)), options: options,
             world: .posix(log: MessageLog(handler: options.onMessage)),
             reserveBytes: StoreReserve.defaultBytes, progress: progress)
     }
