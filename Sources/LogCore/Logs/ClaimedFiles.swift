@@ -17,7 +17,8 @@ struct ClaimedFiles: FileSystem {
     }
 
     func lock(_ path: String) throws(FileError) -> (any FileLock)? {
-        path == claim.lockPath ? try claim.lock() : try base.lock(path)
+        let lock = path == claim.lockPath ? try claim.lock() : try base.lock(path)
+        return lock.map { ListedLock($0, at: path) }
     }
 
     func open(_ path: String, _ mode: OpenMode) throws(FileError) -> any File {

@@ -1,13 +1,20 @@
+internal import ApusPrimitives
+
 /// The forms for async code. Each does what its namesake does, on the store's own threads.
 extension LogStore {
-    /// As the form that blocks.
+    /// As the form that blocks. It holds no thread while it waits for the lock, and throws
+    /// `CancellationError` if the task is cancelled then.
     public static func open(
         _ path: String, options: Options = Options(),
         progress: @escaping @Sendable (RecoveryProgress) -> Void = { _ in }
     ) async throws -> LogStore {
         let disk = DiskQueue(width: 1)
-        return try await disk.run {
-            try open(path, options: options, progress: progress)
+        let wait = try await disk.run { try LockWait(for: path, timeout: options.lockTimeout) }
+        var pauses = LockWait.pauses
+        while true {
+            let store = try await disk.run { try attempt(wait, options, progress) }
+            if let store { return store }
+            try await Task.sleep(for: .milliseconds(pauses.next()))
         }
     }
 

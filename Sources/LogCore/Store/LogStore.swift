@@ -16,8 +16,8 @@ package import ApusPrimitives
 ///     }
 ///     try store.close()
 ///
-/// A directory has one owner at a time: while it is open here, another process, and another
-/// `LogStore` of this one, is refused (`locked`). Within the process any number of threads and
+/// A directory has one owner at a time: another process waits for it (`Options.lockTimeout`), and
+/// another `LogStore` of this one is refused (`locked`). Within the process any number of threads and
 /// tasks append and read at once.
 ///
 /// What uses the disk has two forms of one name: in an async function `await` calls the one that
@@ -94,7 +94,8 @@ public final class LogStore: Sendable {
     // MARK: Opening
 
     /// Opens the directory, made when missing. A relative path starts from the working directory as
-    /// it is now. A `file:` URL means its path.
+    /// it is now. A `file:` URL means its path. If the directory has another owner, this waits as
+    /// `Options.lockTimeout` says.
     ///
     /// After a clean `close` this reads a few small files. After a crash the end of each partition
     /// is checked, from where it is known to be on disk, and what was not finished is cut off:
@@ -108,10 +109,28 @@ public final class LogStore: Sendable {
         _ path: String, options: Options = Options(),
         progress: @escaping @Sendable (RecoveryProgress) -> Void = { _ in }
     ) throws -> LogStore {
-        try open(
-            absolute(StorePath.of(path)), options: options,
-            world: .posix(log: MessageLog(handler: options.onMessage)),
-            reserveBytes: StoreReserve.defaultBytes, progress: progress)
+        let wait = try LockWait(for: path, timeout: options.lockTimeout)
+        var pauses = LockWait.pauses
+        while true {
+            if let store = try attempt(wait, options, progress) { return store }
+            PosixClock().pause(milliseconds: pauses.next())
+        }
+    }
+
+    /// Opens the directory. Returns nil if it is locked, and the wait is not over.
+    static func attempt(
+        _ wait: LockWait, _ options: Options,
+        _ progress: @escaping @Sendable (RecoveryProgress) -> Void
+    ) throws -> LogStore? {
+        do throws(LogStoreError) {
+            return try open(
+                wait.path, options: options,
+                world: .posix(log: MessageLog(handler: options.onMessage)),
+                reserveBytes: StoreReserve.defaultBytes, progress: progress)
+        } catch {
+            guard case .locked = error, !wait.isOver else { throw error }
+            return nil
+        }
     }
 
     /// The program may change its working directory while the store is open.

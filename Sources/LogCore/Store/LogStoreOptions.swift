@@ -21,6 +21,11 @@ extension LogStore {
         /// is left to the operating system. It has no effect on what is durable.
         public var managesPageCache = true
 
+        /// How long `open` waits for the directory's owner to leave, before it throws `locked`. With nil it waits
+        /// up to ten seconds for a store in another process, and up to a minute while such stores take turns. It does
+        /// not wait for a store in this process then, or for a broker.
+        public var lockTimeout: Duration?
+
         /// Archives the store continuously, so that `restore` can bring it back; nil for no archive.
         public var archive: ArchiveSettings?
 

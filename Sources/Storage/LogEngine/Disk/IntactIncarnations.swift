@@ -9,7 +9,7 @@ package import ApusPrimitives
 /// An incarnation is recorded before it registers. The file is not synced, because it is ignored after
 /// the machine has restarted.
 package struct IntactIncarnations: Sendable {
-    static let fileName = "apus-lives"
+    package static let fileName = "apus-lives"
     /// Incarnations that die before they register would otherwise accumulate.
     private static let limit = 16
 
