@@ -16,10 +16,15 @@ struct StoreRestore {
     private let options: RestoreOptions
     private let world: World
     private let connection: ArchiveConnection
+    private let cancellation: Cancellation
 
     private static let attempts = 6
 
-    init(to path: String, from settings: ArchiveSettings, _ options: RestoreOptions, world: World) {
+    init(
+        to path: String, from settings: ArchiveSettings, _ options: RestoreOptions, world: World,
+        cancellation: Cancellation
+    ) {
+        self.cancellation = cancellation
         self.options = options
         self.path = path
         self.settings = settings
@@ -96,13 +101,14 @@ struct StoreRestore {
         do throws(LogError) { return try body() } catch { throw LogStoreError(error) }
     }
 
-    /// One failed request must not waste a long download.
+    /// One failed request must not waste a long download. All requests pass here, so this notices a cancellation.
     private func retrying<Success>(_ body: () throws(LogStoreError) -> Success)
         throws(LogStoreError)
         -> Success
     {
         var backoff = Backoff(100...2000)
         for _ in 1..<Self.attempts {
+            try cancellation.check()
             do throws(LogStoreError) { return try body() } catch {
                 world.clock.pause(milliseconds: backoff.next())
             }

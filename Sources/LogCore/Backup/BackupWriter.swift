@@ -10,6 +10,7 @@ struct BackupWriter {
     private let source: String
     private let target: String
     private let files: any FileSystem
+    private let cancellation: Cancellation
     /// The files of the last backup that are intact, by their ASCII paths.
     private var previous: [String: BackupManifest.Entry]
     private(set) var manifest: BackupManifest
@@ -22,8 +23,10 @@ struct BackupWriter {
     /// - Parameter manifest: the new one, still without entries.
     init(
         from source: String, to directory: BackupDirectory,
-        previous: [String: BackupManifest.Entry], manifest: BackupManifest
+        previous: [String: BackupManifest.Entry], manifest: BackupManifest,
+        cancellation: Cancellation
     ) {
+        self.cancellation = cancellation
         self.source = source
         target = directory.path
         files = directory.files
@@ -114,6 +117,7 @@ struct BackupWriter {
 
     private mutating func writeSegment(_ number: Int, of partition: StoreSnapshot.Partition) throws
     {
+        try cancellation.check()
         let (base, size) = partition.listing.segments[number]
         let successor = partition.listing.segments.dropFirst(number + 1).first?.base
         let isFinal = successor.map { $0 < partition.listing.end } ?? false
@@ -122,7 +126,8 @@ struct BackupWriter {
         }
         let (log, offsets) = (name(.log), base..<max(base, partition.listing.end))
         let file = try files.open(source + "/" + log, .read)
-        let check = SegmentCheck(original: file, offsets: offsets, partition: partition.core)
+        let check = SegmentCheck(
+            original: file, offsets: offsets, partition: partition.core, cancellation: cancellation)
         var kept = try reusableBytes(of: log, in: file, size: size)
         // A linked segment would be compared with itself.
         if let count = kept, previous[log]?.isLinked != true,
@@ -187,6 +192,7 @@ struct BackupWriter {
         for position in stride(from: kept ?? 0, to: size, by: Self.chunkBytes) {
             // `close` waits for the backup.
             if let ending = core.ending { throw ending }
+            try cancellation.check()
             let count = min(size - position, Self.chunkBytes)
             try output.write(file.read(count: count, at: position, into: buffer), at: position)
         }

@@ -8,6 +8,7 @@ struct SegmentCheck {
     /// All batches of the segment begin in this range.
     let offsets: Range<Offset>
     let partition: PartitionCore
+    let cancellation: Cancellation
 
     private static let chunkBytes = 1 << 20
 
@@ -31,6 +32,7 @@ struct SegmentCheck {
         for position in stride(from: 0, to: size, by: Self.chunkBytes) {
             // `close` waits for the backup.
             if let ending = partition.ending { throw ending }
+            try cancellation.check()
             let count = min(size - position, Self.chunkBytes)
             guard let bytes = try? original.read(count: count, at: position, into: originalBuffer),
                 (try? copy.read(count: count, at: position, into: copyBuffer)) == bytes
@@ -50,6 +52,7 @@ struct SegmentCheck {
             .damaged(file: file.path, position: scanner.position, reason: reason)
         }
         while true {
+            try cancellation.check()
             switch try scanner.peek() {
             case .end: return
             case .damage(let reason): throw damage(reason)

@@ -6,7 +6,7 @@ internal import ApusPrimitives
 
 /// Why a store refused or could not do something. `"\(error)"` is a sentence for a log line.
 ///
-/// All errors of this module are of this type, but for the `CancellationError` of `records` in a
+/// All errors of this module are of this type, but for the `CancellationError` of a
 /// cancelled task, and the `CodecError` of typed records:
 ///
 ///     do {

@@ -37,9 +37,20 @@ extension LogStore {
     ///   `storageFull`, `closed`, `offline`.
     @discardableResult
     public func backup(to path: String) throws -> BackupSummary {
+        try backup(to: path, Cancellation())
+    }
+
+    /// As the form that blocks. If the task is cancelled before all is copied, it removes what it has
+    /// added, and throws `CancellationError`.
+    @discardableResult
+    public func backup(to path: String) async throws -> BackupSummary {
+        try await Cancellation.run { try self.backup(to: path, $0) }
+    }
+
+    private func backup(to path: String, _ cancellation: Cancellation) throws -> BackupSummary {
         do {
             return try compactor.whilePaused {
-                try retention.withLock { _ in try backUp(to: StorePath.of(path)) }
+                try retention.withLock { _ in try backUp(to: StorePath.of(path), cancellation) }
             }
         } catch let error as FileError {
             throw LogStoreError(error)
@@ -48,14 +59,8 @@ extension LogStore {
         }
     }
 
-    /// As the form that blocks.
-    @discardableResult
-    public func backup(to path: String) async throws -> BackupSummary {
-        // On its own thread: it may take hours, and appends need those of the store.
-        try await DiskQueue(width: 1).run { try self.backup(to: path) }
-    }
-
-    private func backUp(to path: String) throws -> BackupSummary {
+    private func backUp(to path: String, _ cancellation: Cancellation) throws -> BackupSummary {
+        try cancellation.check()
         try withState { _ in }
         let target = BackupDirectory(path: Self.normalized(path), files: world.files)
         if world.files is MemoryFileSystem { throw Self.refusal(path, "the store is in memory") }
@@ -76,13 +81,13 @@ extension LogStore {
         let last = try claim(target, for: id)
         StoreDirectory.makePrivate(target.path, world.files)
         do {
-            return try replace(last, in: target, id) {
+            return try replace(last, in: target, id, cancellation) {
                 try changes.withLock { (_) throws(LogStoreError) in try snapshot() }
             }
         } catch LogStoreError.unknownTopic {
             // A topic was deleted meanwhile. This time deletions have to wait.
             return try changes.withLock { _ in
-                try replace(last, in: target, id) { try snapshot() }
+                try replace(last, in: target, id, cancellation) { try snapshot() }
             }
         }
     }
@@ -125,7 +130,7 @@ extension LogStore {
     /// The steps of `BackupDirectory`.
     private func replace(
         _ last: BackupManifest, in target: BackupDirectory, _ id: UUID128,
-        takeSnapshot: () throws -> StoreSnapshot
+        _ cancellation: Cancellation, takeSnapshot: () throws -> StoreSnapshot
     ) throws -> BackupSummary {
         var history = try BackupHistory(in: path, world.files)
         let isAncestor = history.descends(from: last)
@@ -137,8 +142,9 @@ extension LogStore {
         let run = try nextRun(in: &history)
         var writer = BackupWriter(
             from: path, to: target, previous: intact,
-            manifest: BackupManifest(state: .complete, store: id, run: run ?? .random(world.random))
-        )
+            manifest: BackupManifest(
+                state: .complete, store: id, run: run ?? .random(world.random)),
+            cancellation: cancellation)
         let snapshot = try takeSnapshot()
         do {
             let loss = try BackupComparison(directory: target, entries: intact).loss(

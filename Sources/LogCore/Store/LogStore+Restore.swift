@@ -21,7 +21,7 @@ extension LogStore {
         try restore(from: archive, to: path, options: RestoreOptions())
     }
 
-    /// As the form that blocks.
+    /// As the form that blocks. If the task is cancelled before all is downloaded, it throws `CancellationError`.
     @discardableResult
     public static func restore(from archive: ArchiveSettings, to path: String) async throws
         -> RestoreSummary
@@ -34,16 +34,25 @@ extension LogStore {
     public static func restore(
         from archive: ArchiveSettings, to path: String, options: RestoreOptions
     ) throws -> RestoreSummary {
-        let path = try absolute(StorePath.of(path))
-        return try restore(from: archive, to: path, options: options, world: silentWorld)
+        try restore(from: archive, to: path, options, Cancellation())
     }
 
-    /// As the form that blocks.
+    /// As the form that blocks. If the task is cancelled before all is downloaded, it throws `CancellationError`.
     @discardableResult
     public static func restore(
         from archive: ArchiveSettings, to path: String, options: RestoreOptions
     ) async throws -> RestoreSummary {
-        try await DiskQueue(width: 1).run { try restore(from: archive, to: path, options: options) }
+        try await Cancellation.run { try restore(from: archive, to: path, options, $0) }
+    }
+
+    private static func restore(
+        from archive: ArchiveSettings, to path: String, _ options: RestoreOptions,
+        _ cancellation: Cancellation
+    ) throws -> RestoreSummary {
+        let path = try absolute(StorePath.of(path))
+        return try StoreRestore(
+            to: path, from: archive, options, world: silentWorld, cancellation: cancellation
+        ).run()
     }
 
     /// As above, in a world of the caller's.
@@ -52,7 +61,9 @@ extension LogStore {
         from archive: ArchiveSettings, to path: String, options: RestoreOptions = RestoreOptions(),
         world: World
     ) throws -> RestoreSummary {
-        try StoreRestore(to: path, from: archive, options, world: world).run()
+        try StoreRestore(
+            to: path, from: archive, options, world: world, cancellation: Cancellation()
+        ).run()
     }
 
     /// What can be restored from an archive, oldest first: the last upload, an earlier one that stays for
