@@ -91,9 +91,15 @@ package struct ClusterBackupDirectory: Sendable {
 
     func path(of file: ClusterBackup.RecordFile) -> String { "\(path)/\(file.name)" }
 
+    /// Only the names that a backup gives, because those that no manifest lists are removed.
     private func recordFileNames() throws -> [String] {
-        let (folder, suffix) = (ClusterBackup.RecordFile.folder, ClusterBackup.RecordFile.suffix)
-        return try files.names(in: folder).filter { $0.hasSuffix(suffix) }.map { "\(folder)/\($0)" }
+        let folder = ClusterBackup.RecordFile.folder
+        return try files.names(in: folder).compactMap { name -> String? in
+            let file = UInt32(name.prefix { $0 != "." }).map {
+                ClusterBackup.RecordFile(number: $0)
+            }
+            return file?.name == "\(folder)/\(name)" ? file?.name : nil
+        }
     }
 
     /// nil if it is missing.
