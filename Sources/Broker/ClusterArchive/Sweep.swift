@@ -122,7 +122,9 @@ final class Sweep {
         }
         catalogs.store.delete(
             prefix: catalogs.keys.prefix(archive: id),
-            where: { [currentImage] _ in currentImage()?.isGarbage(archive: id) == true },
+            where: { [currentImage, keys = catalogs.keys] key in
+                keys.object(ofKey: key) != nil && currentImage()?.isGarbage(archive: id) == true
+            },
             then: deleted)
     }
 

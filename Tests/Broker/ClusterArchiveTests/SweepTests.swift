@@ -47,6 +47,7 @@ struct SweepTests {
     }
 
     /// Sweeps with a base that calls an archive of three objects dropped, and returns how many are left.
+    /// A user's object beside them has to stay.
     private func objectsLeft(before: [MetadataRecord], after: [MetadataRecord]) async throws -> Int
     {
         let (bucket, world) = (try TestBucket(), World.posix(log: Mute()))
@@ -62,16 +63,21 @@ struct SweepTests {
             CatalogName(number: 1, token: Self.topic), catalogs.keys.prefix(archive: Self.archive)
         )
         let count: @Sendable () -> Int = { [path = bucket.path] in
-            (try? world.files.list("\(path)/\(prefix)").count) ?? 0
+            (try? world.files.list("\(path)/\(prefix)0").count) ?? 0
         }
         try await withCheckedThrowingContinuation { (done: CheckedContinuation<Void, any Error>) in
             let catalog = Catalog(of: base, groups: []) { _ in Catalog.Retention() }
             catalogs.write(catalog, as: name) { done.resume(with: $0) }
         }
-        for key in ["a", "b", "c"] {
+        let keys = (Int64(1)...3).map { version in
+            catalogs.keys.key(
+                archive: Self.archive, partition: PartitionIndex(0),
+                ObjectName(version: version, token: Self.topic, kind: .piece))
+        }
+        for key in keys + [prefix + "notes"] {
             try await withCheckedThrowingContinuation {
                 (done: CheckedContinuation<Void, any Error>) in
-                store.put(prefix + key, ObjectData(bytes: Bytes(key))) { done.resume(with: $0) }
+                store.put(key, ObjectData(bytes: Bytes(key))) { done.resume(with: $0) }
             }
         }
         let cluster = Cluster(
@@ -88,7 +94,8 @@ struct SweepTests {
             }
         }
         #expect(failure == nil)
-        return bucket.objects(prefix).count
+        #expect(try world.files.attributes("\(bucket.path)/\(prefix)notes") != nil)
+        return count()
     }
 
     @Test("a dropped archive goes, unless a topic has it or the folder is no longer active")
