@@ -30,7 +30,7 @@ import Testing
         let removals = DeferredRemovals(pacedBy: isPaced ? PageCacheSizes(step: 100) : nil)
         try files.createDirectory("/d")
         for (number, size) in sizes.enumerated() {
-            try files.open("/d/\(number)", .create)
+            try files.open("/d/" + LogFileName.name(Offset(Int64(number)), .log), .create)
                 .write(Bytes([UInt8](repeating: 7, count: size)), at: 0)
         }
         removals.add(.directory("/d"), due: clock.monotonic())
@@ -40,7 +40,7 @@ import Testing
     @Test("a pause follows each step of bytes, and a reader's file keeps its size")
     func pauses() throws {
         let removals = try removals([300, 60, 60, 100_000, 10, 10])
-        let reader = try files.open("/d/3", .read)
+        let reader = try files.open("/d/00000000000000000003.log", .read)
         removals.run(now: clock.monotonic(), world: world) { false }
         #expect(clock.pauses.withLock { $0 } == [3, 1, 250])
         #expect(try files.attributes("/d") == nil && reader.size() == 100_000)

@@ -32,7 +32,7 @@ package struct SnapshotFiles: Sendable {
     /// Removes what a process did not finish.
     func removeUnfinished() throws(FileError) {
         for name in try files.list(directory)
-        where name.hasSuffix(Unfinished.own.rawValue) {
+        where name.hasSuffix(Unfinished.own.rawValue) && OwnFileName.isOfLog(name) {
             try files.remove("\(directory)/\(name)")
         }
     }

@@ -40,6 +40,7 @@ extension Archiver {
                     "\(location) does not have this store's archive: check the place, or call "
                         + "takeOverArchive to begin a new one there")
             }
+            if !hasOwnCatalog(listed, ledger) { try requireNoIdentity() }
             try saveLedger()
             try connection.call {
                 ArchiveLedger.keys.writeIdentity(
@@ -48,6 +49,22 @@ extension Archiver {
         }
         archive.update { $0.phase = .active }
         return listed
+    }
+
+    /// Without a catalog of this store, an object under that key may be a user's. One with an identity's size
+    /// counts as a damaged identity.
+    private func requireNoIdentity() throws(LogStoreError) {
+        let (key, size) = (ArchiveLedger.keys.identity, ArchiveLedger.keys.identitySize)
+        let check: @Sendable (inout Bool, ObjectPage.Entry) -> Void = { isTaken, object in
+            if object.key == key, object.size != size { isTaken = true }
+        }
+        let isTaken = try connection.request {
+            $0.reduce(prefix: key, into: false, check, then: $1)
+        }
+        guard isTaken else { return }
+        throw connection.refusal(
+            "\(connection.location) has an object \(key) that is not an archive's: move it away, "
+                + "or choose another place")
     }
 
     /// An original alone proves nothing, because it may have been written while a volume was not mounted. That

@@ -21,14 +21,14 @@ struct RestoreDirectory: Sendable {
         self.path = path
         self.files = files
         found = try Self.names(in: path, files)
-        _ = try leftovers()
+        _ = try hasLeftovers()
     }
 
     /// - Precondition: the caller holds the directory's lock.
     func begin(_ ledger: ArchiveLedger) throws(LogError) {
-        let names = try leftovers()
+        let isUsed = try hasLeftovers()
         do throws(FileError) {
-            try remove(names)
+            if isUsed { try removeLeftovers() }
             try ledger.write(in: path, files)
         } catch {
             throw .io(error)
@@ -39,37 +39,35 @@ struct RestoreDirectory: Sendable {
     func undo() throws {
         guard let lock = try files.lock(path + "/" + LogDirectory.lockName) else { return }
         defer { withExtendedLifetime(lock) {} }
-        try remove(leftovers())
+        if try hasLeftovers() { try removeLeftovers() }
         // After a crash, a part of the store must not be there without the ledger.
         try files.synchronizeDirectory(path)
         let own = [Self.temporaryLedger, ArchiveLedger.fileName, LogDirectory.lockName]
-        try remove(own.filter { found?.contains($0) != true })
+        for name in own where found?.contains(name) != true {
+            if try files.attributes(path + "/" + name) != nil {
+                try files.remove(path + "/" + name)
+            }
+        }
         if found == nil { try files.removeDirectory(path) }
     }
 
-    /// What an unfinished restore has written beside its ledger.
+    /// Whether an unfinished restore has written anything.
     ///
-    /// - Throws: for a directory that holds anything else.
-    private func leftovers() throws(LogError) -> [String] {
-        let names = (try Self.names(in: path, files) ?? []).filter { !Self.harmless.contains($0) }
-        if names.isEmpty { return [] }
+    /// - Throws: for any other directory that is not empty.
+    private func hasLeftovers() throws(LogError) -> Bool {
+        if (try Self.names(in: path, files) ?? []).allSatisfy(Self.harmless.contains) {
+            return false
+        }
         guard try ArchiveLedger.read(in: path, files)?.phase == .restoring else {
             throw .unusableDirectory(
                 path, reason: "a restore needs a directory that is missing or empty")
         }
-        return names.filter { $0 != ArchiveLedger.fileName }
+        return true
     }
 
-    private func remove(_ names: [String]) throws(FileError) {
-        for item in names.map({ path + "/" + $0 }) {
-            guard let kind = try files.attributes(item)?.kind else { continue }
-            guard kind == .directory else {
-                try files.remove(item)
-                continue
-            }
-            for name in try files.list(item) { try files.remove(item + "/" + name) }
-            try files.removeDirectory(item)
-        }
+    /// A user's files that have been added since the restore began stay.
+    private func removeLeftovers() throws(FileError) {
+        try StoreFiles(in: path, files).remove(sparing: Self.harmless + [ArchiveLedger.fileName])
     }
 
     private static func names(in path: String, _ files: any FileSystem) throws(LogError)

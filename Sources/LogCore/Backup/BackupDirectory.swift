@@ -81,21 +81,20 @@ struct BackupDirectory {
             return name
         }
         for item in try files.list(path) {
-            if Self.isStaged(item) { return item }
-            guard case .live = PartitionDirectoryName(item),
-                try files.attributes(path + "/" + item)?.kind == .directory
-            else { continue }
+            if OwnFileName.isStaged(item) { return item }
+            guard try isLog(item) else { continue }
             for name in try files.list(path + "/" + item)
             where manifest.entries[item + "/" + name] == nil {
                 if case .live(_, .log) = LogFileName(name) { return item + "/" + name }
-                if Self.isStaged(name) { return item + "/" + name }
+                if OwnFileName.isStaged(name) { return item + "/" + name }
             }
         }
         return nil
     }
 
-    private static func isStaged(_ name: String) -> Bool {
-        name.hasSuffix(".tmp") && UUID128(name.dropLast(4).suffix(22)) != nil
+    private func isLog(_ name: String) throws(FileError) -> Bool {
+        guard case .live = PartitionDirectoryName(name) else { return false }
+        return try PartitionFolder(name, in: path, files).isLog()
     }
 
     func save(_ manifest: BackupManifest) throws(FileError) {
@@ -137,11 +136,10 @@ struct BackupDirectory {
         }
         let partitions = Self.partitions(of: opened)
         for partition in try files.list(path) {
-            guard case .live = PartitionDirectoryName(partition),
-                try files.attributes(path + "/" + partition)?.kind == .directory
-            else { continue }
+            guard try isLog(partition) else { continue }
             guard partitions.contains(partition) else { return nil }
-            for name in try files.list(path + "/" + partition).map({ partition + "/" + $0 })
+            let own = try files.list(path + "/" + partition).filter(OwnFileName.isOfLog)
+            for name in own.map({ partition + "/" + $0 })
             where name.hasSuffix(".log") && opened.entries[name] == nil {
                 if try files.attributes(path + "/" + name)?.size != 0 { return nil }
             }
@@ -200,8 +198,8 @@ struct BackupDirectory {
     private func removeUnlisted(in partition: String, _ manifest: BackupManifest) throws(FileError)
     {
         let directory = path + "/" + partition
-        for name in try files.list(directory) where manifest.entries[partition + "/" + name] == nil
-        {
+        for name in try files.list(directory)
+        where manifest.entries[partition + "/" + name] == nil && OwnFileName.isOfLog(name) {
             try removeIfFile(directory + "/" + name)
         }
         try files.synchronizeDirectory(directory)
@@ -214,32 +212,30 @@ struct BackupDirectory {
             let ofOpening = [
                 LogDirectory.markerName, HousekeepingBacklog.fileName, DirectoryClaim.witnessName,
             ]
-            if Self.isStaged(name) || ofOpening.contains(name) { try removeIfFile(item) }
+            if OwnFileName.isStaged(name) || ofOpening.contains(name) { try removeIfFile(item) }
             return
         }
+        let folder = PartitionFolder(item, files)
+        // A backup creates no link, and this one may lead to a store.
+        if folder.isLink { return }
         switch PartitionDirectoryName(name) {
         case .other: return
-        case .deleted: try removeDirectory(item)
+        case .deleted: try folder.remove()
         case .live(let partition):
-            let names = try files.list(item)
-            guard
-                names.contains(PartitionMetadata.fileName)
-                    || names.allSatisfy({ LogFileName($0) != .other })
-            else { return }
+            guard try folder.contents() == .log else { return }
+            let deleted = PartitionFolder(
+                PartitionDirectoryName.deletedName(of: partition, unique: manifest.run), in: path,
+                files)
+            if try files.attributes(deleted.path) != nil, try !deleted.remove() {
+                // A user's files keep that name in use.
+                try folder.remove()
+                return
+            }
             // Renamed first, so that a crash cannot leave a part of it as a partition.
-            let deleted =
-                path + "/" + PartitionDirectoryName.deletedName(of: partition, unique: manifest.run)
-            try removeDirectory(deleted)
-            try files.rename(item, to: deleted)
+            try files.rename(item, to: deleted.path)
             try files.synchronizeDirectory(path)
-            try removeDirectory(deleted)
+            try deleted.remove()
         }
-    }
-
-    private func removeDirectory(_ directory: String) throws(FileError) {
-        guard try files.attributes(directory) != nil else { return }
-        for name in try files.list(directory) { try files.remove(directory + "/" + name) }
-        try files.removeDirectory(directory)
     }
 
     private func removeIfFile(_ file: String) throws(FileError) {

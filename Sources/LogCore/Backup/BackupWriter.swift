@@ -55,8 +55,18 @@ struct BackupWriter {
         }
     }
 
-    /// Refuses a volume that takes one of the names for another, of this backup or the last.
+    /// Refuses a user's directory, and a volume that takes one of the names for another, of this backup or the
+    /// last.
     private func createDirectories(named names: [String]) throws {
+        let earlier = Set(previous.keys.map { String($0.prefix { $0 != "/" }) })
+        for name in names where !earlier.contains(name) {
+            let folder = PartitionFolder(name, in: target, files)
+            guard try folder.contents() == .foreign || folder.isLink else { continue }
+            throw LogStoreError.io(
+                path: folder.path,
+                reason: "cannot back up to \"\(target)\": \(name) is not a part of the backup, "
+                    + "and a partition needs that name; move it away")
+        }
         for name in names { try files.createDirectory(target + "/" + name) }
         let stored = try files.list(target)
         let exact = Set(stored)

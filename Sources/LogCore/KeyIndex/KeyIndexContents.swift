@@ -73,7 +73,8 @@ struct KeyIndexContents: Sendable {
 
     static func paths(in log: Log) throws(FileError) -> [String] {
         let directory = log.directoryPath
-        return try log.context.files.list(directory).filter { $0.hasPrefix(KeyRun.namePrefix) }
+        return try log.context.files.list(directory)
+            .filter { $0.hasPrefix(KeyRun.namePrefix) && OwnFileName.isOfLog($0) }
             .map { directory + "/" + $0 }
     }
 

@@ -105,7 +105,9 @@ final class DirectoryClaim: Sendable {
         held.withLock { held in
             guard let file = held?.file else { return true }
             do throws(FileError) {
-                for size in [1, 0] {
+                // Another program may have written to a file of this name.
+                let kept = try file.size()
+                for size in [kept + 1, kept] {
                     try file.truncate(to: size)
                     guard let found = try files.attributes(lockPath), found.size == size else {
                         return false

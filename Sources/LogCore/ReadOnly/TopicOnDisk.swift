@@ -39,7 +39,7 @@ struct TopicOnDisk: Sendable {
         for name in try files.list(root) {
             guard case .live(let id) = PartitionDirectoryName(name), wanted ?? id.topic == id.topic,
                 Int(id.partition.rawValue) < TopicCatalog.partitionCounts.upperBound,
-                try files.attributes(root + "/" + name)?.kind == .directory
+                try PartitionFolder(name, in: root, files).isLog()
             else { continue }
             found[id.topic, default: []].append(Int(id.partition.rawValue))
         }

@@ -78,10 +78,16 @@ package struct ArchiveKeys: Sendable, Hashable {
     package func writeIdentity(
         _ id: UUID128, to store: any ObjectStore, then: @escaping ArchiveCompletion<Void>
     ) {
+        store.put(identity, ObjectData(bytes: sealed(id))) { then($0.mapError { .store($0) }) }
+    }
+
+    /// Every identity has this many bytes.
+    package var identitySize: Int { sealed(.zero).count }
+
+    private func sealed(_ id: UUID128) -> Bytes {
         var writer = ByteWriter()
         writer.write(id)
-        let bytes = ArchiveSeal.seal(writer.finish(), as: .identity, key: identity)
-        store.put(identity, ObjectData(bytes: bytes)) { then($0.mapError { .store($0) }) }
+        return ArchiveSeal.seal(writer.finish(), as: .identity, key: identity)
     }
 
     /// Gives nil if the folder has no identity.

@@ -11,14 +11,24 @@ struct FoundLog: Sendable {
 
     /// The logs of the directory, by topic and partition; directories of deleted logs are noted for
     /// removal.
-    static func list(_ context: DirectoryContext) throws(LogError) -> [FoundLog] {
+    ///
+    /// A directory is a log if its files show that, or if a checkpoint lists it. The latter may have lost them all.
+    static func list(
+        _ context: DirectoryContext, _ checkpoints: DirectoryCheckpoints
+    ) throws(LogError) -> [FoundLog] {
         let names = try context.reading { () throws(FileError) in
             try context.files.list(context.path)
         }
         var partitions: [TopicPartition] = []
         for name in names {
             switch PartitionDirectoryName(name) {
-            case .live(let partition): partitions.append(partition)
+            case .live(let partition):
+                let isListed =
+                    checkpoints.recoveryPoint[partition] != nil
+                    || checkpoints.highWatermark[partition] != nil
+                let folder = PartitionFolder(name, in: context.path, context.world.files)
+                // After a read error it may be a log, and using it reports the error.
+                if isListed || (try? folder.isLog()) != false { partitions.append(partition) }
             case .deleted:
                 context.removals.add(
                     .directory(context.path + "/" + name), due: context.world.clock.monotonic())

@@ -53,10 +53,13 @@ extension LogDirectory {
             guard isLocked else { throw .closed(partition) }
             try requireNoOtherSpelling(of: partition)
             let directory = path + "/\(partition)"
+            guard self.log(partition) == nil else { throw .logExists(partition) }
             let isTaken = try context.reading { () throws(FileError) in
+                // A crash during a creation can leave an empty directory, and no other can be removed.
                 try context.files.attributes(directory) != nil
+                    && (try? context.files.removeDirectory(directory)) == nil
             }
-            if isTaken || self.log(partition) != nil { throw .logExists(partition) }
+            if isTaken { throw .logExists(partition) }
             let plan = OpeningPlan(
                 isClean: true, highWatermark: source.highWatermark,
                 flushedUpTo: try copy.logEndOffset, startOffset: start,

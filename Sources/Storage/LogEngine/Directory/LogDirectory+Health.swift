@@ -77,7 +77,7 @@ extension LogDirectory {
     /// The first hundred other directories that were set aside here and not removed since. Blocks.
     package var strayLogs: [(path: String, byteCount: Int)] {
         let files = context.world.files
-        let paths = ((try? files.list(path)) ?? []).filter { $0.hasSuffix("-stray") }
+        let paths = ((try? files.list(path)) ?? []).filter(PartitionDirectoryName.isStray)
             .map { "\(path)/\($0)" }
             .filter { stray in
                 ![Log.tailMarker, JournalFile.fileName].contains {

@@ -31,7 +31,8 @@ extension LogDirectory {
     ///
     /// It never replaces records. An error may leave unused directories, which the next attempt reuses.
     ///
-    /// - Throws: `logExists`; `differsOnlyInCase`; `unusableDirectory` if one of that name has records; `io`.
+    /// - Throws: `logExists`; `differsOnlyInCase`; `unusableDirectory` if one of that name has records or a user's
+    ///   files; `io`.
     package func createLogs(_ new: [NewLog]) throws(LogError) -> [Log] {
         // Opening many existing topics calls this with nothing, once for each.
         if new.isEmpty { return [] }

@@ -140,7 +140,7 @@ package final class LogDirectory: Sendable {
         let isClean = markerKind != nil && markerKind != .directory
         var report = RecoveryReport(wasCleanStop: isClean)
         report.keptJournal = try JournalReplay(context: context).run(marker: markerKind)
-        let found = try FoundLog.list(context)
+        let found = try FoundLog.list(context, checkpoints)
         try context.inventory?.read(found.map(\.partition), checkpoints.logStart, context)
         let arrivals = context.inventory?.noteArrivals(
             among: found.map(\.partition), isSettled: isClean || !hadOwner, neighbors: neighbors,

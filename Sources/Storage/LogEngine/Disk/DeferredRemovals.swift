@@ -12,7 +12,7 @@ internal import Synchronization
 final class DeferredRemovals: Sendable {
     enum Target: Sendable {
         case file(String)
-        /// A directory and its files. It has no subdirectories.
+        /// A log's directory. Files that are not the log's stay, and the directory with them.
         case directory(String)
     }
 
@@ -82,18 +82,18 @@ final class DeferredRemovals: Sendable {
             } catch  where error.isMissing {}
             return true
         }
-        entries: for (number, entry) in due.sorted(by: { $0.key < $1.key }) {
+        for (number, entry) in due.sorted(by: { $0.key < $1.key }) {
             defer { state.withLock { $0.entries[number] = nil } }
             do throws(FileError) {
                 switch entry.target {
                 case .file(let path): _ = try removeFile(path, of: number)
                 case .directory(let path):
-                    for name in try world.files.list(path) {
-                        guard try removeFile(path + "/" + name, of: number) else {
-                            continue entries
-                        }
+                    let isGone = try PartitionFolder(path, world.files).remove {
+                        (file) throws(FileError) in try removeFile(file, of: number)
                     }
-                    try world.files.removeDirectory(path)
+                    if !isGone, state.withLock({ $0.entries[number] != nil }) {
+                        world.log(.warn, "\(path) stays, because it has files that are not a log's")
+                    }
                 }
             } catch {
                 if !error.isMissing { world.log(.warn, "deferred removal failed: \(error)") }

@@ -16,7 +16,7 @@ package enum LogFileName: Equatable {
     case swap(Offset, Kind)
     /// An unfinished replacement of a small file.
     case temporary
-    /// Any other file, such as `leader-epoch-checkpoint` and `partition.metadata`.
+    /// Any other file, such as `partition.metadata` or a user's `upload.tmp`.
     case other
 
     package init(_ name: String) {
@@ -27,11 +27,11 @@ package enum LogFileName: Equatable {
         func ends(in suffix: String) -> Bool { bytes[dot...].elementsEqual(suffix.utf8) }
         if let (base, kind) = Self.parse(bytes) {
             self = .live(base, kind)
-        } else if ends(in: ".deleted") {
+        } else if ends(in: ".deleted"), OwnFileName.isOfLog(name) {
             self = .deleted
-        } else if ends(in: ".tmp") {
+        } else if ends(in: ".tmp"), OwnFileName.isOfLog(name) {
             self = .temporary
-        } else if ends(in: ".cleaned") {
+        } else if ends(in: ".cleaned"), OwnFileName.isOfLog(name) {
             self = .cleaned(Self.parse(bytes[..<dot])?.0)
         } else if ends(in: ".swap"), let (base, kind) = Self.parse(bytes[..<dot]) {
             self = .swap(base, kind)

@@ -11,7 +11,7 @@ package enum PartitionDirectoryName: Equatable {
     package static let metadataTopic = "__cluster_metadata"
 
     package init(_ name: String) {
-        if Self.isDeletedName(name) {
+        if Self.has(name, ending: "-delete") || Self.has(name, ending: "-future") {
             self = .deleted
             return
         }
@@ -21,7 +21,8 @@ package enum PartitionDirectoryName: Equatable {
         }
         let topic = name[..<dash]
         let digits = name[name.index(after: dash)...]
-        guard Self.isTopicName(topic), !digits.isEmpty,
+        // A partition's number has no leading zero.
+        guard Self.isTopicName(topic), digits == "0" || !digits.hasPrefix("0"),
             digits.utf8.allSatisfy({ $0 >= 0x30 && $0 <= 0x39 }), let partition = Int32(digits)
         else {
             self = .other
@@ -30,10 +31,13 @@ package enum PartitionDirectoryName: Equatable {
         self = .live(TopicPartition(topic: String(topic), partition: .init(partition)))
     }
 
-    /// Exactly `….<32 hexadecimal digits>-delete` or `-future`. The match is strict, because such
-    /// directories are removed.
-    private static func isDeletedName(_ name: String) -> Bool {
-        guard let ending = ["-delete", "-future"].first(where: name.hasSuffix) else { return false }
+    /// Whether Apus or Kafka has set this directory aside.
+    package static func isStray(_ name: String) -> Bool { has(name, ending: "-stray") }
+
+    /// Exactly `….<32 hexadecimal digits><ending>`. The match is strict, because a user's directory may have
+    /// the same ending.
+    private static func has(_ name: String, ending: String) -> Bool {
+        guard name.hasSuffix(ending) else { return false }
         let stem = name.utf8.dropLast(ending.utf8.count)
         let digits = stem.suffix(32)
         return stem.count > 33 && stem.dropLast(32).last == UInt8(ascii: ".")
@@ -66,7 +70,8 @@ package enum PartitionDirectoryName: Equatable {
 
     static func isCopyName(_ name: String, of partition: TopicPartition) -> Bool {
         let unique = 32 + "-future".utf8.count
-        return name.dropLast(unique) == copyName(of: partition, unique: .zero).dropLast(unique)
+        return has(name, ending: "-future")
+            && name.dropLast(unique) == copyName(of: partition, unique: .zero).dropLast(unique)
     }
 
     /// Where a log without a topic is kept. It parses as `other`.

@@ -79,6 +79,9 @@ package enum InspectionTarget: Sendable {
             guard case .live = PartitionDirectoryName(name) else { continue }
             let directory = path + "/" + name
             guard try files.attributes(directory)?.kind == .directory else { continue }
+            // One that cannot be read stays, so that the error is reported.
+            let isForeign = (try? PartitionFolder(directory, files).contents()) == .foreign
+            if isForeign, (try? files.list(directory)) != nil { continue }
             found.append(InspectedPartition(directory: directory))
         }
         // Numbers in order: 2 comes before 10.

@@ -75,12 +75,13 @@ struct BrokerSnapshotTests {
             let path = "\(data)/__cluster_metadata-0/\(newest)"
             try files.open(path, .readWrite).truncate(to: 100)
             _ = try files.open(path + ".part", .replace)
+            _ = try files.open("\(data)/__cluster_metadata-0/download.part", .replace)
         }
         try expect(names, in: fixture)
         #expect(fixture.log.all.contains { $0.hasPrefix("warn") && $0.contains(newest) })
         #expect(
-            try !files.list("\(fixture.directory)/data/__cluster_metadata-0")
-                .contains { $0.hasSuffix(".part") })
+            try files.list("\(fixture.directory)/data/__cluster_metadata-0")
+                .filter { $0.hasSuffix(".part") } == ["download.part"])
     }
 
     @Test("a log that has lost what one has is refused, as records after it may be lost, too")

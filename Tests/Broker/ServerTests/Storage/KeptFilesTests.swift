@@ -45,6 +45,21 @@ struct KeptFilesTests {
         #expect(try files.readAll(segment, limit: 4096) == records)
     }
 
+    @Test("a user's folder in a log directory is not adopted by the topic of its name")
+    func foreignFolder() throws {
+        let fixture = try BrokerFixture()
+        let folder = fixture.directory + "/data/t-0"
+        try fixture.restart { _ in
+            try files.createDirectory(folder)
+            _ = try files.open(folder + "/upload.tmp", .replace)
+        }
+        let client = try fixture.connect()
+        try client.createTopic("t")
+        let troubles = try client.call(DescribeLogDirsRequest()).troubles
+        #expect(troubles.map { $0.name.contains("not a log's") } == [true])
+        #expect(try files.list(folder) == ["upload.tmp"])
+    }
+
     @Test("an unfinished copy is kept if the only replica's directory is missing")
     func copyOfMissingLog() throws {
         let fixture = try BrokerFixture()

@@ -1,0 +1,98 @@
+package import ApusPrimitives
+
+/// An entry of a log directory that is named like a partition's directory.
+///
+/// The name proves nothing, because a user's `invoices-2024` has it too. The files in it decide whether it is a
+/// log, and removing a log removes no other files.
+package struct PartitionFolder {
+    package enum Contents {
+        /// It has a file that only a log has.
+        case log
+        /// It is missing or empty. A user may have created it, or a creation that was interrupted.
+        case nothing
+        /// It is a file, or it has other files and none of a log.
+        case foreign
+    }
+
+    /// The root of an ext4 volume has it, and a volume may be mounted for one partition.
+    static let lostAndFound = "lost+found"
+
+    package let path: String
+    private let files: any FileSystem
+
+    package init(_ path: String, _ files: any FileSystem) {
+        self.path = path
+        self.files = files
+    }
+
+    package init(_ name: String, in root: String, _ files: any FileSystem) {
+        self.init(root + "/" + name, files)
+    }
+
+    private var name: String { String(path.split(separator: "/").last ?? "") }
+
+    /// One that this process may not look into is foreign.
+    package func contents() throws(FileError) -> Contents {
+        do throws(FileError) {
+            if try files.attributes(path + "/" + PartitionMetadata.fileName) != nil { return .log }
+            guard let kind = try files.attributes(path)?.kind else { return .nothing }
+            guard kind == .directory else { return .foreign }
+            // No user chooses this name, and the quorum has its own rules for what the log lacks.
+            if name == PartitionDirectoryName.metadataTopic + "-0" { return .log }
+            let names = try files.list(path).filter { $0 != Self.lostAndFound }
+            if names.contains(where: OwnFileName.provesLog) { return .log }
+            return names.allSatisfy(OwnFileName.isOfLog) ? .nothing : .foreign
+        } catch {
+            if error.isMissing { return .nothing }
+            if error.isDenied { return .foreign }
+            throw error
+        }
+    }
+
+    /// Whether it is the log of the partition that it is named after.
+    package func isLog() throws(FileError) -> Bool { try contents() == .log && !isAlias }
+
+    /// Whether it is a symbolic link to a directory.
+    package var isLink: Bool {
+        guard let target else { return false }
+        return target.lowercased() != name.lowercased()
+            || RealPath.of(path + "/..") != RealPath.of("\(path.dropLast(name.count)).")
+    }
+
+    /// Whether it is a symbolic link to another partition, such as `newest-1` to `orders-7`.
+    var isAlias: Bool {
+        guard let target, case .live = PartitionDirectoryName(target) else { return false }
+        return target.lowercased() != name.lowercased()
+    }
+
+    /// The name of the directory that the path leads to.
+    private var target: String? {
+        RealPath.of(path)?.split(separator: "/").last.map { String($0) }
+    }
+
+    /// Removes the log's files, and then the directory unless it has others. Returns whether it is gone.
+    @discardableResult
+    package func remove() throws(FileError) -> Bool {
+        try remove { (file) throws(FileError) in
+            try files.remove(file)
+            return true
+        }
+    }
+
+    /// - Parameter removeFile: is called with each file's path, and returns whether to go on.
+    func remove(with removeFile: (String) throws(FileError) -> Bool) throws(FileError) -> Bool {
+        let names = try files.list(path)
+        let own = names.filter(OwnFileName.isOfLog)
+        for name in own {
+            guard try removeFile(path + "/" + name) else { return false }
+        }
+        guard own.count == names.count else { return false }
+        if isLink { try files.remove(path) } else { try files.removeDirectory(path) }
+        return true
+    }
+}
+
+extension FileError {
+    /// These are EPERM and EACCES on Linux and on macOS.
+    fileprivate var isDenied: Bool { code == 1 || code == 13 }
+}
