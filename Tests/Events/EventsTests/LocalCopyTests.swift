@@ -56,6 +56,36 @@ import Testing
     }
 }
 
+@Suite("A state directory with a user's files") struct SharedStateDirectoryTests {
+    private let files = PosixFileSystem()
+
+    @Test("a job does not take a program's store that has its name")
+    func otherStore() throws {
+        let site = Site()
+        defer { withExtendedLifetime(site) {} }
+        try LogStore.open(site.root + "/totals").createTopic("partition-keys")
+        let error = #expect(throws: EventLogError.self) {
+            _ = try CopyStore("totals", in: site.root, .system)
+        }
+        #expect(error?.message.contains("the topic partition-keys") == true)
+    }
+
+    @Test("discarding damaged copies leaves a user's files")
+    func damaged() throws {
+        let site = Site()
+        defer { withExtendedLifetime(site) {} }
+        let path = site.root + "/totals"
+        _ = try CopyStore("totals", in: site.root, .system).begin(0)
+        try files.createDirectory(path + "/partition-plans")
+        let others = ["letter.txt", "partition-plans/one"].map { "\(path)/\($0)" }
+        for file in others + [path + "/apus-topics"] {
+            try files.open(file, .replace).write(Bytes("???"), at: 0)
+        }
+        #expect(try CopyStore("totals", in: site.root, .system).partitions.isEmpty)
+        for file in others { #expect(try files.attributes(file) != nil) }
+    }
+}
+
 extension LogTests {
     private func countingWithCopy(in site: Site) async throws -> (EventLog, Counting, path: String)
     {

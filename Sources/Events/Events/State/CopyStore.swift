@@ -70,6 +70,14 @@ package struct CopyStore: Sendable {
                 "\(path) cannot be used: the volume ignores case, so it would replace the state of "
                     + "\(other); give the job another name or another stateDirectory")
         }
+        if let topic = try StoreFiles(in: path, runtime.world.files).topics()
+            .filter({ !Self.isOfCopies($0) }).min()
+        {
+            throw EventLogError(
+                .invalidArgument,
+                "\(path) cannot be used: it has the topic \(topic), which is not a job's state; "
+                    + "give the job another name or another stateDirectory")
+        }
         temporary = nil
         do { store = try Self.open(path, runtime) } catch let error as LogStoreError {
             guard case .damaged = error, try Self.empty(path, runtime.world.files) == .done else {
@@ -205,20 +213,22 @@ package struct CopyStore: Sendable {
         return store
     }
 
+    private static func isOfCopies(_ name: String) -> Bool {
+        Int(name.dropFirst(topicPrefix.count)).map(topic(of:)) == name
+    }
+
     private enum Emptying { case done, inUse, notOfCopies }
 
-    /// Empties a store without opening it, if it has logs and all of them are copies.
+    /// Empties a store without opening it, if it has logs and all of them are copies. A user's files stay.
     private static func empty(_ path: String, _ files: any FileSystem) throws -> Emptying {
         // Every store has this file, and a directory of the program must not get one.
         guard try files.attributes(path + "/.lock")?.kind == .file else { return .notOfCopies }
         guard let lock = try files.lock(path + "/.lock") else { return .inUse }
         defer { withExtendedLifetime(lock) {} }
-        let names = try files.list(path).filter { $0 != ".lock" }
-        let logs = try names.filter { try files.attributes("\(path)/\($0)")?.kind == .directory }
-        guard !logs.isEmpty, logs.allSatisfy({ $0.hasPrefix(topicPrefix) }) else {
-            return .notOfCopies
-        }
-        for name in names { files.removeEntry("\(path)/\(name)") }
+        let store = StoreFiles(in: path, files)
+        let topics = try store.topics()
+        guard !topics.isEmpty, topics.allSatisfy(isOfCopies) else { return .notOfCopies }
+        try store.remove(sparing: [".lock"])
         return .done
     }
 }
