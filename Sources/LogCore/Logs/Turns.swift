@@ -2,7 +2,7 @@
 ///
 /// States of a turn: *taken*; *waiting*, once it has its work; *running*, once all earlier turns of its lanes
 /// are gone; *ended*. One that ends before it runs keeps its place, so that later ones do not pass earlier ones.
-/// Inputs: `take`, `begin`, `end`. Effects: the work that may start now, which the owner starts outside its lock.
+/// Inputs: `take`, `begin`, `withdraw`, `end`. Effects: the work that may start now, which the owner starts outside its lock.
 ///
 /// Bound: one turn for each call under way, and for each that ended behind one.
 package struct Turns<Lane: Hashable & Sendable, Work: Sendable>: Sendable {
@@ -48,13 +48,18 @@ package struct Turns<Lane: Hashable & Sendable, Work: Sendable>: Sendable {
         return nil
     }
 
+    /// Ends a turn that still waits for others, and drops its work. Returns whether it did.
+    @discardableResult
+    package mutating func withdraw(_ id: ID) -> Bool {
+        guard turns[id]?.blockedLanes ?? 0 > 0 else { return false }
+        turns[id]?.hasEnded = true
+        turns[id]?.work = nil
+        return true
+    }
+
     /// Returns the work that may start now. Ending a turn again does nothing.
     package mutating func end(_ id: ID) -> [Work] {
-        guard turns[id]?.blockedLanes == 0 else {
-            turns[id]?.hasEnded = true
-            turns[id]?.work = nil
-            return []
-        }
+        if withdraw(id) { return [] }
         var started: [Work] = []
         var ending = [id]
         while let id = ending.popLast(), let turn = turns.removeValue(forKey: id) {

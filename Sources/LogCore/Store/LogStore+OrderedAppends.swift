@@ -74,7 +74,11 @@ extension LogStore {
                 appended += more
                 if isSynced { unsynced += try write.topic.targets(more) }
             } catch let error as LogStoreError where !appended.isEmpty {
-                throw error.afterChange(appending: appended)
+                // Another topic may have been written before this one was found deleted.
+                guard case .unknownTopic = error else {
+                    throw error.afterChange(appending: appended)
+                }
+                throw LogStoreError.incomplete(appended: appended, cause: error)
             }
         }
         return (appended, unsynced)

@@ -264,7 +264,8 @@ public final class LogStore: Sendable {
                 found = try topic(name)
             }
         }
-        if let chosen = settings.chosenDurability.value, chosen != found.settings.durability,
+        if let chosen = settings.chosenDurability.value,
+            chosen != found.settings.chosenDurability.value,
             !isClusterMember
         {
             try update(found.core) { $0.durability = chosen }

@@ -100,28 +100,20 @@ final class BrokerCalls: Sendable {
         return response
     }
 
-    /// Starts what `prepare` returns, and waits for its result.
+    /// Starts what `prepare` returns before it first suspends, and waits for its result.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     nonisolated(nonsending) func call<Value: Sendable>(
         _ prepare: (LocalBroker, @escaping @Sendable (Value) -> Void) -> LocalCall
     ) async throws -> Value {
         let id = nextID.add(1, ordering: .relaxed).newValue
-        return try await withTaskCancellationHandler {
-            try await withCheckedThrowingContinuation { continuation in
-                do {
-                    let call = prepare(try broker) { [self] value in
-                        if remove(id) != nil { continuation.resume(returning: value) }
-                    }
-                    try start(call, id) { continuation.resume(throwing: $0) }
-                } catch {
-                    continuation.resume(throwing: error)
-                }
-            }
-        } onCancel: {
-            guard let waiter = remove(id) else { return }
-            waiter.cancel()
-            waiter.fail(CancellationError())
+        let (results, result) = AsyncThrowingStream<Value, any Error>.makeStream()
+        let call = prepare(try broker) { [self] value in
+            if remove(id) != nil { result.yield(value) }
         }
+        try start(call, id) { result.finish(throwing: $0) }
+        for try await value in results { return value }
+        remove(id)?.cancel()
+        throw CancellationError()
     }
 
     /// Starts the call under the lock, so that its cancellation is queued after it.

@@ -25,6 +25,10 @@ final class CallOrder: Sendable {
             turn.withLock { $0 = id }
             line.withLock { $0.begin(id, with: call.start) }?()
         }
-        return LocalCall(start: start, cancel: call.cancel)
+        return LocalCall(start: start) { [self] in
+            let id = turn.withLock { $0 }
+            line.withLock { _ = $0.withdraw(id) }
+            call.cancel()
+        }
     }
 }
