@@ -165,7 +165,7 @@ struct ForeignFileTests {
     @Test("a link is its partition's folder, unless it leads to another partition")
     func links() throws {
         try open().createTopic("t").append("own")
-        let moved = scene.directory.path + "/other-disk"
+        let moved = scene.directory.path + "/disk-2"
         try files.rename(path + "/t-0", to: moved)
         try link(path + "/t-0", to: moved)
         try put(lookalikes, in: scene.directory.path + "/papers")

@@ -195,7 +195,7 @@ extension TopicCatalog.Line {
     func partitionCount(in directory: String, _ files: any FileSystem) -> Int {
         guard let adding else { return partitions }
         let hasBegun = partitions(in: partitions..<adding).contains { partition in
-            (try? files.attributes("\(directory)/\(partition)")) != nil
+            (try? PartitionFolder("\(partition)", in: directory, files).isLog()) == true
         }
         return hasBegun ? adding : partitions
     }

@@ -30,8 +30,11 @@ package struct PartitionFolder {
     }
 
     private var name: String { String(path.split(separator: "/").last ?? "") }
+    /// With its last slash.
+    private var parent: Substring { path.dropLast(name.count) }
 
-    /// One that this process may not look into is foreign.
+    /// One that this process may not look into is foreign, except in a broker's directory. There it throws,
+    /// because the broker would otherwise begin that partition again, empty.
     package func contents() throws(FileError) -> Contents {
         do throws(FileError) {
             if try files.attributes(path + "/" + PartitionMetadata.fileName) != nil { return .log }
@@ -44,7 +47,9 @@ package struct PartitionFolder {
             return names.allSatisfy(OwnFileName.isOfLog) ? .nothing : .foreign
         } catch {
             if error.isMissing { return .nothing }
-            if error.isDenied { return .foreign }
+            if error.isDenied, try files.attributes("\(parent)meta.properties") == nil {
+                return .foreign
+            }
             throw error
         }
     }
@@ -56,13 +61,15 @@ package struct PartitionFolder {
     package var isLink: Bool {
         guard let target else { return false }
         return target.lowercased() != name.lowercased()
-            || RealPath.of(path + "/..") != RealPath.of("\(path.dropLast(name.count)).")
+            || RealPath.of(path + "/..") != RealPath.of("\(parent).")
     }
 
-    /// Whether it is a symbolic link to another partition, such as `newest-1` to `orders-7`.
+    /// Whether it is a symbolic link to another partition, such as `newest-1` to `orders-7`. A volume such as
+    /// `/mnt/disk-2` is none, because it is not in a log directory.
     var isAlias: Bool {
         guard let target, case .live = PartitionDirectoryName(target) else { return false }
         return target.lowercased() != name.lowercased()
+            && (try? files.attributes(path + "/../.lock")) != nil
     }
 
     /// The name of the directory that the path leads to.
