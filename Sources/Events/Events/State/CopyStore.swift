@@ -147,8 +147,11 @@ package struct CopyStore: Sendable {
             return NewRecord(RecordBytes(value), key: Checkpoint.key)
         }
         try await store.perform {
-            for piece in records.pieces(of: 1 << 18) { try log.append(piece) }
-            if let last { try log.append([last]) }
+            // Each append says so itself, because the topic of a stored copy may not.
+            for piece in records.pieces(of: 1 << 18) {
+                try log.append(piece, durability: .pageCache)
+            }
+            if let last { try log.append([last], durability: .pageCache) }
         }
     }
 
@@ -163,6 +166,7 @@ package struct CopyStore: Sendable {
     package func begin(_ partition: Int) throws -> LogPartition {
         try discard(partition)
         var settings = TopicSettings.state
+        settings.durability = .pageCache
         // Nobody reads the copy in order, so nobody needs to see its deletions.
         settings.compaction.deletedKeyRetention = .zero
         return try store.createTopic(Self.topic(of: partition), settings: settings).partition(0)
