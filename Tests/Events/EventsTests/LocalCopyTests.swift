@@ -112,7 +112,7 @@ extension LogTests {
         try await counting.check(upTo: 40)
     }
 
-    @Test("damage that only a lookup finds ends one run, and the next goes on")
+    @Test("a copy whose damage only a lookup finds is read again in the same run")
     func damageFoundLater() async throws {
         let site = Site()
         defer { withExtendedLifetime(site) {} }
@@ -125,7 +125,6 @@ extension LogTests {
         try PosixFileSystem().open("\(path)/partition-0-0/00000000000000000000.log", .readWrite)
             .write(Bytes(String(repeating: "?", count: 40)), at: 70)
         try await counting.feed(20..<40)
-        await expect(.failed) { try await log.run(counting.job, until: .end) }
         try await log.run(counting.job, until: .end)
         try await counting.check(upTo: 40)
     }

@@ -161,6 +161,7 @@ final class JobWarnings: Sendable {
         case future, placement, strayKey, splitKey, ownInput, shape, emptyState, waiting,
             trimming, rebalances
         case progress(String)
+        case failedCopy
     }
 
     private static let intervalMilliseconds: Int64 = 600_000

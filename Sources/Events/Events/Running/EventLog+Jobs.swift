@@ -86,7 +86,10 @@ final class JobRun: Sendable {
     private let hasStarted = Watched(false)
     /// Whether a step has appended to an input, whose end is then past the stop point.
     private let hasMovedEnds = Watched(false)
+    /// When a local copy of the state has failed within the last minute.
+    private let copyFailures = Watched<[MonotonicTime]>([])
 
+    private static let copyFailuresPerMinute = 5
     /// What a batch adds to the estimated size of its one record.
     private static let batchOverhead = 64
 
@@ -138,10 +141,28 @@ final class JobRun: Sendable {
             try await run(runners, start)
         } catch {
             let cause = (error as? CallFailure)?.error ?? error
-            for runner in runners { await runner.logs?.close(after: cause) }
-            throw error
+            // A store that cannot be opened has been emptied already, if that could help.
+            let hasCopyFailed =
+                log.backend.store == nil && runners.count == last.all.count
+                && CopyStore.isFailure(cause)
+            for runner in runners { await runner.logs?.close(hasFailed: hasCopyFailed) }
+            guard hasCopyFailed, noteFailedCopy() else { throw error }
+            warnings.warn(
+                .failedCopy,
+                "the job \(job.name) reads its state from the cluster again, because its local copy "
+                    + "has failed: \(cause)")
+            throw JobStage.Outdated()
         }
         for runner in runners { await runner.logs?.close() }
+    }
+
+    /// Returns false if copies fail so often that a new one is unlikely to help.
+    private func noteFailedCopy() -> Bool {
+        let now = runtime.now
+        return copyFailures.update { times in
+            times = times.filter { now.milliseconds(since: $0) < 60_000 } + [now]
+            return times.count <= Self.copyFailuresPerMinute
+        }
     }
 
     private func run(_ runners: [JobRunner], _ start: Watched<Start>) async throws {

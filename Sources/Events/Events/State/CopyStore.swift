@@ -2,7 +2,7 @@ internal import ApusPrimitives
 package import LogCore
 
 /// The store in which a process keeps its copies of a cluster's state, a topic for each partition. All
-/// of it can be read from the cluster again, so what is damaged is discarded.
+/// of it can be read from the cluster again, so what is damaged or has lost files is discarded.
 ///
 /// A copy holds only committed records, and a checkpoint that is written after them, so reading on from
 /// the checkpoint is right after any crash. Its *source* says what it is a copy of, and includes the
@@ -80,9 +80,9 @@ package struct CopyStore: Sendable {
         }
         temporary = nil
         do { store = try Self.open(path, runtime) } catch let error as LogStoreError {
-            guard case .damaged = error, try Self.empty(path, runtime.world.files) == .done else {
-                throw error
-            }
+            guard Self.isFailure(EventLogError.wrapping(error)),
+                try Self.empty(path, runtime.world.files) == .done
+            else { throw error }
             store = try Self.open(path, runtime)
         }
         for name in store.recovery.findings.filter(\.isDamage).map(\.topic) {
@@ -155,11 +155,11 @@ package struct CopyStore: Sendable {
         }
     }
 
-    /// The partitions whose copy the error calls damaged.
-    func damagedPartitions(in error: any Error) -> [Int] {
-        let cause = (error as? EventLogError)?.cause as? LogStoreError
-        guard case .damaged(let file, _, _) = cause else { return [] }
-        return partitions.filter { file.hasPrefix("\(store.path)/\(Self.topic(of: $0))-") }
+    /// Whether the error is a store's, and a new store may do without it: files are damaged, missing or
+    /// unreadable. On a cluster, copies are the only stores that jobs and views use.
+    static func isFailure(_ error: any Error) -> Bool {
+        guard let error = error as? EventLogError else { return false }
+        return error.kind == .failed && error.cause is LogStoreError
     }
 
     /// Replaces the partition's copy with an empty one. Blocks.
@@ -182,6 +182,13 @@ package struct CopyStore: Sendable {
         try? await store.close()
         guard let temporary else { return }
         try? await store.disk.run { temporary.remove() }
+    }
+
+    /// Closes a store that has failed, so that the next one of its name begins empty.
+    package func closeAndDiscard() async {
+        await close()
+        guard temporary == nil else { return }
+        _ = try? await store.disk.run { try Self.empty(store.path, runtime.world.files) }
     }
 
     /// Removes the copies of these stages, and those of their views that are not open.

@@ -21,12 +21,10 @@ final class StateFollower: Sendable {
     let progress: Watched<Progress>
     private let task: Task<Void, any Error>
 
-    /// - Parameters:
-    ///   - prefix: what the state's keys begin with.
-    ///   - keepsCopies: whether copies that are still usable may be used.
+    /// - Parameter prefix: what the state's keys begin with.
     init(
         of topic: String, _ facts: TopicFacts, prefix: Bytes, into copies: CopyStore,
-        keepsCopies: Bool, _ backend: any EventBackend
+        _ backend: any EventBackend
     ) async throws {
         let began = backend.runtime.wallTime
         let starts = try await backend.offsets(of: topic, at: .earliest)
@@ -34,7 +32,7 @@ final class StateFollower: Sendable {
         let source = facts.id.isEmpty ? Bytes.empty : Bytes(facts.id + "/" + (prefix.text ?? ""))
         let lasts: [LastCopied?] = try await copies.store.perform {
             starts.indices.map { number in
-                guard keepsCopies, let (log, checkpoint) = copies.usable(number, of: source),
+                guard let (log, checkpoint) = copies.usable(number, of: source),
                     let last = LastCopied(in: log), last.offset >= starts[number],
                     checkpoint.next <= ends[number]
                 else { return nil }

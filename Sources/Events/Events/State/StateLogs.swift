@@ -64,13 +64,9 @@ struct StateLogs: Sendable {
     private var now: Int64 { backend.runtime.wallTime }
     private var source: Bytes { Bytes(topicID) }
 
-    /// - Parameter error: what has ended the run. If it is damage in a copy, the next run does without that copy.
-    func close(after error: (any Error)? = nil) async {
-        guard let copies else { return }
-        for number in error.map(copies.damagedPartitions) ?? [] {
-            try? await store.perform { try copies.discard(number) }
-        }
-        await copies.close()
+    /// - Parameter hasFailed: whether a copy has failed. The next run then reads all state again.
+    func close(hasFailed: Bool = false) async {
+        if hasFailed { await copies?.closeAndDiscard() } else { await copies?.close() }
     }
 
     /// A log with all committed state of the partition.

@@ -7,10 +7,12 @@ internal import LogCore
 /// a time compares them with the topic, for all tasks that had asked before it began.
 final class ViewedState: Sendable {
     private struct State: Sendable {
+        /// nil on a store, and while a store that has failed is being replaced.
+        var copies: CopyStore?
         var follower: StateFollower?
         /// By partition: where a transaction has been open for too long to wait for it.
         var stalls: [Int: Int64] = [:]
-        var hasDamage = false
+        var haveCopiesFailed = false
         var isComparing = false
         /// How many comparisons have begun.
         var begun = 0
@@ -26,10 +28,10 @@ final class ViewedState: Sendable {
     let runtime: EventRuntime
     private let topic: String
     private let prefix: Bytes
-    private let backend: any EventBackend
-    private let store: LogStore
-    /// nil on a store.
-    private let copies: CopyStore?
+    private let log: EventLog
+    /// The name of the copies' directory.
+    private let name: String
+    private let lookups: DiskQueue
     /// Scans may take long, so they keep off the store's threads.
     private let scans = DiskQueue(width: 1)
     private let state = Watched(State())
@@ -37,16 +39,19 @@ final class ViewedState: Sendable {
     /// - Parameter prefix: what the state's keys begin with.
     init(of stage: String, prefix: Bytes, in log: EventLog) async throws {
         (topic, self.prefix) = (StateLogs.topic(of: stage), prefix)
-        (backend, runtime) = (log.backend, log.backend.runtime)
-        if let own = backend.store {
-            (store, copies) = (own, nil)
+        (self.log, runtime) = (log, log.backend.runtime)
+        // No job has this character in its name, and a state's name may not fit a directory.
+        name = "\(stage)@\(String(CRC32C.checksum(prefix), radix: 16))"
+        if let own = log.backend.store {
+            lookups = own.disk
             return
         }
-        // No job has this character in its name, and a state's name may not fit a directory.
-        let name = "\(stage)@\(String(CRC32C.checksum(prefix), radix: 16))"
         let opened = try await CopyStore.forReader(named: name, of: log)
-        (store, copies) = (opened.store, opened)
+        lookups = opened.store.disk
+        state.update { $0.copies = opened }
     }
+
+    private var backend: any EventBackend { log.backend }
 
     /// Calls `body`, which may block, with a log for each partition. There is none while the topic is
     /// missing.
@@ -55,18 +60,21 @@ final class ViewedState: Sendable {
     ) async throws -> Success {
         var attemptsLeft = 3
         while true {
+            let used = state.value.copies?.store
             do {
                 let logs = try await caughtUpLogs()
-                let queue = isScan && runtime.executor == nil ? scans : store.disk
+                let queue = isScan && runtime.executor == nil ? scans : lookups
                 return try await queue.run { try body(logs) }
             } catch {
                 guard let error = EventLogError.wrapping(error) as? EventLogError else {
                     throw error
                 }
-                let isDamage = copies?.damagedPartitions(in: error).isEmpty == false
-                if isDamage { state.update { $0.hasDamage = true } }
-                // The topic may have been replaced meanwhile.
-                let mayPass = isDamage || [.unknownTopic, .offsetOutOfRange].contains(error.kind)
+                let isOfCopies = backend.store == nil && error.cause is LogStoreError
+                if isOfCopies, CopyStore.isFailure(error) {
+                    state.update { if $0.copies?.store === used { $0.haveCopiesFailed = true } }
+                }
+                // The topic or the copies may have been replaced meanwhile.
+                let mayPass = isOfCopies || [.unknownTopic, .offsetOutOfRange].contains(error.kind)
                 attemptsLeft -= 1
                 guard mayPass, attemptsLeft > 0 else { throw error }
             }
@@ -79,16 +87,16 @@ final class ViewedState: Sendable {
             state.update { $0.isClosed = true }
             try await state.wait { $0.isComparing ? nil : () }
             await state.update { $0.follower.take() }?.stop()
-            await copies?.close()
+            await state.update { $0.copies.take() }?.close()
         }
         _ = await closing.result
     }
 
     private func caughtUpLogs() async throws -> [LogPartition] {
         try Task.checkCancellation()
-        guard let copies else {
+        if let store = backend.store {
             try requireOpen()
-            return try await store.perform { [store, topic] in
+            return try await store.perform { [topic] in
                 do { return try store.topic(topic).partitions } catch LogStoreError.unknownTopic {
                     return []
                 }
@@ -103,7 +111,7 @@ final class ViewedState: Sendable {
         }
         if let shared { return try shared.get() }
         let result: Result<[LogPartition], any Error>
-        do { result = .success(try await catchUp(copies)) } catch { result = .failure(error) }
+        do { result = .success(try await catchUp()) } catch { result = .failure(error) }
         state.update { state in
             state.isComparing = false
             if !Task.isCancelled { state.last = (state.begun, result) }
@@ -111,9 +119,23 @@ final class ViewedState: Sendable {
         return try result.get()
     }
 
-    private func catchUp(_ copies: CopyStore) async throws -> [LogPartition] {
+    /// Replaces copies that have failed.
+    private func currentCopies() async throws -> CopyStore {
+        if !state.value.haveCopiesFailed, let copies = state.value.copies { return copies }
+        // A task of its own, because a store must not be left half closed.
+        return try await runtime.task { [self] in
+            await state.update { $0.follower.take() }?.stop()
+            await state.update { $0.copies.take() }?.closeAndDiscard()
+            let opened = try await CopyStore.forReader(named: name, of: log)
+            state.update { ($0.copies, $0.haveCopiesFailed) = (opened, false) }
+            return opened
+        }.value
+    }
+
+    private func catchUp() async throws -> [LogPartition] {
         while true {
             try requireOpen()
+            let copies = try await currentCopies()
             let began = runtime.wallTime
             guard let follower = try await currentFollower(copies) else { return [] }
             let (before, count) = (follower.progress.value.positions, follower.logs.count)
@@ -149,7 +171,7 @@ final class ViewedState: Sendable {
         do { facts = try await backend.describe(topic) } catch let error as EventLogError
             where error.kind == .unknownTopic
         {}
-        if let old = state.value.follower, !state.value.hasDamage, old.facts.id == facts?.id,
+        if let old = state.value.follower, old.facts.id == facts?.id,
             old.facts.partitions >= facts?.partitions ?? 0
         {
             let progress = old.progress.value
@@ -157,13 +179,9 @@ final class ViewedState: Sendable {
         }
         await state.update { $0.follower.take() }?.stop()
         guard let facts else { return nil }
-        let hasDamage = state.value.hasDamage
         let follower = try await StateFollower(
-            of: topic, facts, prefix: prefix, into: copies, keepsCopies: !hasDamage, backend)
-        state.update { state in
-            (state.follower, state.stalls) = (follower, [:])
-            if hasDamage { state.hasDamage = false }
-        }
+            of: topic, facts, prefix: prefix, into: copies, backend)
+        state.update { ($0.follower, $0.stalls) = (follower, [:]) }
         return follower
     }
 

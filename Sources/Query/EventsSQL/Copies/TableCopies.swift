@@ -118,7 +118,7 @@ package final class TableCopies: SQLTopics, Sendable {
         guard isOpener else { throw CopyFailure.outdated }
         defer { state.update { $0.isOpening = false } }
         state.update { ($0.store, $0.hasFailed) = (nil, false) }
-        _ = await log.backend.runtime.task { await open?.close() }.result
+        _ = await log.backend.runtime.task { await open?.closeAndDiscard() }.result
         // No job or view has a name that begins with this character.
         let store = try await CopiedRecords.onDisk {
             try await CopyStore.forReader(named: "@tables", of: log)
