@@ -7,7 +7,7 @@ struct TruncationEvidence {
     var committed: GroupOffset?
     /// The position of this instance's last commit, if that has failed. A sink has written that far.
     var attempted: GroupOffset?
-    /// How far a state or a target says that it has come.
+    /// How far a sink's target says that it has come.
     var handled: Int64?
     /// The high watermark.
     var end = Int64.max
@@ -39,9 +39,10 @@ struct TruncationEvidence {
 // A position is committed with its leader epoch. Where that epoch ends in the log tells where the log was
 // truncated, even if new records have the lost offsets by now (KIP-320).
 extension GroupFeed {
-    func truncations(of handled: [Place: Int64]) async throws -> [Place: Int64] {
-        try await evidence(of: handled.keys.sorted(), handled: handled).compactMapValues(
-            \.truncation)
+    func truncations(in places: [Place], taken: [Place: Int64]) async throws -> [Place: Int64] {
+        try await evidence(of: places.sorted(), handled: taken).compactMapValues {
+            $0.handled == nil && $0.epochEnd == nil ? nil : $0.truncation
+        }
     }
 
     /// Makes the assignment begin at the truncation in each partition that has lost records below its
@@ -72,7 +73,9 @@ extension GroupFeed {
         guard mustRewind else { return true }
         for place in places {
             let committed = found[place]?.committed?.offset
-            if let offset = lost[place], let committed {
+            // A job with state does not go on at an offset that no leader epoch shows.
+            let goesOn = gate == nil || found[place]?.epochEnd != nil
+            if goesOn, let offset = lost[place], let committed {
                 session.warnOfTruncation(of: place, at: offset, readUpTo: committed, by: name)
             }
             // It fails only for a partition that has been lost meanwhile.

@@ -35,8 +35,8 @@ struct RevokedBackend: EventBackend {
         func pause(only places: Set<Place>) { base.pause(only: places) }
         func release() {}
 
-        func truncations(of handled: [Place: Int64]) async throws -> [Place: Int64] {
-            try await base.truncations(of: handled)
+        func truncations(in places: [Place], taken: [Place: Int64]) async throws -> [Place: Int64] {
+            try await base.truncations(in: places, taken: taken)
         }
 
         func ends(of places: [Place], includingOpen: Bool) async throws -> [Place: Int64] {

@@ -40,9 +40,7 @@ struct TruncationTests {
         }
     }
 
-    /// Runs each kind of reader to the end. Returns the sum of what each has handled in this call.
-    private func readAll(_ log: EventLog) async throws -> [String: Int64] {
-        let (summed, copied) = (try await total(log), try await log.rows(copies))
+    private var job: StreamJob {
         var job = StreamJob("job")
         let state: JobState<String, Int64> = job.state("sum", key: .utf8, value: .integer)
         job.on(input) { [sums] key, value, context in
@@ -50,6 +48,12 @@ struct TruncationTests {
             try context.set(sum, for: "all", in: state)
             try context.append(sum, key: key, to: sums)
         }
+        return job
+    }
+
+    /// Runs each kind of reader to the end. Returns the sum of what each has handled in this call.
+    private func readAll(_ log: EventLog) async throws -> [String: Int64] {
+        let (summed, copied) = (try await total(log), try await log.rows(copies))
         try await log.run(job, until: .end)
         try await log.transform(input, as: "transform", until: .end) { batch, output in
             for event in batch { try output.append(event.value, key: event.key, to: copies) }
@@ -96,7 +100,8 @@ struct TruncationTests {
         }
     }
 
-    @Test("a position without a leader epoch goes on at the log's end")
+    @Test(
+        "a position without a leader epoch goes on at the log's end, unless it is that of a state")
     func withoutEpoch() async throws {
         let size = try await fill()
         try await site.open(.client) { rig in
@@ -108,6 +113,9 @@ struct TruncationTests {
         }
         try truncate(to: size, .unnoticed)
         try await site.open(.client) { rig in
+            // The records before the end might be new ones, which the state lacks.
+            await expect(.offsetOutOfRange) { try await rig.log.run(job, until: .end) }
+            try await rig.log.reset("job", in: input, to: .latest)
             #expect(try await readAll(rig.log) == each(0))
             try await rig.log.append(values: 11...20, to: input)
             #expect(try await readAll(rig.log) == each(155))

@@ -300,8 +300,9 @@ package protocol WorkFeed: Sendable {
 
     /// Where the logs were truncated, in the partitions that have lost records which this name has read.
     ///
-    /// - Parameter handled: for each partition in question, how far a state or a target has come.
-    func truncations(of handled: [Place: Int64]) async throws -> [Place: Int64]
+    /// - Parameter taken: how far a sink's target has come. In other places only the leader epoch of the
+    ///   position counts, because a state must not go on at an offset that is a guess.
+    func truncations(in places: [Place], taken: [Place: Int64]) async throws -> [Place: Int64]
 
     /// Keeps the partitions from moving to another instance until `release`.
     ///

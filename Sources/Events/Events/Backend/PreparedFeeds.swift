@@ -125,8 +125,8 @@ private struct PreparedWorkFeed: WorkFeed {
         try await feed.ends(of: places, includingOpen: includingOpen)
     }
 
-    func truncations(of handled: [Place: Int64]) async throws -> [Place: Int64] {
-        try await feed.truncations(of: handled)
+    func truncations(in places: [Place], taken: [Place: Int64]) async throws -> [Place: Int64] {
+        try await feed.truncations(in: places, taken: taken)
     }
 
     func commit(_ output: EventOutput, positions: [Place: Int64], stamps: [Place: String])

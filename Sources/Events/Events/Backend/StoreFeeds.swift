@@ -165,7 +165,7 @@ struct StoreWorkFeed: WorkFeed {
     func pause(only places: Set<Place>) { reader.pause(only: places) }
 
     /// A transaction syncs the records that it has read, so a store loses none of them.
-    func truncations(of handled: [Place: Int64]) -> [Place: Int64] { [:] }
+    func truncations(in places: [Place], taken: [Place: Int64]) -> [Place: Int64] { [:] }
 
     /// A store's commit returns when readers can see it, so open transactions do not matter.
     func ends(of places: [Place], includingOpen: Bool) async throws -> [Place: Int64] {

@@ -158,7 +158,8 @@ final class SinkRounds<Sink: ConnectorSink>: Worker {
         // A truncation below the position ends the assignment, and the next position is below it.
         let ahead = starts.filter { kept[$0.partition] ?? 0 > $0.position }
         let truncations = try await feed.truncations(
-            of: Dictionary(ahead.map { ($0.partition.place, kept[$0.partition] ?? 0) }) { $1 })
+            in: ahead.map(\.partition.place),
+            taken: Dictionary(ahead.map { ($0.partition.place, kept[$0.partition] ?? 0) }) { $1 })
         var hasMoved = false
         for (index, start) in starts.enumerated() where start.partition.movedTo == nil {
             guard let offset = truncations[start.partition.place],

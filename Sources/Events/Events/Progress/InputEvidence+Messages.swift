@@ -13,7 +13,7 @@ extension InputEvidence.Warning {
             "the job \(job) goes on in the middle of \(topic), and its state is empty, so its output lacks "
                 + "the earlier records; if the state topic was created again, start again with log.reset(job)"
         case .lostRecords:
-            "\(topic) has lost records that the job \(job) has handled, as by a power cut, so its state "
+            "\(topic) has lost records that the job \(job) has handled, so its state "
                 + "and its output still count them; unless that is right, start again with log.reset(job)"
         case .missesDeleted:
             "the job \(job) reads \(topic) from its earliest record, because that topic was created again, "

@@ -19,7 +19,7 @@ struct InputEvidence {
         case mayBeCopy
         /// The topic is new, and its first records were deleted before the job came to it.
         case missesDeleted
-        /// The log has lost records that the state has, as by a power cut.
+        /// A leader epoch or a gap shows that the log has lost records that the state has.
         case lostRecords
     }
 

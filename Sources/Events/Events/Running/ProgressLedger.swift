@@ -82,11 +82,10 @@ final class ProgressLedger {
 
     /// It comes after the logs were read, so that it explains whatever they lacked.
     private nonisolated(nonsending) func findTruncations(_ feed: any WorkFeed) async throws {
-        let truncations = try await feed.truncations(
-            of: evidence.mapValues { $0.isSameTopic ? $0.stored?.next ?? 0 : 0 })
+        let truncations = try await feed.truncations(in: Array(evidence.keys), taken: [:])
         for (place, one) in evidence.sorted(by: { $0.key < $1.key }) {
             evidence[place]?.truncation = truncations[place]
-            // A position without a leader epoch does not show it, but a gap in the last record's place does.
+            // A position without a leader epoch does not show it, but the gap of a known loss does.
             guard truncations[place] == nil, one.isSameTopic, one.lastRecord == .absent,
                 let last = one.stored?.last
             else { continue }
