@@ -72,6 +72,20 @@ struct JobSceneTests {
     }
 
     @Test(
+        "with default settings, a power cut after each record changes no result",
+        arguments: [0, 1], [1, 2] as [UInt64])
+    func powerCuts(nodes: Int, seed: UInt64) throws {
+        let plan = plan(.fold(table: nil, timeToLive: nil), of: .topic(topic))
+        let steps = (1...3).flatMap { [write(at: $0), .fault(.cutPower)] }
+        let run = try JobSeed(
+            try script(plan, [.start] + steps, nodes: nodes), random: SeededRandom(seed: seed))
+        let excuses = try run.run().excuses
+        #expect(run.milestones[.powerCuts] == 3)
+        // A run that begins while the broker is down throws, and is begun again.
+        #expect(excuses.keys.allSatisfy { $0 == .clientError })
+    }
+
+    @Test(
         "a window that the clock or the end closes in a step reaches the job in the same run",
         arguments: [0, 1], [JobModel.Ending.quiet, .closing])
     func endingInStep(nodes: Int, ending: JobModel.Ending) throws {

@@ -23,6 +23,18 @@ struct JobSeedTests {
         }
     }
 
+    @Test("the forty seeds of CI cut the power of a store and of brokers")
+    func powerCuts() {
+        let cut = (1...40 as ClosedRange<UInt64>).map { seed in
+            var random = SeededRandom(seed: seed)
+            return JobScript(&random)
+        }.filter { script in
+            script.steps.contains { if case .fault(.cutPower) = $0 { true } else { false } }
+        }
+        #expect(cut.contains { $0.nodes == 0 })
+        #expect(cut.contains { $0.nodes > 0 })
+    }
+
     @Test("seeds reach restores, wrong timestamps, quiet inputs and the end of the input")
     func milestones() throws {
         var wanted: Set<Milestone> = [

@@ -28,6 +28,7 @@ package enum Milestone: String, CaseIterable, Sendable {
 
     // What happens to them
     case kills
+    case powerCuts
     case longPauses
     case outages
     case deployments

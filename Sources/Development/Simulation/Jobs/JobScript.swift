@@ -16,7 +16,8 @@ enum JobFault: PlannedFault {
     case separate
     case killNode
     case pauseNode
-    /// One node or all of them lose their power. Their topics are synced, so that excuses nothing.
+    /// A store, one node or all nodes lose their power, often with the instances. Nothing asks for syncs,
+    /// and the default excuses no result.
     case cutPower
 
     var usualWeight: Int {

@@ -195,7 +195,17 @@ package final class JobSeed {
         let downtime = random.chance(2) ? 0 : random.below(20)
         scene.trace?(.info, "fault: \(fault) (\(instances[index].name), \(time) ms)")
         switch fault {
-        case .kill: try kill(index, for: downtime)
+        case .kill:
+            try kill(
+                index, leaving: random.chance(3) ? lossOfPower() : .processDeath, for: downtime)
+        case .cutPower where script.nodes == 0:
+            try kill(index, leaving: lossOfPower(), for: downtime)
+        case .cutPower:
+            let isWholeSite = random.chance(2)
+            disturbCluster(with: fault, instances[index], for: time)
+            for index in instances.indices where isWholeSite {
+                try kill(index, leaving: lossOfPower(), for: downtime)
+            }
         case .cancel:
             try instances[index].stop()
             downtimes[index] = downtime
@@ -210,13 +220,18 @@ package final class JobSeed {
             }
         case .failHandler:
             ledger.failsOnce = !script.plan.skipsFailedRecords && !script.plan.hasLoop
-        case .disconnect, .separate, .killNode, .pauseNode, .cutPower:
+        case .disconnect, .separate, .killNode, .pauseNode:
             if script.nodes > 0 { disturbCluster(with: fault, instances[index], for: time) }
         }
     }
 
-    private func kill(_ index: Int, for downtime: Int) throws(Violation) {
-        let survival: Survival = random.chance(3) ? .random(seed: random.next()) : .processDeath
+    /// What a disk keeps of its unsynced changes when it loses power.
+    private func lossOfPower() -> Survival {
+        random.chance(2) ? .nothing : .random(seed: random.next())
+    }
+
+    private func kill(_ index: Int, leaving survival: Survival, for downtime: Int) throws(Violation)
+    {
         for index in script.nodes == 0 ? instances.indices : index..<index + 1
         where instances[index].process != nil {
             instances[index].kill(survival)
@@ -224,6 +239,7 @@ package final class JobSeed {
             milestones[.kills, default: 0] += 1
         }
         guard let store = site as? StoreSite else { return }
+        if survival != .processDeath { milestones[.powerCuts, default: 0] += 1 }
         replaceOperator()
         try store.recover(from: store.content.after(survival), seed: random.next())
         writer.observe()
@@ -252,8 +268,9 @@ package final class JobSeed {
     }
 
     private func cutPower(of nodes: [SimulatedNode], for time: Int64) {
+        milestones[.powerCuts, default: 0] += 1
         for node in nodes {
-            node.losePower(random.chance(2) ? .nothing : .random(seed: random.next()))
+            node.losePower(lossOfPower())
             scene.agenda.after(milliseconds: time + Int64(random.below(300))) { node.start() }
         }
     }

@@ -147,7 +147,7 @@ final class StoreSite: JobSite, @unchecked Sendable {
         case .aborted: break
         case .plain:
             for (records, partition) in try write.records.map(parts) {
-                try await partition.append(records, durability: .synced)
+                try await partition.append(records)
             }
         case .committed:
             try await store.transaction { transaction in
@@ -183,7 +183,7 @@ final class ClusterSite: JobSite, @unchecked Sendable {
         [
             "broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=500",
             "replica.lag.time.max.ms=3000", "default.replication.factor=\(nodes)",
-            "min.insync.replicas=\(min(nodes, 2))", "log.acknowledge.after.flush=true",
+            "min.insync.replicas=\(min(nodes, 2))",
             "offsets.topic.num.partitions=\(nodes)", "offsets.topic.replication.factor=\(nodes)",
             "transaction.state.log.num.partitions=\(nodes)",
             "transaction.state.log.replication.factor=\(nodes)",
