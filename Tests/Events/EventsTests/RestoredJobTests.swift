@@ -69,6 +69,38 @@ extension LogTests {
     }
 
     @Test(
+        "an empty partition of a restored state is not taken for a state that was created again",
+        arguments: [false, true])
+    func emptyPartitionOfState(isRestored: Bool) async throws {
+        let rig = try Rig(.client)
+        let input = try await rig.topic("in", partitions: 2)
+        let output = try await rig.topic("out")
+        var job = StreamJob(rig.name("job"))
+        job.addUp(input, into: output)
+        let state = numbers(job.name + "-state")
+        try await rig.log.append(values: 0..<20, to: input)
+        try await rig.log.run(job, until: .end)
+        // Partition 1 shows the restore only in its older progress, as after another instance's commit.
+        // So the job knows no more than an instance that has only partition 0.
+        let old = try await rig.log.records(of: state.name).filter { $0.partition == 1 }
+        try await rig.restore(state, from: isRestored ? old : [])
+        let last = try #require(old.last?.value)
+        var progress = try StageProgress(stored: last.bytes)
+        progress.stateTopicID = try await rig.log.backend.describe(state.name).id
+        let newer =
+            old.dropLast().map { NewRecord($0.value, key: $0.key) }
+            + [NewRecord(RecordBytes(progress.stored), key: StoredProgress.key(.progress))]
+        try await rig.log.append { $0.append(newer, to: Place(state.name, 1)) }
+        guard isRestored else {
+            await expect(.unknownTopic) { try await rig.log.run(job, until: .end) }
+            return
+        }
+        try await rig.log.run(job, until: .end)
+        let repeated = try await rig.log.records(of: input.name).count { $0.partition == 0 }
+        #expect(try await rig.log.rows(output).count == 20 + repeated && repeated > 0)
+    }
+
+    @Test(
         "an older state whose input is gone is refused until that is skipped",
         arguments: [Backend.store, .client])
     func restoredStateWithoutInput(backend: Backend) async throws {

@@ -64,6 +64,8 @@ struct StageProgress: Equatable, Sendable {
     var inputs: [String: InputProgress] = [:]
     /// Topic names are ASCII.
     var outputs: [String: OutputProgress] = [:]
+
+    func isFromOtherTopic(than id: String) -> Bool { commit > 0 && stateTopicID != id }
 }
 
 /// What the program has decided about one partition of an input while the job was stopped. It waits in

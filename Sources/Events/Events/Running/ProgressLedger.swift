@@ -16,6 +16,8 @@ final class ProgressLedger {
     private var watch: OutputWatch
     /// Whether the next commit stores the progress of all partitions, because an output has changed.
     private var rewritesAll = false
+    /// nil until the whole state topic has been searched.
+    private var isKnownToBeRestored: Bool?
 
     private var backend: any EventBackend { run.log.backend }
 
@@ -58,9 +60,7 @@ final class ProgressLedger {
         #if APUS_SABOTAGE || DEBUG
         if run.runtime.ignoresProgress { return trustPositions() }
         #endif
-        let isRestored = stored.values.contains {
-            $0.progress.commit > 0 && $0.progress.stateTopicID != logs.topicID
-        }
+        let isRestored = stored.values.contains { $0.progress.isFromOtherTopic(than: logs.topicID) }
         let ends = try await feed.ends(of: inbox.queues.map(\.place), includingOpen: true)
         for place in inbox.queues.map(\.place) {
             guard var one = evidence[place], let state = stored[place.partition] else { continue }
@@ -69,15 +69,39 @@ final class ProgressLedger {
             one.isStateEmpty = state.isEmpty
             one.isStateRestored = isRestored
             one.end = ends[place] ?? .max
+            if one.verdict == .refuse(.lostState), try await isRestoredInAnyPartition() {
+                one.isStateRestored = true
+            }
             try await one.readLog(at: place, backend)
             evidence[place] = one
         }
         try await findTruncations(feed)
+        let mayRepeat = evidence.values.contains(where: \.isStateRestored)
         let warnings = try stage.job.inputs.flatMap { try judge($0.topic, isOfStep: $0.isOfStep) }
-        for message in warnings + (await checkOutputs(isStateRestored: isRestored)) {
+        for message in warnings + (await checkOutputs(isStateRestored: mayRepeat)) {
             run.warnings.warn(.progress(message), run.log.rewording(message))
         }
         return resumed.mapValues(\.next)
+    }
+
+    /// An empty partition cannot say whether its topic was restored or created again, but the first
+    /// progress in another one can. Later progress may be from an instance that has gone on already.
+    private nonisolated(nonsending) func isRestoredInAnyPartition() async throws -> Bool {
+        if let isKnownToBeRestored { return isKnownToBeRestored }
+        let starts = try await backend.offsets(of: logs.topic, at: .earliest)
+        let ends = try await backend.offsets(of: logs.topic, at: .latest)
+        let (key, topicID) = (StoredProgress.key(.progress), logs.topicID)
+        var isFound = false
+        for (number, (start, end)) in zip(starts, ends).enumerated() where start < end && !isFound {
+            try await backend.scan(start..<end, of: Place(logs.topic, number)) { record in
+                guard record.key == key, let value = record.value else { return true }
+                let progress = try? StageProgress(stored: value.bytes)
+                isFound = progress?.isFromOtherTopic(than: topicID) == true
+                return false
+            }
+        }
+        isKnownToBeRestored = isFound
+        return isFound
     }
 
     /// It comes after the logs were read, so that it explains whatever they lacked.
