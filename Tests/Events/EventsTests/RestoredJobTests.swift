@@ -216,6 +216,30 @@ extension LogTests {
         #expect(bench.warnings(with: words).count == 1)
     }
 
+    @Test(
+        "a record that one stage writes after the restore does not pass for another stage's",
+        arguments: [false, true])
+    func equalOutputOfTwoStages(isLost: Bool) async throws {
+        let backend = bench.log.backend
+        var output = EventOutput()
+        try output.append(1, key: "k", to: site.output, timestamp: 5)
+        func commit(_ firstEnds: OutputWatch.FirstEnds) async throws -> OutputProgress? {
+            var watch = OutputWatch(backend, firstEnds)
+            await watch.add(output.parts)
+            try await backend.append(output)
+            return watch.outputs[site.output.name]
+        }
+        let ofStep = try #require(try await commit(.init([:])))
+        let saved = try await bench.log.records(of: site.output.name)
+        try await bench.rig.restore(site.output, from: isLost ? [] : saved)
+        // The last stage commits before the steps are loaded.
+        let firstEnds = OutputWatch.FirstEnds([:])
+        _ = try await commit(firstEnds)
+        var watch = OutputWatch(backend, firstEnds)
+        let lacksResults = await watch.check(site.output.name, against: ofStep)
+        #expect(lacksResults == isLost)
+    }
+
     @Test("a reset of one partition leaves the job's place in the others")
     func resetOfOnePartition() async throws {
         let input = try await bench.rig.topic("two", partitions: 2)

@@ -7,6 +7,10 @@ internal import LogCore
 ///
 /// Bound: it follows `topicLimit` topics.
 struct OutputWatch {
+    /// By topic: its id, and its ends when a stage of the run first asked for them. No stage had written
+    /// to it before that. Topic names are ASCII.
+    typealias FirstEnds = Watched<[String: (id: String, ends: [Int64])]>
+
     private static let topicLimit = 8
     /// A search for the last result gives up after so many records of a partition.
     private static let searchLimit: Int64 = 100_000
@@ -20,8 +24,12 @@ struct OutputWatch {
     private(set) var outputs: [String: OutputProgress] = [:]
     /// Topic names are ASCII.
     private var nextMeasure: [String: MonotonicTime] = [:]
+    private let firstEnds: FirstEnds
 
-    init(_ backend: any EventBackend) { self.backend = backend }
+    init(_ backend: any EventBackend, _ firstEnds: FirstEnds) {
+        self.backend = backend
+        self.firstEnds = firstEnds
+    }
 
     /// Holds what the state has stored against the topic, and from then on expects what the topic has.
     /// Returns whether the topic is known to lack results.
@@ -36,7 +44,9 @@ struct OutputWatch {
         if isReplaced, let last = stored.last {
             let mayBeGone = stored.endsWithTombstone ? try? await backend.isCompacted(topic) : false
             if mayBeGone == false {
-                isOlder = (try? await lacks(last, in: topic, before: ends)) == true
+                // Another stage may have written an equal record since, such as the same late one.
+                let restored = id == stored.topicID ? nil : firstEnds.value[topic]?.ends
+                isOlder = (try? await lacks(last, in: topic, before: restored ?? ends)) == true
             }
         }
         outputs[topic] = OutputProgress(
@@ -81,10 +91,10 @@ struct OutputWatch {
 
     private func measure(_ topic: String) async throws -> (id: String, ends: [Int64]) {
         let facts = try await backend.describe(topic)
-        return (
-            facts.id,
-            try await backend.ends(of: topic, partitions: facts.partitions, includingOpen: true)
-        )
+        let ends = try await backend.ends(
+            of: topic, partitions: facts.partitions, includingOpen: true)
+        firstEnds.update { if $0[topic]?.id != facts.id { $0[topic] = (facts.id, ends) } }
+        return (facts.id, ends)
     }
 
     /// Whether the topic is known not to have the record.

@@ -81,6 +81,7 @@ final class JobRun: Sendable {
     let runtime: EventRuntime
     /// The most bytes of a record, by topic, as far as they are known.
     let recordLimits = Watched<[String: Int]>([:])
+    let firstEnds = OutputWatch.FirstEnds([:])
     let stop: StopPoint
     private let post: Int
     private let hasStarted = Watched(false)

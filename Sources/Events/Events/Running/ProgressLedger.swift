@@ -30,7 +30,7 @@ final class ProgressLedger {
         self.run = run
         self.logs = logs
         self.inbox = inbox
-        watch = OutputWatch(run.log.backend)
+        watch = OutputWatch(run.log.backend, run.firstEnds)
         for input in stage.job.inputs where !inbox.queues.isEmpty {
             let starts = try await backend.offsets(of: input.topic, at: .earliest)
             let positions = try await backend.committedPositions(
