@@ -59,6 +59,23 @@ struct JobSceneTests {
         #expect(seed.milestones[.resetsAfterRestore] == (name == "input" ? 1 : nil))
     }
 
+    @Test("a restored input that has the last record twice is refused", arguments: [0, 1])
+    func equalRecords(nodes: Int) throws {
+        let plan = plan(.fold(table: nil, timeToLive: nil), of: .topic(topic))
+        let before: [JobScript.Step] = [
+            .start, write(at: 1), write(at: 1), catchUp, .backUp(stopsJob: true),
+            .backUp(stopsJob: true),
+        ]
+        var restore = JobRestore(topics: [topic.name: 0, "job-state": 0], positions: .lost)
+        restore.resultsBefore = try #require(JobModel.results(of: plan, from: before.writes))
+        let script = try script(
+            plan, before + [.restore, write(at: 2)], nodes: nodes, restore: restore)
+        try #require(!restore.mayBeRefused(plan, script.steps, isOnBroker: nodes > 0))
+        let seed = try JobSeed(script, random: SeededRandom(seed: 1))
+        _ = try seed.run()
+        #expect(seed.milestones[.resetsAfterRestore] == 1)
+    }
+
     @Test(
         "a job that ignores its progress is found out after each of those restores",
         .enabled(if: Sabotage.ignoredProgress.isCompiledIn),

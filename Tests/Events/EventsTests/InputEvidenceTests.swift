@@ -72,7 +72,7 @@ import Testing
         check("25", committed: nil, id: "b", last: .at(24))
         check("25 repeats", committed: (70, Self.later), id: "b", last: .at(24))
         check("diverged", committed: (10, Self.later), id: "b", last: .absent)
-        check("diverged", committed: nil, id: "b", last: .contradicted)
+        check("ambiguous", committed: nil, id: "b", last: .contradicted)
         check("diverged", committed: nil, id: "b", last: .absent) { $0.firstRecord = Self.first }
         check("0", committed: nil, id: "b", last: .absent)
         check("5 missesDeleted", committed: nil, id: "b", log: 5..<9, last: .absent)

@@ -23,7 +23,7 @@ enum JobValue: Hashable, Sendable {
     }
 }
 
-struct JobRecord: Sendable {
+struct JobRecord: Hashable, Sendable {
     let topic: String
     let partition: Int
     let key: String

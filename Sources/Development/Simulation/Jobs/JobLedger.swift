@@ -37,6 +37,8 @@ final class JobLedger: @unchecked Sendable {
         let hasEmptyState: Bool
         /// Whether a restored state has only a part of a transaction.
         let hasTornState: Bool
+        /// Whether a restored input has the same record twice in a partition.
+        let hasEqualRecords: Bool
         /// The results that the restored outputs have. Each may come once more.
         var repeatable: [JobResult: Int]
         /// The results that the restore has taken from the outputs.
@@ -128,12 +130,12 @@ final class JobLedger: @unchecked Sendable {
     /// - Parameter outputs: all that the outputs have now, in the order of their offsets.
     func didRestore(
         outputs: [(result: JobResult, offset: Int64)], expecting results: [JobResult],
-        mayBeRefused: Bool, hasEmptyState: Bool, hasTornState: Bool
+        mayBeRefused: Bool, hasEmptyState: Bool, hasTornState: Bool, hasEqualRecords: Bool
     ) {
         let present = outputs.map(\.result).counts
         aftermath = Aftermath(
             mayBeRefused: mayBeRefused, hasEmptyState: hasEmptyState, hasTornState: hasTornState,
-            repeatable: present,
+            hasEqualRecords: hasEqualRecords, repeatable: present,
             lost: Self.subtracting(present, from: committed))
         committed = present
         positions = Dictionary(outputs.map { ($0.result.topic, $0.offset + 1) }) { $1 }
@@ -144,8 +146,13 @@ final class JobLedger: @unchecked Sendable {
     func admitsRefusal(_ message: String) -> Bool {
         guard let aftermath, message.contains(Self.remedy) else { return false }
         let isAllowed =
-            message.contains("a part of a transaction")
-            ? aftermath.hasTornState : aftermath.mayBeRefused || aftermath.hasEmptyState
+            if message.contains("a part of a transaction") {
+                aftermath.hasTornState
+            } else if message.contains("several records that equal") {
+                aftermath.hasEqualRecords
+            } else {
+                aftermath.mayBeRefused || aftermath.hasEmptyState
+            }
         guard isAllowed else { return false }
         refusal = refusal ?? message
         return true

@@ -44,6 +44,14 @@ struct JobRestore: CustomStringConvertible {
         }
     }
 
+    /// Whether an input that gets a new id has two equal records in a partition. Its offsets may have moved,
+    /// so a state that has handled the first cannot be told from one that has handled both.
+    func hasEqualRecords(_ steps: [JobScript.Step]) -> Bool {
+        let records = survivingWrites(of: steps).filter { !$0.isAborted }.flatMap(\.records)
+            .filter { topics[$0.topic] != nil }
+        return Set(records).count < records.count
+    }
+
     /// The writes before each backup, and then those after the restore.
     private static func periods(of steps: [JobScript.Step]) -> [[JobWrite]] {
         let periods = steps.split(omittingEmptySubsequences: false) {

@@ -59,7 +59,7 @@ extension JobSeed {
                 hasEmptyState: hasEmptyState,
                 hasTornState: states.contains { topic in
                     restore.topics[topic].map { backups[$0].isTorn(topic) } == true
-                })
+                }, hasEqualRecords: restore.hasEqualRecords(script.steps))
             writer.observe()
         }
     }

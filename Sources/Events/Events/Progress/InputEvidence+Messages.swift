@@ -42,13 +42,24 @@ extension InputEvidence.Refusal {
             )
         case .deleted: EventLogError(deletedUnreadIn: places, by: stage, of: job)
         case .diverged:
-            EventLogError(
-                .offsetOutOfRange,
-                "the job \(job) cannot find its place in \(places.listed), which has lost records or was "
-                    + "restored from another moment than the job's state; start again with log.reset(job), "
-                    + "or keep the state and name the first new record of each of those partitions with "
-                    + "log.reset(job, in:, partitions:, to:)"
+            Self.lostPlace(
+                of: job, in: places,
+                "has lost records or was restored from another moment than the job's state")
+        case .ambiguous:
+            Self.lostPlace(
+                of: job, in: places,
+                "was restored, and has several records that equal the one that the job has handled last"
             )
         }
+    }
+
+    private static func lostPlace(of job: String, in places: [Place], _ reason: String)
+        -> EventLogError
+    {
+        EventLogError(
+            .offsetOutOfRange,
+            "the job \(job) cannot find its place in \(places.listed), which \(reason); start again "
+                + "with log.reset(job), or keep the state and name the first new record of each of those "
+                + "partitions with log.reset(job, in:, partitions:, to:)")
     }
 }

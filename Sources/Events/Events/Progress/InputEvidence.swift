@@ -28,6 +28,8 @@ struct InputEvidence {
         case deleted
         /// The state has records that the log has lost, or its place in the log cannot be told.
         case diverged
+        /// A topic with another id has several records that equal the one that the state has handled last.
+        case ambiguous
         /// The position was committed with a state, and the state is empty.
         case lostState
     }
@@ -70,7 +72,8 @@ struct InputEvidence {
         if isStateEmpty, !isStateRestored { return verdictWithoutState }
         guard let located else {
             if let offset = resetOffset { return resume(fresh, at: offset) }
-            return isOfStep ? resume(fresh, at: end) : .refuse(.diverged)
+            if isOfStep { return resume(fresh, at: end) }
+            return .refuse(!isSameTopic && lastRecord == .contradicted ? .ambiguous : .diverged)
         }
         let next = max(located.next, firstWanted)
         if located.next == 0, missesDeleted { return resume(located, at: start, .missesDeleted) }
