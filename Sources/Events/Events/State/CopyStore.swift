@@ -216,8 +216,10 @@ package struct CopyStore: Sendable {
     private static func topic(of partition: Int) -> String { "\(topicPrefix)\(partition)" }
 
     private static func open(_ path: String, _ runtime: EventRuntime) throws -> LogStore {
-        guard runtime.executor != nil else { return try LogStore.open(path) }
         var options = LogStore.Options()
+        // The other owner is a running instance, or a reader that can do with a temporary directory.
+        options.lockTimeout = .zero
+        guard runtime.executor != nil else { return try LogStore.open(path, options: options) }
         options.housekeepingInterval = nil
         let store = try LogStore.open(path, options: options, world: runtime.world)
         store.runAsyncCallsInline()
@@ -238,7 +240,13 @@ package struct CopyStore: Sendable {
         defer { withExtendedLifetime(lock) {} }
         let store = StoreFiles(in: path, files)
         let topics = try store.topics()
-        guard !topics.isEmpty, topics.allSatisfy(isOfCopies) else { return .notOfCopies }
+        // The folder of a discarded copy stays for a minute.
+        let hadCopies = try files.list(path).contains {
+            $0.hasPrefix(topicPrefix) && $0.hasSuffix("-delete")
+        }
+        guard hadCopies || !topics.isEmpty, topics.allSatisfy(isOfCopies) else {
+            return .notOfCopies
+        }
         try store.remove(sparing: [".lock"])
         return .done
     }
