@@ -2,20 +2,6 @@ import ApusEventsNode
 import ApusTestSupport
 import Testing
 
-extension StreamJob {
-    /// Adds up each key's values in tumbling windows.
-    fileprivate mutating func sum(
-        _ input: Numbers, into output: Numbers, size: Duration = .milliseconds(100),
-        grace: Duration = .seconds(1)
-    ) {
-        let sums: JobWindows<String, Int64> = windows(
-            "sums", .tumbling(size), grace: grace, late: nil, key: .utf8,
-            value: .integer, combine: +
-        ) { window, context in try context.append(window.value, key: window.key, to: output) }
-        on(input) { try $2.add($1, for: $0, to: sums) }
-    }
-}
-
 extension LogTests {
     @Test(
         "windows close at the end of the input by choice, those of steps first",

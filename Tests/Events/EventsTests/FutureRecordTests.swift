@@ -45,25 +45,95 @@ extension LogTests {
         #expect(headers == [[LogHeader("apus.timestamp", RecordBytes("\(future)"))]])
     }
 
-    @Test("without a topic for it, such a record ends the run, and dead letters lead past it")
-    func futureRecordWithoutTopic() async throws {
-        let rig = try Rig(.store)
+    @Test(
+        "by default such a record becomes one dead letter, in a topic that is created for it",
+        arguments: Backend.allCases, [false, true])
+    func futureRecordByDefault(backend: Backend, isInStep: Bool) async throws {
+        let rig = try Rig(backend)
         let (input, output) = (try await rig.topic("in"), try await rig.topic("out"))
-        var job = sumJob(rig, .tumbling(.milliseconds(100)), from: input, to: output, late: nil)
-        job.futureTolerance = .seconds(3600)
-        try await rig.log.append(Self.rows(around: LogStore.now + 86_400_000), to: input)
-        let error = await expect(.invalidArgument) { try await rig.log.run(job, until: .end) }
-        #expect(error?.message.contains("offset 1 of \(input.name)-0") == true)
-        job.deadLetters = rig.name("dead")
-        try await rig.log.run(job, until: .end)
-        #expect(try await rig.log.rows(output) == [Row("a", 3, at: 100)])
-        #expect(try await rig.log.rows(numbers(rig.name("dead"))).map(\.value) == [50])
+        var job = StreamJob(rig.name("job"))
+        // A broker would refuse the timestamp.
+        job.eventTime(of: input) { $1 == 50 ? LogStore.now + 365 * 86_400_000 : 100 * $1 }
+        if isInStep {
+            let sums = job.rekey("sums", key: .utf8, value: .integer) { step, out in
+                step.sum(step.rekey("same", input), into: out, size: .seconds(1), grace: .zero)
+            }
+            job.on(sums) { try $2.append($1, key: $0, to: output) }
+        } else {
+            job.sum(input, into: output, size: .seconds(1), grace: .zero)
+        }
+        let letters = numbers(job.name + "-dead-letters")
+        for values in [[1], [50, 2], [4, 10]] as [[Int64]] {
+            try await rig.log.append(values.map { Row("a", $0, at: 1) }, to: input)
+            try await rig.log.run(job, until: .end)
+            if values == [1] { #expect(try await rig.log.facts(of: letters.name) == nil) }
+        }
+        #expect(try await rig.log.rows(output) == [Row("a", 7, at: 999)])
+        #expect(try await rig.log.rows(letters).map(\.value) == [50])
+        #expect(job.status.deadLetters == 1)
+        try await rig.log.reset(job)
+        #expect(try await rig.log.rows(letters).map(\.value) == [50])
     }
 
-    @Test(
-        "by default such a record closes the windows, and the job warns of those that it makes late"
-    )
-    func futureRecordByDefault() async throws {
+    @Test("the job warns of such a record, and prefers the dead letters that it was given")
+    func futureRecordIsReported() async throws {
+        let bench = try JobBench()
+        let (input, output) = (try await bench.rig.topic("in"), try await bench.rig.topic("out"))
+        var job = StreamJob("job")
+        job.deadLetters = "dead"
+        job.sum(input, into: output, grace: .zero)
+        try await bench.run(job, on: Self.rows(around: LogStore.now + 86_400_000), in: input)
+        #expect(try await bench.log.rows(output) == [Row("a", 3, at: 199)])
+        #expect(try await bench.log.rows(numbers("dead")).map(\.value) == [50])
+        #expect(try await bench.log.facts(of: "job-dead-letters") == nil)
+        #expect(bench.warnings(with: "to dead: the record at offset 1 of").count == 1)
+    }
+
+    @Test("a job without windows and joins handles such a record like any other")
+    func futureRecordWithoutWindows() async throws {
+        let bench = try JobBench()
+        let (input, output) = (try await bench.rig.topic("in"), try await bench.rig.topic("out"))
+        var job = StreamJob("job")
+        job.addUp(input, into: output)
+        let rows = Self.rows(around: LogStore.now + 86_400_000)
+        try await bench.run(job, on: rows, in: input)
+        #expect(try await bench.log.rows(output) == rows.runningTotals)
+        #expect(try await bench.log.facts(of: "job-dead-letters") == nil)
+    }
+
+    @Test("a job loses no record on a machine whose clock has fallen behind")
+    func clockBehind() async throws {
+        let bench = try JobBench()
+        let (input, output) = (try await bench.rig.topic("in"), try await bench.rig.topic("out"))
+        var job = StreamJob("job")
+        job.sum(input, into: output, grace: .zero)
+        let start = LogStore.now / 100 * 100
+        try await bench.run(job, on: [Row("a", 1, at: start)], in: input)
+        bench.clock.skip(milliseconds: -86_400_000)
+        let rows = [Row("a", 2, at: start + 1), Row("a", 4, at: start + 7_200_000)]
+        try await bench.run(job, on: rows, in: input, restarts: true)
+        #expect(try await bench.log.rows(output) == [Row("a", 3, at: start + 99)])
+        #expect(job.status.deadLetters == 0)
+        #expect(!bench.warnings(with: "until the clock is right").isEmpty)
+    }
+
+    @Test("a step keeps its partitions in the order of time while the clock is behind")
+    func clockBehindInStep() async throws {
+        let bench = try JobBench()
+        let input = try await bench.rig.topic("in", partitions: 2)
+        let output = try await bench.rig.topic("out")
+        var job = StreamJob("job")
+        job.sum(job.rekey("all", input, key: .utf8) { _, _ in "all" }, into: output, grace: .zero)
+        let start = LogStore.now / 100 * 100
+        func rows(at time: Int64) -> [Row] { (0..<8).map { Row("k\($0)", 1, at: start + time) } }
+        try await bench.run(job, on: rows(at: 0), in: input)
+        bench.clock.skip(milliseconds: -86_400_000)
+        try await bench.run(job, on: [100, 200, 300].flatMap(rows), in: input)
+        #expect(try await bench.log.rows(output).map(\.value) == [8, 8, 8])
+    }
+
+    @Test("without a limit such a record closes the windows, and the job warns of late records")
+    func futureRecordWithoutLimit() async throws {
         let warnings = Mutex<[String]>([])
         var options = LogStore.Options()
         options.onMessage = { _, line in
@@ -71,7 +141,8 @@ extension LogTests {
         }
         let rig = Rig(log: try LogStore.inMemory(options: options).log)
         let (input, output) = (try await rig.topic("in"), try await rig.topic("out"))
-        let job = sumJob(rig, .tumbling(.milliseconds(100)), from: input, to: output, late: nil)
+        var job = sumJob(rig, .tumbling(.milliseconds(100)), from: input, to: output, late: nil)
+        job.futureTolerance = nil
         try await rig.log.append(Self.rows(around: LogStore.now + 86_400_000), to: input)
         try await rig.log.run(job, until: .end)
         #expect(try await rig.log.rows(output) == [Row("a", 1, at: 100)])
@@ -84,6 +155,7 @@ extension LogTests {
         let rig = try Rig(.store)
         let (input, output) = (try await rig.topic("in"), try await rig.topic("out"))
         var job = sumJob(rig, .tumbling(.milliseconds(100)), from: input, to: output, late: nil)
+        job.futureTolerance = nil
         let rows = Self.rows(around: LogStore.now + 86_400_000)
         try await rig.log.append(rows.prefix(2), to: input)
         try await rig.log.run(job, until: .end)
@@ -100,7 +172,6 @@ extension LogTests {
         let (left, right) = (try await rig.topic("left"), try await rig.topic("right"))
         let output = try await rig.topic("out")
         var job = StreamJob(rig.name("job"))
-        job.futureTolerance = .seconds(3600)
         job.join(
             "pairs", left, right, within: .milliseconds(10), grace: .zero, late: rig.name("late")
         ) { key, first, second, context in

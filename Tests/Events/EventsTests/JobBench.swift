@@ -113,6 +113,18 @@ extension EventLog {
 }
 
 extension StreamJob {
+    /// Adds up each key's values in tumbling windows.
+    mutating func sum(
+        _ input: Numbers, into output: Numbers, size: Duration = .milliseconds(100),
+        grace: Duration = .seconds(1)
+    ) {
+        let sums: JobWindows<String, Int64> = windows(
+            "sums", .tumbling(size), grace: grace, late: nil, key: .utf8,
+            value: .integer, combine: +
+        ) { window, context in try context.append(window.value, key: window.key, to: output) }
+        on(input) { try $2.add($1, for: $0, to: sums) }
+    }
+
     /// Adds up each key's values in the state "totals", and appends each new total.
     mutating func addUp(_ input: Numbers, into output: Numbers) {
         let totals: JobState<String, Int64> = state("totals", key: .utf8, value: .integer)

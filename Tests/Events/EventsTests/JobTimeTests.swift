@@ -142,6 +142,7 @@ import Testing
     func extremeTimes() async throws {
         var job = countingJob(size: 100, usesStep: true)
         job.quietAfter = .seconds(Int64.max)
+        job.futureTolerance = nil
         job.eventTime(of: input) { $1 }
         let seen: JobState<String, Int64> = job.state(
             "seen", key: .utf8, value: .integer, timeToLive: .seconds(Int64.max))

@@ -51,9 +51,12 @@ import Testing
         #expect(try await log.rowsInOrder(output) == rows)
     }
 
-    @Test("timers and values recover from a record of next year", arguments: [false, true])
-    func futureRecord(restarts: Bool) async throws {
+    @Test(
+        "timers and values recover from a record of the future that the job takes",
+        arguments: [false, true], [hour / 2, year])
+    func futureRecord(restarts: Bool, ahead: Int64) async throws {
         var job = StreamJob("job")
+        if ahead > Self.hour { job.futureTolerance = nil }
         let seen: JobState<String, Int64> = job.state(
             "seen", key: .utf8, value: .integer, timeToLive: .milliseconds(100))
         let timers: JobTimers<String> = job.timers("timers", key: .utf8) { key, context in
@@ -66,7 +69,7 @@ import Testing
             try context.setTimer(at: context.timestamp + 50, for: key, in: timers)
         }
         let rows = [
-            Row("wrong", 0, at: LogStore.now + Self.year), Row("a", 0, at: 10), Row("a", 0, at: 11),
+            Row("wrong", 0, at: LogStore.now + ahead), Row("a", 0, at: 10), Row("a", 0, at: 11),
             Row("b", 0, at: 59), Row("c", 0, at: 60),
         ]
         try await bench.run(job, on: rows, in: input, restarts: restarts)
@@ -79,6 +82,7 @@ import Testing
     func recovery() async throws {
         let right = try await bench.rig.topic("right")
         var job = alarms(quietAfter: nil)
+        job.futureTolerance = nil
         job.join("pairs", input, right, within: .milliseconds(50), grace: .zero, late: nil) {
             try $3.append(100 * $1 + $2, key: $0, to: output)
         }

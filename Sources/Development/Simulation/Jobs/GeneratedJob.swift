@@ -72,7 +72,7 @@ struct GeneratedJob {
         if plan.hasDeadLetters { job.deadLetters = JobResult.Topic.dead.rawValue }
         job.skipsFailedRecords = plan.skipsFailedRecords
         job.threads = plan.threads
-        if plan.hasFutureTolerance { job.futureTolerance = .seconds(3600) }
+        if plan.hasFutureRecords, !plan.hasFutureTolerance { job.futureTolerance = nil }
         if plan.hasQuietAfter { job.quietAfter = .milliseconds(JobPlan.quietMilliseconds) }
         declare(plan.root, in: &job, next: Self.topic(JobPlan.loop))
         return job

@@ -34,7 +34,7 @@ extension JobContext {
                 .futureDeadlines,
                 "the job \(job.name) fires timers and expires values early, because \(place) has the "
                     + "time \(time), in the future; the next record from the present brings the time "
-                    + "back, and the job's futureTolerance prevents this")
+                    + "back, and a lower futureTolerance prevents this")
         case .back(let name, let former):
             warnings.warn(
                 .rewound,
@@ -44,26 +44,38 @@ extension JobContext {
         }
     }
 
-    /// Sets the record aside if its time is past `horizon`, and returns whether it was.
-    @inline(__always) func setAsideIfFromFuture(in late: @autoclosure () -> String?) throws -> Bool
-    {
-        guard timestamp > horizon else { return false }
-        try setAsideFromFuture(in: late())
-        return true
+    /// Warns that the partition takes a record past `horizon`, because it does not trust the clock.
+    func warnOfClock(in owned: OwnedPartition) {
+        warnings.warn(
+            .clockBehind,
+            "this machine's clock shows \(roundStart), and partition \(owned.number) of the job "
+                + "\(job.name) has reached \(owned.presentTime) already; until the clock is "
+                + "right, the job's futureTolerance does not apply there")
     }
 
-    private func setAsideFromFuture(in late: String?) throws {
-        if let late {
+    /// Sets the record aside if it is from the future, and returns whether it was.
+    @inline(__always) func setAsideIfFromFuture(in late: @autoclosure () -> String?) throws -> Bool
+    {
+        try timestamp > horizon && setAsideFromFuture(in: late())
+    }
+
+    private func setAsideFromFuture(in late: String?) throws -> Bool {
+        if owned?.isAhead(of: horizon) == true { return false }
+        let topic = late ?? job.deadLetters ?? job.fallbackDeadLetters
+        let reason =
+            "\(subject) has the time \(timestamp), which is further ahead of this machine's clock "
+            + "(\(roundStart)) than the job's futureTolerance"
+        if late != nil {
             // A broker may refuse the timestamp, so a header has it.
             try copy(
-                to: late, at: nil,
+                to: topic, at: nil,
                 adding: [LogHeader("apus.timestamp", RecordBytes("\(timestamp)"))])
         } else {
-            try reject(
-                "has the timestamp \(timestamp), which is further ahead of this machine's clock than "
-                    + "the job's futureTolerance; raise that, or give the job a topic for late "
-                    + "records or for dead letters")
+            let error = EventLogError(.invalidArgument, reason)
+            guard makeDeadLetter(in: topic, because: error) else { throw error }
         }
+        warnings.warn(.setAside, "the job \(job.name) sends records to \(topic): \(reason)")
+        return true
     }
 
     private func copy(to topic: String, at time: Int64?, adding headers: [LogHeader] = []) throws {
@@ -73,11 +85,6 @@ extension JobContext {
                 current.value, key: current.key, headers: current.headers + headers, timestamp: time
             ),
             to: topic)
-    }
-
-    /// Makes the record a dead letter, or throws if the job has no topic for those.
-    private func reject(_ reason: String) throws {
-        try makeDeadLetter(orThrow: EventLogError(.invalidArgument, "\(subject) \(reason)"))
     }
 
     /// Calls `body` unless the record has gone to the dead letters. It returns no tuple, because the
@@ -106,7 +113,8 @@ extension JobContext {
 
     /// Throws the error if the job has no topic for dead letters, or if a codec was only not prepared.
     func makeDeadLetter(orThrow error: any Error) throws {
-        guard (error as? EventLogError)?.codecRemedy == nil, makeDeadLetter(because: error)
+        guard (error as? EventLogError)?.codecRemedy == nil,
+            makeDeadLetter(in: job.deadLetters, because: error)
         else { throw error }
     }
 
@@ -118,7 +126,7 @@ extension JobContext {
             guard refusal == nil, Self.isOfRecord(error) else { throw error }
             effects.undo(to: before, in: owned)
             copiedTo = []
-            guard makeDeadLetter(because: error) else { throw error }
+            guard makeDeadLetter(in: job.deadLetters, because: error) else { throw error }
         }
     }
 
@@ -132,8 +140,8 @@ extension JobContext {
     }
 
     /// Returns false if it cannot. A letter names its record's offset, which an early record lacks.
-    private func makeDeadLetter(because error: any Error) -> Bool {
-        guard let topic = job.deadLetters, !isEarly else { return false }
+    private func makeDeadLetter(in topic: String?, because error: any Error) -> Bool {
+        guard let topic, !isEarly else { return false }
         guard isFirstCopy(for: topic) else { return true }
         var letter = NewRecord(deadLetter: current, of: source, group: job.name, error: error)
         if !hasRoom(for: letter.approximateSize, in: topic) {
@@ -157,7 +165,7 @@ extension JobContext {
 /// Reports each kind of trouble at most every ten minutes.
 final class JobWarnings: Sendable {
     enum Kind: Hashable {
-        case futureDeadlines, rewound
+        case futureDeadlines, rewound, setAside, clockBehind
         case future, placement, strayKey, splitKey, ownInput, shape, emptyState, waiting,
             trimming, rebalances
         case progress(String)

@@ -43,7 +43,7 @@ public final class JobContext {
     @safe @exclusivity(unchecked) private(set) var roundStart: Int64 = 0
     /// The latest time that windows and joins take, as of the start of the round.
     @safe @exclusivity(unchecked) package private(set) var horizon = Int64.max
-    /// A later time counts as being in the future, as of the start of the round.
+    /// Windows and joins come back from a later stream time, as of the start of the round.
     @safe @exclusivity(unchecked) private(set) var futureLimit = Int64.max
     /// Each topic gets one copy of the record, however many handlers and windows set it aside.
     @safe @exclusivity(unchecked) var copiedTo: [String] = []
@@ -133,7 +133,7 @@ public final class JobContext {
         roundStart = now
         placement?.beginRound()
         horizon = job.futureTolerance.map { now + $0.wholeMilliseconds } ?? .max
-        futureLimit = (horizon == .max ? now : horizon) + Self.clockSkewMilliseconds
+        futureLimit = horizon == .max ? .max : horizon + Self.clockSkewMilliseconds
     }
 
     @inline(__always) func begin(_ record: LogRecord, of input: Int?, at time: Int64) {

@@ -48,6 +48,15 @@ final class OwnedPartition {
     var isBorn: Bool { partitionsAtBirth != nil }
     var mayBeDue: Bool { clock.mayBeDue }
 
+    /// Whether it has taken records as present that this machine's clock puts in the future. That clock
+    /// is then likely to be behind, so the horizon does not apply. A record before the horizon ends this.
+    func isAhead(of horizon: Int64) -> Bool {
+        presentTime - JobContext.clockSkewMilliseconds > horizon
+    }
+
+    /// The latest time that it has taken as present. A step without schedules stores only its turn.
+    var presentTime: Int64 { outbox != nil && clock.schedules.isEmpty ? turn : clock.plausibleTime }
+
     /// All changes of the round.
     ///
     /// - Parameter hasBegun: whether the partition is past offset 0 of an input. Until then, or until

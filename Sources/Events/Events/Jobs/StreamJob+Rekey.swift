@@ -59,6 +59,7 @@ extension StreamJob {
     ) -> EventTopic<Key, Value> {
         let fullName = "\(self.name)-rekey-\(name)"
         var step = StreamJob(fullName)
+        step.futureTolerance = nil
         let output = EventTopic(Codecs(topic: fullName, key: key, value: value, isOfStep: true))
         declare(&step, output)
         require(
@@ -80,6 +81,7 @@ extension StreamJob {
             step.threads = step.threads == 1 ? threads : step.threads
             step.timeReaders.merge(timeReaders) { own, _ in own }
             step.board = board
+            step.fallbackDeadLetters = fallbackDeadLetters
             return step
         }
     }

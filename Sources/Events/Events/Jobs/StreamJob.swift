@@ -86,15 +86,15 @@ public struct StreamJob: Sendable {
     /// A record that comes afterwards may be late, so results then depend on when records arrive.
     public var quietAfter: Duration?
 
-    /// How far a record's timestamp may be ahead of this machine's clock. The default, nil, is no limit.
+    /// How far a record's time may be ahead of this machine's clock. The default is an hour, and nil is no limit.
     ///
     /// Windows and joins do not take a record that is further ahead, because it would make all later
-    /// records late. It goes to their topic for late records, or else to `deadLetters`. Without either,
-    /// it ends the run with `invalidArgument`, and is read again at the next one.
+    /// records late. It goes to their topic for late records, or else to `deadLetters`, and the job warns.
+    /// Without either it goes to `NAME-dead-letters`, which the job creates then. Handlers get it as usual.
     ///
     /// Without a limit, such a record closes all windows and fires all timers, and the job warns. Timers
     /// recover with the next record. Windows and joins recover once the job has a limit.
-    public var futureTolerance: Duration?
+    public var futureTolerance: Duration? = .seconds(3600)
 
     /// Whether a run with `until: .end` closes all windows, and gives the unmatched records of outer joins
     /// their results, once it has read its input. That includes those of its re-key steps. Timers do not fire.
@@ -128,11 +128,16 @@ public struct StreamJob: Sendable {
     /// Its caches are so many times smaller than usual.
     package var memoryDivisor = 1
     var board = JobBoard()
+    /// The topic for records from the future that have no other. A job and its steps share it.
+    var fallbackDeadLetters: String
     /// The first mistake in its description, which `run` throws.
     private(set) var mistake: String?
 
     /// A job without inputs yet.
-    public init(_ name: String) { self.name = name }
+    public init(_ name: String) {
+        self.name = name
+        fallbackDeadLetters = name + "-dead-letters"
+    }
 
     /// Calls `handler` with the key and value of each record of a topic. To map or filter, append what
     /// should come out.

@@ -116,13 +116,26 @@ final class JobRun: Sendable {
         }
     }
 
+    /// The inputs of all stages, except those that steps write.
+    private var ordinaryInputs: [String] {
+        job.stages.flatMap(\.inputs).filter { !$0.isOfStep }.map(\.topic)
+    }
+
     /// Is called before the commit, which may let the last stage reach its stop point.
     func noteOutputOfStep(_ output: EventOutput) {
         guard stop.isAtEnd else { return }
-        let inputs = job.stages.flatMap(\.inputs).filter { !$0.isOfStep }.map(\.topic)
+        let inputs = ordinaryInputs
         if output.parts.contains(where: { inputs.contains($0.topic) }) {
             hasMovedEnds.update { $0 = true }
         }
+    }
+
+    /// Creates the topic for records from the future, if a round has one for it. Few jobs ever need it.
+    func createFallbackDeadLetters(for output: EventOutput, of stage: JobStage) async throws {
+        let topic = job.fallbackDeadLetters
+        guard stage.job.deadLetters == nil, output.parts.contains(where: { $0.topic == topic })
+        else { return }
+        try await log.ensureSideTopic(topic, partitions: stage.partitions, sources: ordinaryInputs)
     }
 
     private func runStages() async throws {

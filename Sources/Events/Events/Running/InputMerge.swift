@@ -149,7 +149,8 @@ final class InputMerge {
             }
             // A record from the future goes first. Otherwise it would hold back the rest of its partition,
             // while the other inputs move stream time past those records.
-            turn = entry?.turn ?? (error != nil || time > horizon ? .min : time)
+            let isFromFuture = time > horizon && input.owned?.isAhead(of: horizon) != true
+            turn = entry?.turn ?? (error != nil || isFromFuture ? .min : time)
             timestamp = time.asEventTime
             hasHead = true
             return true

@@ -307,6 +307,7 @@ final class JobRunner: Worker, @unchecked Sendable {
             cancellation.isSet.store(true, ordering: .relaxed)
         }
         var output = outputs.reduce(into: EventOutput()) { $0.append(contentsOf: $1) }
+        try await run.createFallbackDeadLetters(for: output, of: stage)
         await ledger?.seal(&output)
         uncommitted = output
         if stage.isStep { run.noteOutputOfStep(output) }

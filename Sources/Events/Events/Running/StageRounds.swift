@@ -248,9 +248,16 @@ final class StageRounds {
         if turn > owned.turn || (owned.turn > present && (0...present).contains(turn)) {
             owned.turn = turn.asEventTime
         }
-        guard let time, time <= context.horizon else { return true }
-        if let jump = owned.clock.arrive(
-            at: time, limit: context.futureLimit, rewindsStreams: context.horizon < .max, now: now)
+        guard let time else { return true }
+        var limit = present
+        var streamLimit = context.futureLimit
+        if time > context.horizon {
+            guard owned.isAhead(of: context.horizon) else { return true }
+            context.warnOfClock(in: owned)
+            limit = .max
+            streamLimit = .max
+        }
+        if let jump = owned.clock.arrive(at: time, limit: limit, streamLimit: streamLimit, now: now)
         {
             context.warn(of: jump, by: record, of: input, at: time)
         }
@@ -306,7 +313,7 @@ final class StageRounds {
         }
         guard let time = try? (reader?(record) ?? record.timestamp).asEventTime
         else { return ownInputs.postpone(needsOffsets: false) }
-        let turn = time > context.horizon ? .min : time
+        let turn = time > context.horizon && !owned.isAhead(of: context.horizon) ? .min : time
         guard advance(owned, to: record, of: first.input, turn: turn, time: time) else { return }
         try owned.ensureMark(of: stage.job.name, run.runtime)
         (context.isEarly, context.hasShownEarlyRecord) = (true, false)

@@ -31,7 +31,7 @@ final class PartitionClock {
     /// The latest event time of the partition's records.
     @safe @exclusivity(unchecked) private var time: Int64 = 0
     /// The latest one that was not in the future.
-    @safe @exclusivity(unchecked) private var plausibleTime: Int64 = 0
+    @safe @exclusivity(unchecked) private(set) var plausibleTime: Int64 = 0
     /// How far timers have fired. It is `time` while a record is handled.
     @safe @exclusivity(unchecked) private(set) var reachedTime: Int64 = 0
     /// No stream time is later.
@@ -85,19 +85,19 @@ final class PartitionClock {
     ///
     /// - Parameters:
     ///   - limit: later times are in the future.
-    ///   - rewindsStreams: whether windows and joins come back from the future too.
-    func arrive(at new: Int64, limit: Int64, rewindsStreams: Bool, now: MonotonicTime) -> Jump? {
+    ///   - streamLimit: windows and joins come back from a later stream time.
+    func arrive(at new: Int64, limit: Int64, streamLimit: Int64, now: MonotonicTime) -> Jump? {
         var jump: Jump?
         quiet = (now, 0)
         isChanged = true
         if new > limit {
             if hasDeadlines, time <= limit { jump = .intoFuture }
-            time = max(time, new)
+            time = time > streamLimit ? new : max(time, new)
         } else {
             plausibleTime = plausibleTime > limit ? new : max(plausibleTime, new)
             time = time > limit ? plausibleTime : max(time, new)
-            if rewindsStreams, latestStreamTime > limit { jump = rewindStreams(after: limit) }
         }
+        if latestStreamTime > streamLimit { jump = rewindStreams(after: streamLimit) ?? jump }
         if nextDeadline <= time {
             mayBeDue = true
             reachedTime = min(reachedTime, time)

@@ -35,10 +35,8 @@ struct QueryJob: Sendable {
     func job(named name: String, deadLetters: String) -> StreamJob {
         var job = StreamJob(name)
         job.storesPositions = true
-        // A broker's default refuses later timestamps, so the job could never commit their results.
-        (job.deadLetters, job.skipsFailedRecords, job.futureTolerance) = (
-            deadLetters, true, .seconds(3600)
-        )
+        job.deadLetters = deadLetters
+        job.skipsFailedRecords = true
         if plan.groupsTable {
             aggregateTable(&job)
             return job
@@ -279,6 +277,7 @@ extension JobContext {
             ? record.headers.filter { !SQLRecord.schemaHeaders.contains($0.name) } : []
     }
 
+    /// A broker's default refuses later timestamps, so the job could never commit their results.
     func requirePresent(_ time: Int64) throws {
         guard time > horizon else { return }
         throw EventLogError(
