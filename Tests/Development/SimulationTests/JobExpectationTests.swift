@@ -48,6 +48,37 @@ struct JobExpectationTests {
         #expect(results(ant: 4, bee: 8) == nil)
     }
 
+    @Test("windows wait for the unmatched records of a join in a step")
+    func heldTime() throws {
+        let other = JobPlan.Topic(name: "other", partitions: 1)
+        let join = JobPlan.Declaration(
+            name: "join", input: 0, operation: .join(right: 1, within: 100, grace: 0, kind: .left),
+            forwards: true)
+        let step = JobPlan.Stage(
+            name: "step", inputs: [.topic(topic), .topic(other)], declarations: [join])
+        let counts = JobPlan.Declaration(
+            name: "windows", input: 0,
+            operation: .windows(.hopping(size: 10, advance: 10), grace: 0, hasUpdates: false))
+        let plan = JobPlan(
+            root: JobPlan.Stage(name: JobPlan.name, inputs: [.stage(step)], declarations: [counts]),
+            topics: [topic, other], hasDeadLetters: false, skipsFailedRecords: false)
+        let partner = JobRecord(
+            topic: other.name, partition: 0, key: "bee", value: .number(1), timestamp: 1051)
+        let records = [
+            record("ant", 1, at: 1000), record("bee", 1, at: 1050), partner,
+            record("cod", 1, at: 2000),
+        ]
+        let writes = [JobWrite(kind: .plain, records: records)]
+        let results = try #require(JobModel.results(of: plan, from: writes))
+        #expect(results.contains { $0.key == "windows ant 1000..<1010" })
+        let settings = JobInstance.Settings(
+            isNamed: true, hasStateDirectory: false, stopsAtEnd: false, limits: .init())
+        let script = JobScript(
+            nodes: 0, instances: 1, settings: settings, versions: [JobPlan.Version()], plan: plan,
+            steps: writes.map { .write($0) }, results: results)
+        _ = try JobSeed(script, random: SeededRandom(seed: 1)).run()
+    }
+
     @Test("a run to the end need not read past an open transaction")
     func openTransaction() throws {
         let plan = folding(.topic(topic))

@@ -97,6 +97,20 @@ import Testing
         #expect(pushed == [#"{"AT":0,"N":7}"#, #"{"AT":1,"N":null}"#])
     }
 
+    @Test("a window after a left join waits for its unmatched rows, and keeps its distinct values")
+    func windowAfterLeftJoin() async throws {
+        try await define(
+            """
+            CREATE TABLE t AS SELECT o.g, COUNT(*) AS n, COUNT_DISTINCT(o.n) AS kinds
+            FROM o LEFT JOIN p WITHIN 100 MILLISECONDS GRACE PERIOD 0 SECONDS ON o.k = p.k
+            WINDOW TUMBLING (SIZE 10 MILLISECONDS) GROUP BY o.g EMIT FINAL
+            """)
+        try await shop.feed("o 1 a x,1", "p 2 a y,0", "o 3 b x,1", "o 50 c x,2", "p 50 c y,0")
+        #expect(try await shop.records("T").isEmpty)
+        try await shop.feed("o 500 d x,3")
+        #expect(try await shop.records("T").map { $0.value?.string } == ["2,1"])
+    }
+
     @Test("bad records become dead letters, which outlive their query, and the others go on")
     func deadLetters() async throws {
         try await define("CREATE TABLE t AS SELECT k, SUM(6 / n) FROM o GROUP BY k")

@@ -10,6 +10,8 @@ struct JobModel {
         let time: Int64
         /// The largest event time in its first partition, up to the record that has caused it.
         let turn: Int64
+        /// If it is set, this is no record: the partition with this name now holds `time`.
+        var holder: String?
     }
 
     /// What happens after the last record.
@@ -40,7 +42,7 @@ struct JobModel {
         records = writes.filter { !$0.isAborted }.flatMap(\.records)
         self.ending = ending
         self.order = order
-        _ = run(plan.root)
+        _ = run(plan.root, isAwaited: false)
     }
 
     /// nil if they depend on an order that is not promised, such as that of timers with equal times.
@@ -78,17 +80,27 @@ struct JobModel {
     }
 
     /// Returns what each partition number has forwarded.
-    private mutating func run(_ stage: JobPlan.Stage) -> [[Event]] {
+    ///
+    /// - Parameter isAwaited: whether windows or a join downstream wait for the times that it holds.
+    private mutating func run(_ stage: JobPlan.Stage, isAwaited: Bool) -> [[Event]] {
         let declarations = stage.declarations.filter { $0.presence != .spare }
         let count = stage.partitions
-        var partitions = (0..<count).map { _ in
-            ModelPartition(declarations, of: plan, reversesTies: order.reversesTies)
+        var partitions = (0..<count).map { number in
+            ModelPartition(
+                declarations, of: plan, reversesTies: order.reversesTies,
+                holdingAs: isAwaited ? "\(stage.name) \(number)" : nil)
         }
         let loop = stage.inputs.firstIndex {
             if case .topic(let topic) = $0 { topic.name == JobPlan.loop } else { false }
         }
         var forwarded = [[Event]](repeating: [], count: count)
-        for (input, event) in sorted(stage, declarations) {
+        for (input, event) in sorted(stage, declarations, isAwaited: isAwaited) {
+            if event.holder != nil {
+                for number in partitions.indices {
+                    forwarded[number] += partitions[number].wait(for: event)
+                }
+                continue
+            }
             let number = Bytes(event.key).partition(among: count)
             let events = partitions[number].handle(event, of: input)
             guard let loop else {
@@ -104,7 +116,7 @@ struct JobModel {
             let rank = Int64((plan.stages.firstIndex { $0.name == stage.name } ?? 0) * 10 + number)
             let turn = order.endsLast ? .max / 2 + (order.reversesTies ? -rank : rank) : nil
             let last = partitions[number].end(ending, atTurn: turn)
-            if !last.isEmpty { forwardsAtEnding = true }
+            if last.contains(where: { $0.holder == nil }) { forwardsAtEnding = true }
             forwarded[number] += last
         }
         results += partitions.flatMap(\.results)
@@ -112,7 +124,9 @@ struct JobModel {
     }
 
     /// By turn, tables first, then by the input's first mention, by partition and by offset.
-    private mutating func sorted(_ stage: JobPlan.Stage, _ declarations: [JobPlan.Declaration])
+    private mutating func sorted(
+        _ stage: JobPlan.Stage, _ declarations: [JobPlan.Declaration], isAwaited: Bool
+    )
         -> [(input: Int, event: Event)]
     {
         var (mentions, tables): ([Int], [Int]) = ([], [])
@@ -121,19 +135,23 @@ struct JobModel {
             if case .join(let right, _, _, _) = declaration.operation { mentions.append(right) }
             if case .table = declaration.operation { tables.append(declaration.input) }
         }
+        let waits = isAwaited || declarations.contains(where: \.operation.hasStreamTime)
         var (all, seen): ([(input: Int, event: Event)], Set<Int>) = ([], [])
         for input in mentions.filter(tables.contains) + mentions where seen.insert(input).inserted {
-            all += events(of: stage.inputs[input]).joined().map { (input, $0) }
+            let isStream = mentions.count(where: { $0 == input }) > tables.count { $0 == input }
+            all += events(of: stage.inputs[input], isAwaited: waits && isStream).joined().map {
+                (input, $0)
+            }
         }
         return all.indices.sorted { (all[$0].event.turn, $0) < (all[$1].event.turn, $1) }
             .map { all[$0] }
     }
 
     /// By the partition that they come from.
-    private mutating func events(of input: JobPlan.Input) -> [[Event]] {
+    private mutating func events(of input: JobPlan.Input, isAwaited: Bool) -> [[Event]] {
         switch input {
         case .topic(let topic), .sameKey(_, let topic): return events(in: topic)
-        case .stage(let stage): return run(stage)
+        case .stage(let stage): return run(stage, isAwaited: isAwaited)
         case .newKey(_, let topic):
             return events(in: topic).map { events in
                 events.compactMap { event in

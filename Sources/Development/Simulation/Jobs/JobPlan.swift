@@ -80,6 +80,22 @@ struct JobPlan: Sendable {
         /// Counts the key's records in one state for all inputs, and gives the count. The set of
         /// these results does not depend on the order of the records.
         case tally
+
+        var hasStreamTime: Bool {
+            switch self {
+            case .windows, .join: true
+            case .table, .copy, .fold, .reminder, .tally: false
+            }
+        }
+
+        /// Whether the passing of time alone can make it give a result.
+        var holdsTime: Bool {
+            switch self {
+            case .reminder, .windows: true
+            case .join(_, _, _, let kind): kind != .inner
+            case .table, .copy, .fold, .tally: false
+            }
+        }
     }
 
     /// Which versions of the job have a declaration.
@@ -162,12 +178,8 @@ struct JobPlan: Sendable {
 
     /// Whether the passing of time alone can make a step forward a record.
     var forwardsByTime: Bool {
-        stages.dropFirst().flatMap(\.declarations).filter(\.forwards).contains {
-            switch $0.operation {
-            case .reminder, .windows: true
-            case .join(_, _, _, let kind): kind != .inner
-            case .table, .copy, .fold, .tally: false
-            }
+        stages.dropFirst().flatMap(\.declarations).contains {
+            $0.forwards && $0.operation.holdsTime
         }
     }
 

@@ -156,6 +156,15 @@ struct JobPlanner {
             name: JobPlan.extra, partitions: isStep ? 1 + random.below(count) : count)
         topics.append(extra)
         stage.inputs.append(isStep ? .sameKey(step: name("step"), extra) : .topic(extra))
+        var spare = operation(table: nil, partners: []).1
+        // The times that a spare holds in a step, or makes nested steps report, would change other results.
+        let hasNestedSteps = stage.inputs.contains {
+            guard case .stage(let step) = $0 else { return false }
+            return step.allInputs.contains { if case .stage = $0 { true } else { false } }
+        }
+        if spare.holdsTime, stage.name != JobPlan.name || hasNestedSteps {
+            spare = .fold(table: nil, timeToLive: 30)
+        }
         stage.declarations += [
             JobPlan.Declaration(name: "tally", input: 0, operation: .tally),
             JobPlan.Declaration(
@@ -165,7 +174,7 @@ struct JobPlanner {
                 name: JobPlan.extra, input: stage.inputs.count - 1, operation: .copy,
                 presence: .withExtraInput),
             JobPlan.Declaration(
-                name: JobPlan.spare, input: 0, operation: operation(table: nil, partners: []).1,
+                name: JobPlan.spare, input: 0, operation: spare,
                 presence: .spare),
         ]
     }

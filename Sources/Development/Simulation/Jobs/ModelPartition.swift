@@ -7,7 +7,7 @@ struct ModelPartition {
     private struct Entry: Comparable {
         let key: String
         var value: Int64
-        /// A window's bounds. A record's time is `start`.
+        /// A window's bounds. A record's time is `start`, and a timer is next checked at `end`.
         var start: Int64 = 0
         var end: Int64 = 0
         var isLeft = false
@@ -25,6 +25,10 @@ struct ModelPartition {
         var entries: [String: [Entry]] = [:]
         var timers: [String: [Entry]] = [:]
         var streamTimes: [String: Int64] = [:]
+        /// The stream times as they would be if no step held a time.
+        var wantedTimes: [String: Int64] = [:]
+        /// When timers are checked. One that is cancelled or set later is still checked at its former time.
+        var timerChecks: [Int64] = []
         /// The partition's time and their own stream time, when windows or a join last got a record.
         var lastRecords: [String: (clock: Int64, streamTime: Int64)] = [:]
         var results: [JobResult] = []
@@ -48,8 +52,17 @@ struct ModelPartition {
     /// How far timers have fired. A value that is set lives from then on, at the earliest.
     private var reached: Int64 = 0
     private var event = JobModel.Event(key: "", value: .null, time: 0, turn: 0)
+    /// nil if nothing waits for the time that it holds.
+    private let holder: String?
+    private var reportedHold = Int64.max
+    /// By the name of the partition upstream.
+    private var upstreamHolds: [String: Int64] = [:]
 
-    init(_ declarations: [JobPlan.Declaration], of plan: JobPlan, reversesTies: Bool) {
+    init(
+        _ declarations: [JobPlan.Declaration], of plan: JobPlan, reversesTies: Bool,
+        holdingAs holder: String?
+    ) {
+        self.holder = holder
         self.declarations = declarations
         self.plan = plan
         self.reversesTies = reversesTies
@@ -68,12 +81,22 @@ struct ModelPartition {
             clock = max(clock, event.time)
         }
         fireTimers()
+        reportHeldTime()
         attempt(event.key, event.value) { model in
             for declaration in model.declarations { try model.apply(declaration, to: input) }
         }
         for declaration in tied(declarations) { close(declaration) }
         fireTimers()
         closeQuiet()
+        return takeEffects()
+    }
+
+    /// Takes in the time that a partition upstream holds. Returns the records that it forwards.
+    mutating func wait(for hold: JobModel.Event) -> [JobModel.Event] {
+        event = hold
+        upstreamHolds[hold.holder ?? ""] = hold.time
+        for (name, time) in effects.wantedTimes { want(time, for: name) }
+        for declaration in tied(declarations) { close(declaration) }
         return takeEffects()
     }
 
@@ -97,6 +120,7 @@ struct ModelPartition {
     }
 
     private mutating func takeEffects() -> [JobModel.Event] {
+        reportHeldTime()
         results += effects.results
         defer { (effects.results, effects.forwarded, effects.copies) = ([], [], []) }
         return effects.forwarded
@@ -169,18 +193,68 @@ struct ModelPartition {
     }
 
     private mutating func setTimer(at time: Int64?, for key: String, in name: String) {
+        let check = effects.timers[name]?.first { $0.key == key }?.end ?? .max
         effects.timers[name]?.removeAll { $0.key == key }
-        if let time {
-            effects.timers[name, default: []].append(Entry(key: key, value: 0, due: time))
-        }
+        guard let time else { return }
+        if time < check { effects.timerChecks.append(time) }
+        effects.timers[name, default: []].append(
+            Entry(key: key, value: 0, end: min(time, check), due: time))
     }
 
     /// Moves the stream time of windows or a join to the event, and returns it.
     private mutating func advanceStreamTime(of name: String) -> Int64 {
-        let time = max(effects.streamTimes[name] ?? 0, event.time)
-        effects.streamTimes[name] = time
-        effects.lastRecords[name] = (presentClock, time)
-        return time
+        want(event.time, for: name)
+        effects.lastRecords[name] = (presentClock, effects.wantedTimes[name] ?? 0)
+        return effects.streamTimes[name] ?? 0
+    }
+
+    // MARK: Held times
+
+    private var upstreamHold: Int64 { upstreamHolds.values.min() ?? .max }
+
+    /// Moves a stream time towards this time, as far as the steps upstream allow.
+    private mutating func want(_ time: Int64, for name: String) {
+        let wanted = max(effects.wantedTimes[name] ?? 0, time)
+        effects.wantedTimes[name] = wanted
+        effects.streamTimes[name] = max(effects.streamTimes[name] ?? 0, min(wanted, upstreamHold))
+    }
+
+    /// Windows hold the time of their earliest result. Sessions and outer joins hold the earliest time that a
+    /// result could have, rounded down to a sixteenth of their delay.
+    private func heldTime(of declaration: Declaration) -> Int64? {
+        guard let entries = effects.entries[declaration.name], !entries.isEmpty,
+            let now = effects.streamTimes[declaration.name]
+        else { return nil }
+        let delay: Int64
+        switch declaration.operation {
+        case .windows(.hopping, _, _): return entries.map { $0.end - 1 }.min()
+        case .windows(.session(let gap), let grace, _): delay = gap + grace
+        case .join(_, let within, let grace, let kind) where kind != .inner: delay = within + grace
+        default: return nil
+        }
+        let time = max(now - delay, 0)
+        return time - time % max(delay / 16, 1)
+    }
+
+    private mutating func reportHeldTime() {
+        guard let holder else { return }
+        let own = declarations.compactMap { heldTime(of: $0) } + effects.timerChecks
+        let time = own.reduce(upstreamHold) { min($0, $1) }
+        if time == reportedHold { return }
+        reportedHold = time
+        effects.forwarded.append(
+            JobModel.Event(key: "", value: .null, time: time, turn: event.turn, holder: holder))
+    }
+
+    /// A timer that was not due at its check is next checked when it is.
+    private mutating func renewTimerChecks() {
+        effects.timerChecks.removeAll { [clock] in $0 <= clock }
+        for (name, timers) in effects.timers {
+            for (index, timer) in timers.enumerated() where timer.end <= clock {
+                effects.timers[name]?[index].end = timer.due
+                effects.timerChecks.append(timer.due)
+            }
+        }
     }
 
     // MARK: Handlers
@@ -341,7 +415,7 @@ struct ModelPartition {
             guard let last = effects.lastRecords[declaration.name],
                 case let passed = presentClock - last.clock, passed >= JobPlan.quietMilliseconds
             else { continue }
-            effects.streamTimes[declaration.name] = last.streamTime + passed
+            want(last.streamTime + passed, for: declaration.name)
             close(declaration)
         }
     }
@@ -361,7 +435,7 @@ struct ModelPartition {
             due.sort { $0.entry < $1.entry }
             guard let next = tied(due).min(by: { $0.entry.due < $1.entry.due }) else {
                 reached = clock
-                return
+                return renewTimerChecks()
             }
             reached = max(reached, next.entry.due)
             if next.isTimer {

@@ -64,8 +64,10 @@ extension StreamJob {
     ) -> StateKey {
         let keys = declare(name, as: kind)
         let rules = Bytes(numbers: 0, kind == .timers ? -4 : -5, 0)
+        let delay: ResultDelay? = kind == .timers ? .beforeDue(0) : nil
         add(
-            Clocked(name: name, rules: rules, followsInput: true) { stateKey, time, context in
+            Clocked(name: name, rules: rules, followsInput: true, delay: delay) {
+                stateKey, time, context in
                 guard let deadline = try context.state().get(stateKey).map(Deadline.init),
                     deadline.timerTime == time
                 else { return }
@@ -105,6 +107,7 @@ extension JobContext {
         if needsTimer { deadline.timerTime = deadline.due }
         let schedule = try schedule(of: name)
         try state().set(stateKey, to: deadline.stored)
+        if schedule.delay != nil { owned?.clock.noteFeeder(of: schedule) }
         if needsTimer { effects.schedule(stateKey.detached, at: deadline.due, in: schedule) }
     }
 }

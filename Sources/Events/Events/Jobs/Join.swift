@@ -81,7 +81,8 @@ extension StreamJob {
             Clocked(
                 name: name, rules: Bytes(numbers: within, [-2, -3, -6][outerSides], grace),
                 formerRules: kind == .join ? Bytes(numbers: within, -1, grace) : nil,
-                lateTopic: times.late, join: rules
+                lateTopic: times.late,
+                delay: kind == .join ? nil : .beforeStreamTime(within + grace), join: rules
             ) { stateKey, _, context in try rules.expire(stateKey, context) })
         // A step encodes its keys as this program does, so the other side's must be encoded alike.
         let keyCodecs = left.codecs.isOfStep || right.codecs.isOfStep ? left.codecs : nil

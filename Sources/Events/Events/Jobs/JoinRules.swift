@@ -80,6 +80,8 @@ final class JoinRules: Sendable {
         try forEachPartner(of: own, hash: hash, schedule, blocks, owned.state) { otherTime, value in
             hasMatched = true
             context.timestamp = max(time, otherTime)
+            if schedule.delay != nil { owned.clock.feeder = number }
+            defer { owned.clock.feeder = -1 }
             try matched(value)
         }
         if let input {

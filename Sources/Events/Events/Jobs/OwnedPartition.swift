@@ -19,6 +19,8 @@ final class OwnedPartition {
     @safe @exclusivity(unchecked) var mark: RecordBytes?
     /// nil unless the stage is a re-key step.
     var outbox: Outbox?
+    /// The held time that it has reported last in this assignment.
+    var reportedHold: Int64?
     /// The latest event time that the partition has come to.
     @safe @exclusivity(unchecked) var turn: Int64 = 0
 
@@ -30,7 +32,8 @@ final class OwnedPartition {
         self.log = log
         self.state = state
         clock = try PartitionClock(
-            try job.schedules(in: state), quietAfter: job.quietAfter?.wholeMilliseconds, in: state,
+            try job.schedules(in: state), quietAfter: job.quietAfter?.wholeMilliseconds,
+            holdsDeadlines: job.holdsExpiry, in: state,
             now: runtime.now, wallTime: runtime.wallTime)
         mark = try state.get(StateKey.job(.mark)).map { RecordBytes($0) }
         partitionsAtBirth = try state.get(StateKey.job(.birth)).map { birth in
@@ -81,7 +84,7 @@ extension StreamJob {
         let indexBytes = state.memory.cacheBytes / max(clocked.count { $0.join != nil }, 1)
         return try clocked.map { part in
             Schedule(
-                part.name, followsInput: part.followsInput,
+                part.name, followsInput: part.followsInput, delay: part.delay,
                 try Timers(part.name, rules: part.rules, formerRules: part.formerRules, in: state),
                 try part.join.map {
                     try JoinBlocks(part.name, $0.times, indexBytes: indexBytes, in: state)

@@ -82,8 +82,20 @@ extension StreamJob {
             step.timeReaders.merge(timeReaders) { own, _ in own }
             step.board = board
             step.fallbackDeadLetters = fallbackDeadLetters
+            step.reportsHeldTime =
+                readsAsStream(step) && step.holdsTime
+                && (reportsHeldTime || clocked.contains { !$0.followsInput })
             return step
         }
+    }
+
+    /// Whether it, or a step upstream, gives results after the time that they have.
+    private var holdsTime: Bool {
+        clocked.contains { $0.delay != nil } || steps.contains { readsAsStream($0) && $0.holdsTime }
+    }
+
+    private func readsAsStream(_ step: StreamJob) -> Bool {
+        inputs.contains { $0.topic == step.name && $0.isStream }
     }
 
     /// The names of the stages that have this input.

@@ -30,6 +30,8 @@ public struct StreamJob: Sendable {
         /// Whether a re-key step writes it.
         let isOfStep: Bool
         var isTable = false
+        /// Whether it has a handler besides that of a table.
+        var isStream = false
         /// Calls all of its handlers; nil until it has one.
         private(set) var handler: Handler?
 
@@ -58,6 +60,7 @@ public struct StreamJob: Sendable {
         var lateTopic: String?
         /// See `Schedule.followsInput`.
         var followsInput = false
+        var delay: ResultDelay?
         /// nil unless it is a join.
         var join: JoinRules?
         let expire: Expiry
@@ -123,6 +126,11 @@ public struct StreamJob: Sendable {
     /// Whether sessions and joins count the grace from the end of a record's gap or span, as Kafka Streams does. Such a
     /// record meets only what is still stored, and a left join gives even a late one a result.
     package var hasKafkasGrace = false
+    /// Whether values with a time to live stay while a step holds their time, as windows do. Not for a job with
+    /// `quietAfter`.
+    package var holdsExpiry = false
+    /// Whether it is a step that holds times for windows or a join downstream.
+    var reportsHeldTime = false
     /// Whether it has a state for its positions even if it declares none, so that they outlast its group's offsets.
     package var storesPositions = false
     /// Its caches are so many times smaller than usual.
@@ -186,7 +194,7 @@ public struct StreamJob: Sendable {
             preparations.append((source.name, step))
         }
         inputs[number].add(handler)
-        if isTable { inputs[number].isTable = true }
+        if isTable { inputs[number].isTable = true } else { inputs[number].isStream = true }
     }
 
     /// Makes the topic an input unless it is one, and returns its number.

@@ -65,7 +65,8 @@ extension StreamJob {
     ///
     /// *Stream time* is the latest timestamp that has been added in a partition. A window closes when
     /// stream time is `grace` past its end, so the last windows of a quiet partition stay open
-    /// unless the job has `quietAfter` or `closesWindowsAtEnd`.
+    /// unless the job has `quietAfter` or `closesWindowsAtEnd`. Stream time does not pass the results that
+    /// earlier outer joins, windows and timers have yet to give.
     ///
     /// - Parameters:
     ///   - name: unique in the job. The stored values belong to it, so another shape or grace needs
@@ -117,8 +118,10 @@ extension StreamJob {
             codecs: codecs, shape: shape, grace: grace, late: late, combine: combine,
             closed: closed, updated: updated)
         let numbers = Bytes(numbers: shape.size, shape.advance ?? 0, grace)
+        let delay: ResultDelay =
+            shape.advance == nil ? .beforeStreamTime(shape.size + grace) : .beforeDue(grace + 1)
         add(
-            Clocked(name: name, rules: numbers, lateTopic: late) {
+            Clocked(name: name, rules: numbers, lateTopic: late, delay: delay) {
                 try rules.expire($0, due: $1, $2)
             })
         return JobWindows(base: rules)

@@ -29,6 +29,9 @@ final class Channel {
     private(set) var progress: [Origin: Int64] = [:]
     /// The offset of the last finished parcel, or -1 if that was in an earlier assignment.
     @safe @exclusivity(unchecked) private(set) var finishedOffset: Int64 = -1
+    /// The time that the upstream partition holds, as of the entries that have been removed.
+    private(set) var heldTime = Int64.max
+    private var isHoldChanged = false
 
     init(of step: String, upstream: Int, partition: Int, in state: PartitionState) throws {
         (self.step, self.upstream, self.partition, self.state) = (step, upstream, partition, state)
@@ -46,6 +49,8 @@ final class Channel {
     var finishedCount: Int64 { first }
 
     private var key: Bytes { StateKey.job(.channel, Int64(upstream), Bytes(step)) }
+
+    private var holdKey: Bytes { StateKey.job(.upstreamHold, Int64(upstream), Bytes(step)) }
 
     private func key(ofParcel number: Int64) -> Bytes {
         StateKey.job(.parcel, number, Bytes(numbers: Int64(upstream), rest: Bytes(step)))
@@ -79,9 +84,22 @@ final class Channel {
     /// - Parameter end: that of the entry that `peek` has returned.
     func remove(upTo end: Int) { (cursor, isChanged) = (end, true) }
 
+    /// Reads `heldTime` from the state. Only the channels of a step that reports it need that.
+    func loadHeldTime() throws {
+        guard var reader = try state.get(holdKey).map({ ByteReader($0) }) else { return }
+        heldTime = try reader.readInt64()
+    }
+
+    func hold(at time: Int64) {
+        if time != heldTime { isHoldChanged = true }
+        heldTime = time
+    }
+
     /// Puts its changes into the state.
     func save() throws {
         open = nil
+        if isHoldChanged { try state.set(holdKey, to: Bytes(numbers: heldTime)) }
+        isHoldChanged = false
         guard isChanged else { return }
         while let parcel = unsaved.popFirst() {
             state.expectChange(ofBytes: -parcel.bytes.count)

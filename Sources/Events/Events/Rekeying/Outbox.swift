@@ -46,7 +46,13 @@ final class Outbox {
         if records.isEmpty, sent == (watermark, progress) { return [] }
         sent = (watermark, progress)
         var routed = [[Int32]](repeating: [], count: numbers.count)
-        for record in records { routed[all[record].partition].append(record) }
+        for record in records {
+            if case let partition = all[record].partition, partition >= 0 {
+                routed[partition].append(record)
+            } else {
+                for partition in routed.indices { routed[partition].append(record) }
+            }
+        }
         let parcels = routed.indices.map {
             pack(routed[$0], in: all, for: $0, closingAt: limit)
         }

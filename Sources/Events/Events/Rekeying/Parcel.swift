@@ -53,6 +53,7 @@ struct Origin: Hashable, Comparable, Sendable {
 /// | `number`, `watermark` | 8 each |
 /// | `progress` | 4 for its length, or -1; then each `Origin` with its offset |
 /// | each record | its turn, its timestamp, the lengths of its key (or -1) and of the rest, as varints; then the record as in a batch, from its key on |
+/// | among them, each *hold* | like an empty record, with the time that is held upstream as its timestamp, and -2 as the length of its key |
 struct Parcel {
     /// A record, and its place in the order of all records upstream.
     struct Entry {
@@ -60,10 +61,16 @@ struct Parcel {
         let record: LogRecord
         /// Where the next entry begins.
         let end: Int
+        /// Whether it is no record, and says that from now on its timestamp is held upstream.
+        let isHold: Bool
     }
+
+    static let keyCountOfHold: Int32 = -2
 
     /// "APR1".
     private static let magic: UInt32 = 0x4150_5231
+    /// "APR2", for a parcel that may have holds. Releases that would take a hold for a record refuse it.
+    private static let magicWithHolds: UInt32 = 0x4150_5232
     /// What a parcel, its batch, and its key in a state add to one record, at most.
     static let overhead = 512
 
@@ -84,7 +91,8 @@ struct Parcel {
     init?(_ bytes: Bytes, offset: Int64) {
         var reader = ByteReader(bytes)
         do {
-            guard try reader.readUInt32() == Self.magic else { return nil }
+            let magic = try reader.readUInt32()
+            guard magic == Self.magic || magic == Self.magicWithHolds else { return nil }
             upstream = Int(try reader.readUInt32())
             (number, watermark) = (try reader.readInt64(), try reader.readInt64())
             progress = try reader.readNullableBytes(compact: false)
@@ -111,7 +119,9 @@ struct Parcel {
                 partition: partition, offset: offset, timestamp: timestamp, key: nil,
                 value: record.value, headers: record.headers)
         }
-        return Entry(turn: turn, record: record, end: reader.position)
+        return Entry(
+            turn: turn, record: record, end: reader.position,
+            isHold: keyCount == Self.keyCountOfHold)
     }
 
     /// - Parameter records: their numbers in `all`.
@@ -121,7 +131,7 @@ struct Parcel {
         watermark: Int64, progress: Bytes?
     ) -> Bytes {
         var writer = ByteWriter()
-        writer.write(magic)
+        writer.write(all.hasHolds ? magicWithHolds : magic)
         writer.write(UInt32(upstream))
         writer.write(number)
         writer.write(watermark)

@@ -6,7 +6,7 @@ internal import LogCore
 struct RekeyedRecords: ~Copyable {
     struct Entry {
         let upstream: Int
-        /// In the step's topic.
+        /// In the step's topic; -1 for a hold, which goes to all of them.
         let partition: Int
         let turn: Int64
         /// The record's `approximateSize`.
@@ -19,6 +19,7 @@ struct RekeyedRecords: ~Copyable {
     struct Taken {
         let entries: [Entry]
         let encoded: Bytes
+        let hasHolds: Bool
 
         subscript(number: Int32) -> Entry { entries[Int(number)] }
     }
@@ -27,6 +28,7 @@ struct RekeyedRecords: ~Copyable {
     /// It counts records that were removed too.
     private(set) var bytes = 0
     private var writer = ByteWriter()
+    private var hasHolds = false
 
     mutating func append(
         _ entry: Entry, key: RecordBytes?, value: RecordBytes?, headers: [LogHeader],
@@ -54,13 +56,31 @@ struct RekeyedRecords: ~Copyable {
         bytes += entry.size
     }
 
+    /// - Parameter readers: the partitions of the step's topic.
+    mutating func appendHold(of time: Int64, upstream: Int, turn: Int64, readers: Int) {
+        let start = writer.count
+        writer.writeVarlong(turn)
+        writer.writeVarlong(time)
+        writer.writeVarint(Parcel.keyCountOfHold)
+        // Two bytes follow: no value, and no headers.
+        writer.writeVarint(2)
+        write(nil)
+        writer.writeVarint(0)
+        let range = start..<writer.count
+        entries.append(
+            Entry(upstream: upstream, partition: -1, turn: turn, size: range.count, range: range))
+        bytes += range.count * readers
+        hasHolds = true
+    }
+
     mutating func truncate(to count: Int) { entries.removeLast(entries.count - count) }
 
     mutating func take() -> Taken {
         bytes = 0
         return Taken(
             entries: exchange(&entries, with: []),
-            encoded: exchange(&writer, with: ByteWriter()).finish())
+            encoded: exchange(&writer, with: ByteWriter()).finish(),
+            hasHolds: exchange(&hasHolds, with: false))
     }
 
     @inline(__always) private mutating func write(_ field: Bytes?) {

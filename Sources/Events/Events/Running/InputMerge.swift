@@ -101,6 +101,8 @@ final class InputMerge {
         @safe @exclusivity(unchecked) fileprivate private(set) var offset: Int64 = 0
         /// The head of a channel.
         @safe @exclusivity(unchecked) fileprivate var entry: Parcel.Entry?
+        /// Whether the head is a hold, and not a record.
+        @safe @exclusivity(unchecked) private(set) var isAtHold = false
         fileprivate var isInHeap = false
         /// Whether a channel was at the targets when it had finished so many parcels. Their offsets would
         /// not do: after a restore, a new parcel can have the offset of one that the state has kept.
@@ -138,13 +140,14 @@ final class InputMerge {
                 guard let own = entry?.record.timestamp else { return false }
                 time = own
                 offset = entry?.record.offset ?? 0
+                isAtHold = entry?.isHold == true
             } else {
                 guard input.skipToNewRecord() else { return false }
                 time = input.queue.first?.timestamp ?? 0
                 offset = input.queue.position
             }
             if error != nil { error = nil }
-            if let reader = input.timeReader, let head {
+            if let reader = input.timeReader, !isAtHold, let head {
                 do { time = try reader(head) ?? time } catch { self.error = error }
             }
             // A record from the future goes first. Otherwise it would hold back the rest of its partition,
@@ -171,6 +174,8 @@ final class InputMerge {
     /// Tables first, and then in the job's order: that decides among equal turns.
     let inputs: [Input]
     private let sources: [Source]
+    /// By partition number, the channels of the steps that report what they hold.
+    private var holding: [Int: [Channel]] = [:]
     /// Whether several sources meet in the handlers of one partition number.
     let hasMeetingSources: Bool
     /// Whether it waits for a source at all. The partitions of one input wait for each other too, so
@@ -219,6 +224,9 @@ final class InputMerge {
             let origin = step.dueOrigin
             for source in sources where source.input.queue.place.topic == step.job.name {
                 source.dueOrigin = origin
+                guard step.job.reportsHeldTime, let channel = source.channel else { continue }
+                try channel.loadHeldTime()
+                holding[source.input.queue.place.partition, default: []].append(channel)
             }
         }
         self.inputs = inputs
@@ -356,6 +364,18 @@ final class InputMerge {
         // This spares `next` a turn of its loop.
         guard try source.findHead(horizon: horizon), let top = heap.min else { return }
         heap.replaceMin(with: Timed(time: source.turn, number: top.number))
+    }
+
+    /// Like `removeHead`, for a head that is a hold.
+    func removeHold(of source: Source) throws {
+        if let time = source.entry?.record.timestamp { source.channel?.hold(at: time) }
+        source.input.handledCount -= 1
+        try removeHead(of: source)
+    }
+
+    /// The earliest time that is held upstream of the partition.
+    func heldTime(upstreamOf owned: OwnedPartition) -> Int64 {
+        holding[owned.number]?.reduce(.max) { min($0, $1.heldTime) } ?? .max
     }
 
     /// Puts the channels into the state.

@@ -42,6 +42,7 @@ final class StageRounds {
     /// This thread's part of the run's limits.
     private let limits: EventRuntime.JobLimits
     private let largestRoundBytes: Int
+    private let reportsHeldTime: Bool
     private let clock: any Clock
     /// One moment by both of the machine's clocks.
     private let loadTime: (monotonic: MonotonicTime, wall: Int64)
@@ -82,6 +83,7 @@ final class StageRounds {
         limits.cacheBytes /= threads
         self.limits = limits
         largestRoundBytes = Self.largestCommitBytes / threads
+        reportsHeldTime = stage.job.reportsHeldTime
         clock = run.runtime.world.clock
         now = run.runtime.now
         deadline = run.runtime.now
@@ -97,6 +99,7 @@ final class StageRounds {
         if partitions.count > 1, !stage.job.states.isEmpty || !stage.job.clocked.isEmpty {
             splitKeys = SplitKeyCheck(partitions: stage.partitions)
         }
+        for owned in partitions { owned.clock.hold(at: merge.heldTime(upstreamOf: owned)) }
     }
 
     private var cachedBytes: Int { partitions.reduce(0) { $0 + $1.state.cachedBytes } }
@@ -118,6 +121,10 @@ final class StageRounds {
         nextCheck = 0
         isUnfinished = false
         due = partitions.filter(\.mayBeDue)
+        // A partition without schedules is never due, and may not have reported in this assignment.
+        for owned in partitions where reportsHeldTime && !owned.mayBeDue {
+            reportHeldTime(of: owned)
+        }
         context.beginRound(at: run.runtime.wallTime)
         merge.beginRound(horizon: context.horizon)
         ownInputs?.beginRound()
@@ -164,6 +171,7 @@ final class StageRounds {
             isUnfinished = true
             return
         }
+        if source.isAtHold, let owned { return try handleHold(of: source, in: owned) }
         guard let record = source.head else { return }
         if let owned, try !admit(record, from: source, to: owned) { return }
         let before = beginCall(in: owned)
@@ -222,7 +230,49 @@ final class StageRounds {
 
     @inline(__always) private func didHandleRecord(in owned: OwnedPartition) {
         owned.clock.didHandleRecord()
-        if owned.mayBeDue { due.append(owned) }
+        continueAfterInput(of: owned)
+    }
+
+    @inline(__always) private func continueAfterInput(of owned: OwnedPartition) {
+        if owned.mayBeDue {
+            due.append(owned)
+        } else if reportsHeldTime {
+            reportHeldTime(of: owned)
+        }
+    }
+
+    /// A hold has its turn like a record, so stream times move at the same point in every run.
+    @inline(never) private func handleHold(of source: InputMerge.Source, in owned: OwnedPartition)
+        throws
+    {
+        move(owned, toTurn: source.turn)
+        try merge.removeHold(of: source)
+        owned.clock.hold(at: merge.heldTime(upstreamOf: owned))
+        continueAfterInput(of: owned)
+        try countCall(in: owned)
+    }
+
+    /// Tells all partitions downstream if the held time has changed.
+    ///
+    /// - Precondition: nothing is due.
+    @inline(never) private func reportHeldTime(of owned: OwnedPartition) {
+        let time = owned.clock.heldTime
+        if time == owned.reportedHold { return }
+        owned.reportedHold = time
+        effects.rekeyed.appendHold(
+            of: time, upstream: owned.number, turn: owned.turn, readers: stage.outputPartitions)
+    }
+
+    /// Later times are in the future.
+    @inline(__always) private var present: Int64 {
+        context.roundStart + JobContext.clockSkewMilliseconds
+    }
+
+    @inline(__always) private func move(_ owned: OwnedPartition, toTurn turn: Int64) {
+        // One record from the future must not give that turn to all records after it.
+        if turn > owned.turn || (owned.turn > present && (0...present).contains(turn)) {
+            owned.turn = turn.asEventTime
+        }
     }
 
     private func warnIfSplit(_ record: LogRecord, of input: Int, in partition: Int) {
@@ -243,11 +293,7 @@ final class StageRounds {
     @inline(__always) private func advance(
         _ owned: OwnedPartition, to record: LogRecord, of input: Int, turn: Int64, time: Int64?
     ) -> Bool {
-        // One record from the future must not give that turn to all records after it.
-        let present = context.roundStart + JobContext.clockSkewMilliseconds
-        if turn > owned.turn || (owned.turn > present && (0...present).contains(turn)) {
-            owned.turn = turn.asEventTime
-        }
+        move(owned, toTurn: turn)
         guard let time else { return true }
         var limit = present
         var streamLimit = context.futureLimit
@@ -268,7 +314,12 @@ final class StageRounds {
 
     /// Handles the next thing that is due. Returns false if nothing is.
     private func handleDue(in owned: OwnedPartition) throws -> Bool {
-        guard let number = owned.clock.nextDue() else { return false }
+        guard let number = owned.clock.nextDue() else {
+            if reportsHeldTime { reportHeldTime(of: owned) }
+            return false
+        }
+        owned.clock.feeder = number
+        defer { owned.clock.feeder = -1 }
         let schedule = owned.clock.schedules[number]
         let timerTime = schedule.timers.nextTime ?? .max
         if let blocks = schedule.blocks, let join = stage.job.clocked[number].join {

@@ -6,7 +6,8 @@ internal import ApusPrimitives
 /// | Input | Effect |
 /// |---|---|
 /// | `arrive`: a record is next | `time` advances, or comes back from the future |
-/// | `give`: windows or a join get a record | their stream time advances |
+/// | `give`: windows or a join get a record | their stream time advances, but not past a time that is held for them |
+/// | `hold`: a step reports what it holds | stream times that have waited for it advance |
 /// | `didHandleRecord` | windows and joins that have been quiet for `quietAfter` follow the partition |
 /// | `passQuietTime`: no record has come | `time` advances with the machine's clock |
 /// | `closeAll`: the input has ended | windows and outer joins advance until they are empty |
@@ -27,6 +28,13 @@ final class PartitionClock {
     private let state: PartitionState
     private let quietAfter: Int64?
     private let hasDeadlines: Bool
+    /// Whether timers and times to live wait for `upstreamHold` too.
+    private let holdsDeadlines: Bool
+    private var storedHolds: StoredHolds
+    /// The earliest time that the steps upstream hold.
+    @safe @exclusivity(unchecked) private(set) var upstreamHold = Int64.max
+    /// The number of the schedule whose closure is running; -1 in the handlers of records, and in an inner join.
+    @safe @exclusivity(unchecked) var feeder = -1
 
     /// The latest event time of the partition's records.
     @safe @exclusivity(unchecked) private var time: Int64 = 0
@@ -49,18 +57,21 @@ final class PartitionClock {
     private(set) var isClosing = false
 
     init(
-        _ schedules: [Schedule], quietAfter: Int64?, in state: PartitionState, now: MonotonicTime,
+        _ schedules: [Schedule], quietAfter: Int64?, holdsDeadlines: Bool, in state: PartitionState,
+        now: MonotonicTime,
         wallTime: Int64
     ) throws {
         self.schedules = schedules
         self.quietAfter = quietAfter
         self.state = state
         hasDeadlines = schedules.contains(where: \.followsInput)
+        self.holdsDeadlines = holdsDeadlines
+        storedHolds = try StoredHolds(of: schedules, in: state)
         mayBeDue = !schedules.isEmpty
         quiet = (now, 0)
         if schedules.isEmpty { return }
         reachedTime = schedules.filter(\.followsInput).map(\.now).max() ?? 0
-        latestStreamTime = schedules.map(\.now).max() ?? 0
+        latestStreamTime = schedules.map(\.wanted).max() ?? 0
         let stored = try state.get(StateKey.job(.partitionClock))
         if let stored { try load(stored, now: now, wallTime: wallTime) }
         // Timers are ahead of the stored clock only if an earlier release has committed since.
@@ -108,17 +119,18 @@ final class PartitionClock {
     }
 
     private func rewindStreams(after limit: Int64) -> Jump? {
-        let ahead = schedules.filter { !$0.followsInput && $0.now > max(limit, $0.closedTime) }
+        let ahead = schedules.filter { !$0.followsInput && $0.wanted > max(limit, $0.closedTime) }
         // Blocks still hold records that have expired, and those must not come back.
         if let blocks = ahead.compactMap(\.blocks).first(where: { !$0.isEmpty }) {
             blocks.spillsAll = true
             mayBeDue = true
             return nil
         }
-        let jump = ahead.first.map { Jump.back(name: $0.name, from: $0.now) }
+        let jump = ahead.first.map { Jump.back(name: $0.name, from: $0.wanted) }
         for schedule in ahead {
-            schedule.now = max(time, schedule.closedTime)
-            schedule.last = .init(partitionTime: plausibleTime, streamTime: schedule.now)
+            schedule.wanted = max(time, schedule.closedTime)
+            schedule.now = min(schedule.now, schedule.wanted)
+            schedule.last = .init(partitionTime: plausibleTime, streamTime: schedule.wanted)
         }
         latestStreamTime = limit
         return jump
@@ -127,10 +139,33 @@ final class PartitionClock {
     /// Notes that windows or a join have got an event of this time.
     func give(_ eventTime: Int64, to schedule: Schedule) {
         schedule.willChange(inCall: call)
-        if eventTime > schedule.now { advance(schedule, to: eventTime) }
-        schedule.last = .init(partitionTime: plausibleTime, streamTime: schedule.now)
+        if feeder >= 0 { noteFeeder(of: schedule) }
+        if eventTime > schedule.wanted { want(eventTime, for: schedule) }
+        schedule.last = .init(partitionTime: plausibleTime, streamTime: schedule.wanted)
         isChanged = true
     }
+
+    /// Notes that the closure which is running has given the schedule an event or a timer.
+    func noteFeeder(of schedule: Schedule) {
+        guard feeder > 0, !schedule.feeders.contains(where: { $0 === schedules[feeder] }),
+            schedules[..<feeder].contains(where: { $0 === schedule })
+        else { return }
+        schedule.feeders.append(schedules[feeder])
+    }
+
+    /// Sets the earliest time that the steps upstream hold.
+    func hold(at new: Int64) {
+        if new > upstreamHold, !schedules.isEmpty { mayBeDue = true }
+        upstreamHold = new
+        for schedule in schedules where !schedule.followsInput && schedule.now < schedule.wanted {
+            want(schedule.wanted, for: schedule)
+        }
+    }
+
+    /// The earliest time that this partition holds, or a step upstream.
+    ///
+    /// - Precondition: nothing is due.
+    var heldTime: Int64 { schedules.reduce(upstreamHold) { min($0, $1.heldTime) } }
 
     /// Must be called when a schedule has got something new.
     func didAdd(to schedule: Schedule) {
@@ -149,9 +184,19 @@ final class PartitionClock {
     func endCall() { call += 1 }
     func undoCall() { for schedule in schedules { schedule.undo(call: call) } }
 
+    /// What feeders hold is known only when nothing is due, so a schedule with feeders advances then.
+    @inline(__always) private func want(_ new: Int64, for schedule: Schedule) {
+        schedule.wanted = new
+        latestStreamTime = max(latestStreamTime, new)
+        if !schedule.feeders.isEmpty {
+            mayBeDue = true
+        } else if case let allowed = min(new, upstreamHold), allowed > schedule.now {
+            advance(schedule, to: allowed)
+        }
+    }
+
     private func advance(_ schedule: Schedule, to new: Int64) {
         schedule.now = new
-        latestStreamTime = max(latestStreamTime, new)
         if schedule.earliestTime <= new { mayBeDue = true }
     }
 
@@ -167,16 +212,27 @@ final class PartitionClock {
                 let next = schedule.nextTime
                 if !schedule.followsInput {
                     if next <= schedule.now { return number }
-                } else if next < nextDeadline {
+                } else if next < nextDeadline, !holdsDeadlines || next <= upstreamHold {
                     nextDeadline = next
                     first = number
                 }
             }
             reachedTime = max(reachedTime, min(nextDeadline, time))
             if nextDeadline <= time { return first }
-        } while advanceWithoutRecord()
+        } while followFeeders() || advanceWithoutRecord()
         mayBeDue = false
         return nil
+    }
+
+    /// Advances one schedule whose feeders have moved on, and returns whether there was one.
+    private func followFeeders() -> Bool {
+        for schedule in schedules where schedule.now < schedule.wanted && !schedule.followsInput {
+            let allowed = min(schedule.wanted, upstreamHold, schedule.timeHeldByFeeders)
+            guard allowed > schedule.now else { continue }
+            advance(schedule, to: allowed)
+            return true
+        }
+        return false
     }
 
     /// Advances one schedule that is quiet or is being closed, and returns whether there was one.
@@ -186,20 +242,24 @@ final class PartitionClock {
     private func advanceWithoutRecord() -> Bool {
         guard checksQuietSchedules || isClosing else { return false }
         for schedule in schedules.reversed() where !schedule.followsInput {
-            var target = schedule.now
             if isClosing {
-                if schedule.givesResults, schedule.nextTime < .max { target = schedule.nextTime }
-            } else if let quietAfter, let last = schedule.last,
-                case let passed = plausibleTime - last.partitionTime, passed >= quietAfter
-            {
-                target = min(last.streamTime + passed, time)
+                guard schedule.givesResults, case let next = schedule.nextTime, next < .max,
+                    next > schedule.now
+                else { continue }
+                if schedule.now <= max(plausibleTime, schedule.closedTime) {
+                    schedule.closedTime = next
+                    isChanged = true
+                }
+                // Only timers still hold a time, and those do not fire at the end.
+                want(max(next, schedule.wanted), for: schedule)
+                advance(schedule, to: max(next, schedule.now))
+                return true
             }
-            guard target > schedule.now else { continue }
-            if isClosing, schedule.now <= max(plausibleTime, schedule.closedTime) {
-                schedule.closedTime = target
-                isChanged = true
-            }
-            advance(schedule, to: target)
+            guard let quietAfter, let last = schedule.last,
+                case let passed = plausibleTime - last.partitionTime, passed >= quietAfter,
+                case let target = min(last.streamTime + passed, time), target > schedule.wanted
+            else { continue }
+            want(target, for: schedule)
             return true
         }
         isChanged = isChanged || checksQuietSchedules
@@ -218,6 +278,8 @@ final class PartitionClock {
                 return nil
             }
             guard !schedule.followsInput, let last = schedule.last else { return next - time }
+            // Only a held time keeps it from being due.
+            if schedule.now < next, next <= schedule.wanted { return nil }
             let own = max(next - last.streamTime, quietAfter)
             return max(own - (plausibleTime - last.partitionTime), next - time)
         }
@@ -252,6 +314,7 @@ final class PartitionClock {
             if schedule.followsInput { schedule.now = reachedTime }
             try schedule.save()
         }
+        try storedHolds.save(schedules, in: state)
         guard isChanged, !schedules.isEmpty else { return }
         var writer = ByteWriter()
         let quietSince = wallTime - now.milliseconds(since: quiet.since)

@@ -53,6 +53,10 @@ struct StateKey: Sendable {
         case joinBlocks = 27
         /// With its number: a `JoinBlock`.
         case joinBlock = 28
+        /// Without a name: the `StoredHolds`.
+        case holds = 31
+        /// Without a name, with an upstream partition and a step's name: the time that this partition holds.
+        case upstreamHold = 32
         /// Without a name, in a local copy only: the offset of the last record that it has, and a checksum.
         case lastCopied = 21
         /// Without a name: the `StageProgress`, which is the last record of each commit.

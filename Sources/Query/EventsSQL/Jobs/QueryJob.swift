@@ -225,6 +225,7 @@ struct QueryJob: Sendable {
                 plan.result(of: &state, key: closed.key, window: bounds(closed.start, closed.end)),
                 context)
         }
+        job.holdsExpiry = true
         let distinct =
             plan.storesDistinctValues
             ? job.state("distinct", key: Self.raw, value: Self.raw, timeToLive: size + grace) : nil
