@@ -24,7 +24,7 @@ struct ReadOnlyPuller: Sendable {
     }
 
     let source: Source
-    let stopsAtEnd: Bool
+    private(set) var stopsAtEnd: Bool
     private let position: ReadPosition
     private let offsets: [Int: Int64]
     /// nil until the positions have been looked up.
@@ -54,6 +54,10 @@ struct ReadOnlyPuller: Sendable {
         return try translatingErrors {
             var places = try self.places.take() ?? locate()
             defer { self.places = places }
+            if stopsAtEnd, places.first?.bound == nil {
+                let ends = try source.store.stableEnds(of: places.map(\.walk.partition))
+                for index in places.indices { places[index].bound = ends[index] }
+            }
             if !stopsAtEnd {
                 places += try addedPartitions(after: places.count).map { partition in
                     try place(in: partition, at: start(of: partition, otherwise: .earliest))
@@ -66,6 +70,13 @@ struct ReadOnlyPuller: Sendable {
             }
             return []
         }
+    }
+
+    /// Whether to stop at the end that the first pull finds. Later calls can only lift that limit.
+    mutating func setStopsAtEnd(_ stops: Bool) {
+        stopsAtEnd = stops
+        guard !stops, let indices = places?.indices else { return }
+        for index in indices { places?[index].bound = nil }
     }
 
     private func read(_ place: inout Place) throws -> [LogRecord] {

@@ -35,9 +35,16 @@ public struct ReadOnlyStream: AsyncSequence, Sendable {
     public typealias Failure = any Error
 
     let puller: ReadOnlyPuller
+    var caughtUp: (@Sendable () async throws -> Void)?
+
+    /// As `RecordStream.onCaughtUp`.
+    public func onCaughtUp(_ action: @escaping @Sendable () async throws -> Void) -> ReadOnlyStream
+    {
+        ReadOnlyStream(puller: puller, caughtUp: action)
+    }
 
     /// Starts at the stream's beginning.
-    public func makeAsyncIterator() -> Iterator { Iterator(puller) }
+    public func makeAsyncIterator() -> Iterator { Iterator(puller, caughtUp: caughtUp) }
 
     /// Goes through the records of a `ReadOnlyStream`.
     public struct Iterator: AsyncIteratorProtocol {
@@ -45,8 +52,16 @@ public struct ReadOnlyStream: AsyncSequence, Sendable {
         private var puller: ReadOnlyPuller?
         /// What has been pulled and not returned, the next record last.
         private var chunk: [LogRecord] = []
+        private let isEndless: Bool
+        /// nil once it has been called. Until then the puller stops at the end.
+        private var caughtUp: (@Sendable () async throws -> Void)?
 
-        init(_ puller: ReadOnlyPuller) { self.puller = puller }
+        init(_ puller: ReadOnlyPuller, caughtUp: (@Sendable () async throws -> Void)?) {
+            self.puller = puller
+            self.caughtUp = caughtUp
+            isEndless = !puller.stopsAtEnd
+            if caughtUp != nil { self.puller?.setStopsAtEnd(true) }
+        }
 
         /// The next record; nil at the end of the sequence.
         public mutating func next(
@@ -62,10 +77,16 @@ public struct ReadOnlyStream: AsyncSequence, Sendable {
                         let records = try puller.pull()
                         return (records, puller)
                     }
-                    if records.isEmpty, before.stopsAtEnd { return nil }
+                    if records.isEmpty, before.stopsAtEnd {
+                        try await caughtUp.take()?()
+                        guard isEndless else { return nil }
+                        puller = after
+                        puller?.setStopsAtEnd(false)
+                        continue
+                    }
                     if records.isEmpty { try await Task.sleep(for: store.pollInterval) }
                     (chunk, puller) = (records.reversed(), after)
-                } catch is CancellationError where !before.stopsAtEnd {
+                } catch is CancellationError where isEndless {
                     return nil
                 }
             }

@@ -24,7 +24,7 @@ struct RecordPuller: Sendable {
     private var places: [Place]
     /// nil after the first pull: a cursor holds its store, and who waits for records must not.
     private var start: Start?
-    private let stopsAtEnd: Bool
+    private var stopsAtEnd: Bool
     /// Why nothing can be read.
     private let failure: LogStoreError?
     private var turn = 0
@@ -85,10 +85,17 @@ struct RecordPuller: Sendable {
             places[index].next = chunk.next
             if let bound = place.bound, chunk.next > bound {
                 chunk.records.removeAll { $0.offset >= bound }
+                places[index].next = bound
             }
             if !chunk.records.isEmpty { return chunk.records }
         }
         return []
+    }
+
+    /// Whether to stop at the end that the first pull finds. Later calls can only lift that limit.
+    mutating func setStopsAtEnd(_ stops: Bool) {
+        stopsAtEnd = stops
+        for index in places.indices where !stops { places[index].bound = nil }
     }
 
     /// Lends the records up to the present end.

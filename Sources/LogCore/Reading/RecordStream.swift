@@ -27,17 +27,35 @@ public struct RecordStream: AsyncSequence, Sendable {
     let disk: DiskQueue
     /// Where to note what was given; nil where nobody asks.
     var positions: StreamPositions?
+    var caughtUp: (@Sendable () async throws -> Void)?
+
+    /// The same stream, which calls `action` once in each iteration: when the loop has handled every record
+    /// that could be read at its start, and before it gets a later one.
+    ///
+    ///     for try await record in topic.follow(from: .earliest).onCaughtUp({ await cache.markReady() }) {
+    ///         await cache.apply(record)
+    ///     }
+    ///
+    /// Offsets cannot show that, because transactions and compaction leave some without a record. The loop waits
+    /// for `action`, and throws what that throws. It replaces an earlier action.
+    public func onCaughtUp(_ action: @escaping @Sendable () async throws -> Void) -> RecordStream {
+        var stream = self
+        stream.caughtUp = action
+        return stream
+    }
 
     public func makeAsyncIterator() -> Iterator {
         positions?.reset()
         return Iterator(
-            chunks: Chunks.Iterator(puller: puller, disk: disk, positions: nil),
+            chunks: Chunks.Iterator(puller: puller, disk: disk, positions: nil, caughtUp: caughtUp),
             positions: positions)
     }
 
     /// The same records as they are read, several at once: less work for each, for consumers that
     /// handle many.
-    public var chunks: Chunks { Chunks(puller: puller, disk: disk, positions: positions) }
+    public var chunks: Chunks {
+        Chunks(puller: puller, disk: disk, positions: positions, caughtUp: caughtUp)
+    }
 
     /// Goes through the records of a `RecordStream`.
     public struct Iterator: AsyncIteratorProtocol {
@@ -76,10 +94,11 @@ extension RecordStream {
         let puller: RecordPuller
         let disk: DiskQueue
         let positions: StreamPositions?
+        let caughtUp: (@Sendable () async throws -> Void)?
 
         public func makeAsyncIterator() -> Iterator {
             positions?.reset()
-            return Iterator(puller: puller, disk: disk, positions: positions)
+            return Iterator(puller: puller, disk: disk, positions: positions, caughtUp: caughtUp)
         }
 
         /// Goes through the chunks of a `RecordStream`.
@@ -90,12 +109,19 @@ extension RecordStream {
             /// nil where the sequence ends at the present end.
             private var subscription: AppendWatch?
             private var isOver = false
+            /// nil once it has been called. Until then the puller stops at the end.
+            private var caughtUp: (@Sendable () async throws -> Void)?
 
-            init(puller: RecordPuller, disk: DiskQueue, positions: StreamPositions?) {
+            init(
+                puller: RecordPuller, disk: DiskQueue, positions: StreamPositions?,
+                caughtUp: (@Sendable () async throws -> Void)?
+            ) {
+                self.caughtUp = caughtUp
                 self.puller = puller
                 self.disk = disk
                 self.positions = positions
                 subscription = puller.isEndless ? AppendWatch(puller.partitions) : nil
+                if caughtUp != nil { self.puller.setStopsAtEnd(true) }
             }
 
             public mutating func next(
@@ -108,6 +134,14 @@ extension RecordStream {
                     if let record = chunk.last {
                         positions?.note(record)
                         return chunk
+                    }
+                    if !isOver, let action = caughtUp.take() {
+                        // The iterator stays at its end if the action throws.
+                        isOver = true
+                        try await action()
+                        isOver = subscription == nil
+                        puller.setStopsAtEnd(false)
+                        continue
                     }
                     if isLast { isOver = true }
                     if isOver { break }

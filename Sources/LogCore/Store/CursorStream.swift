@@ -15,7 +15,7 @@ public struct CursorStream: AsyncSequence, Sendable {
 
     let cursor: Cursor
     let topic: Topic
-    let records: RecordStream
+    private(set) var records: RecordStream
     let positions = StreamPositions()
 
     init(_ cursor: Cursor, in topic: Topic, _ records: RecordStream) {
@@ -27,6 +27,13 @@ public struct CursorStream: AsyncSequence, Sendable {
     }
 
     public func makeAsyncIterator() -> RecordStream.Iterator { records.makeAsyncIterator() }
+
+    /// As `RecordStream.onCaughtUp`. Both streams commit the same records.
+    public func onCaughtUp(_ action: @escaping @Sendable () async throws -> Void) -> CursorStream {
+        var stream = self
+        stream.records = records.onCaughtUp(action)
+        return stream
+    }
 
     /// The same records, several at once. A chunk counts as given as a whole.
     public var chunks: RecordStream.Chunks { records.chunks }

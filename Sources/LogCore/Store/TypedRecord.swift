@@ -60,7 +60,19 @@ where Raw: AsyncSequence & Sendable, Raw.AsyncIterator == RecordStream.Iterator 
     }
 }
 
+extension TypedStream where Raw == RecordStream {
+    /// As `RecordStream.onCaughtUp`.
+    public func onCaughtUp(_ action: @escaping @Sendable () async throws -> Void) -> Self {
+        TypedStream(raw: raw.onCaughtUp(action), codecs: codecs)
+    }
+}
+
 extension TypedStream where Raw == CursorStream {
+    /// As `CursorStream.onCaughtUp`.
+    public func onCaughtUp(_ action: @escaping @Sendable () async throws -> Void) -> Self {
+        TypedStream(raw: raw.onCaughtUp(action), codecs: codecs)
+    }
+
     /// As `CursorStream.commit`.
     public func commit() async throws { try await raw.commit() }
 }

@@ -15,9 +15,11 @@ final class StoreRecordFeed: RecordFeed {
     private let reader: StoreReader
     private let cursor: Cursor?
     private let runtime: EventRuntime
+    private let isEndless: Bool
     private let state = Mutex(State())
 
     init(_ store: LogStore, _ request: ReadRequest, _ runtime: EventRuntime) async throws {
+        isEndless = !request.stop.isAtEnd
         self.runtime = runtime
         (reader, cursor) = try await store.perform {
             var cursor: Cursor?
@@ -62,12 +64,15 @@ final class StoreRecordFeed: RecordFeed {
         }
         try Task.checkCancellation()
         while state.withLock({ $0.rest.isEmpty }) {
+            let before = isEndless ? reader.positions : nil
             if let (_, records) = try await reader.pull() {
                 state.withLock { $0.rest = records[...] }
                 break
             }
             markDone(positions)
             try await commit()
+            // It has passed markers or aborted records.
+            if let before, reader.positions != before { return [] }
             guard await reader.wait() else { return nil }
         }
         return state.withLock { state in

@@ -39,8 +39,10 @@ extension EventLog {
         var result: Success?
         let request = ReadRequest(
             topic: topic.name, start: start, stop: stop, passesTruncations: true)
+        let name: String? = if case .named(let name, _) = start { name } else { nil }
+        let source = CatchUpWatch.Source(backend: backend, topic: topic.name, name: name)
         try await backend.read(request, for: topic.codecs) { feed in
-            let progress = ReadProgress(feed, backend.runtime)
+            let progress = ReadProgress(feed, source)
             defer { progress.end() }
             result = try await body(EventReader(progress: progress, codecs: topic.codecs))
         }
@@ -56,6 +58,21 @@ extension EventLog {
 public struct EventReader<Key, Value>: AsyncSequence, Sendable {
     @usableFromInline let progress: ReadProgress
     @usableFromInline let codecs: Codecs<Key, Value>
+
+    /// Makes the reader call `action` once, and returns it. The call comes when its loop has handled every event
+    /// that could be read at the loop's start. On a cluster that may take a second longer.
+    ///
+    ///     for try await event in events.onCaughtUp({ await cache.markReady() }) {
+    ///         try await cache.apply(event)
+    ///     }
+    ///
+    /// The loop waits for `action`, and throws what that throws. If instances of a consumer share the partitions,
+    /// each also waits until the others have committed that far. With `until: .end` it is called at the end at
+    /// the latest. It replaces an earlier action.
+    public func onCaughtUp(_ action: @escaping @Sendable () async throws -> Void) -> EventReader {
+        progress.watch(with: action)
+        return self
+    }
 
     /// Begins a loop.
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(reader: self) }
@@ -119,6 +136,7 @@ public struct EventReader<Key, Value>: AsyncSequence, Sendable {
         /// nil once the scope has ended.
         var feed: (any RecordFeed)?
         var pace = Pace()
+        var watch: CatchUpWatch?
 
         func markDone() {
             feed?.markDone(records[..<done].reduce(into: [:]) { $0[$1.partition] = $1.offset + 1 })
@@ -132,10 +150,17 @@ public struct EventReader<Key, Value>: AsyncSequence, Sendable {
 
     private let state: Mutex<State>
     private let runtime: EventRuntime
+    private let source: CatchUpWatch.Source
 
-    init(_ feed: any RecordFeed, _ runtime: EventRuntime) {
-        self.runtime = runtime
+    init(_ feed: any RecordFeed, _ source: CatchUpWatch.Source) {
+        self.source = source
+        runtime = source.backend.runtime
         state = Mutex(State(feed: feed))
+    }
+
+    func watch(with action: @escaping @Sendable () async throws -> Void) {
+        let watch = CatchUpWatch(source, action)
+        state.withLock { $0.watch = watch }
     }
 
     @usableFromInline func takeOne() -> LogRecord? {
@@ -156,12 +181,18 @@ public struct EventReader<Key, Value>: AsyncSequence, Sendable {
 
     /// Returns false at the stop point.
     @usableFromInline nonisolated(nonsending) func refill(isPaced: Bool) async throws -> Bool {
-        let (feed, limit) = try state.withLock { state in
+        let (feed, limit, watch) = try state.withLock { state in
             state.pace.didFinish(state.records.count, at: runtime.now)
+            // The action may commit or throw before the feed is asked again.
+            if state.watch != nil { state.markDone() }
             (state.records, state.given, state.done) = ([], 0, 0)
-            return (try state.requireFeed(), isPaced ? state.pace.limit : nil)
+            return (try state.requireFeed(), isPaced ? state.pace.limit : nil, state.watch)
         }
-        guard let records = try await feed.next(limit: limit) else { return false }
+        try await watch?.check(feed)
+        guard let records = try await feed.next(limit: limit) else {
+            try await watch?.finish()
+            return false
+        }
         state.withLock { state in
             state.records = records
             state.pace.begin(at: runtime.now)
