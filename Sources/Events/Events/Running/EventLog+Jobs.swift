@@ -87,10 +87,10 @@ final class JobRun: Sendable {
     private let hasStarted = Watched(false)
     /// Whether a step has appended to an input, whose end is then past the stop point.
     private let hasMovedEnds = Watched(false)
-    /// When a local copy of the state has failed within the last minute.
+    /// When a local copy of the state has failed within the last hour.
     private let copyFailures = Watched<[MonotonicTime]>([])
 
-    private static let copyFailuresPerMinute = 5
+    private static let copyFailuresPerHour = 5
     /// What a batch adds to the estimated size of its one record.
     private static let batchOverhead = 64
 
@@ -174,8 +174,8 @@ final class JobRun: Sendable {
     private func noteFailedCopy() -> Bool {
         let now = runtime.now
         return copyFailures.update { times in
-            times = times.filter { now.milliseconds(since: $0) < 60_000 } + [now]
-            return times.count <= Self.copyFailuresPerMinute
+            times = times.filter { now.milliseconds(since: $0) < 3_600_000 } + [now]
+            return times.count <= Self.copyFailuresPerHour
         }
     }
 
