@@ -157,6 +157,7 @@ enum Apus {
           archive verify|skip-lost|recreate
                                            objects that the bucket has lost
           log dump|verify|stat PATH...     inspects log directories
+          log accept-loss DIRECTORY        gives up what an embedded store has lost
 
         apus COMMAND --help has options and examples; apus --version prints the version.
 

@@ -15,6 +15,7 @@ internal import Testing
         #expect(apus("log", "verify", "--help").code == .success)
         for outcome in [
             apus(), apus("lgo"), apus("log"), apus("log", "burn"), apus("log", "dump"),
+            apus("log", "accept-loss"),
             apus("log", "dump", "--jsn", "/"), apus("log", "dump", "--from-offset"),
             apus("log", "dump", "--from-offset=-1", "/"),
             apus("log", "dump", "--from-offset=2", "--to-offset=1", "/"),

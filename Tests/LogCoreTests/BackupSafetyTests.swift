@@ -131,6 +131,8 @@ struct BackupSafetyTests {
         try store.backup(to: backup)
         try store.close()
         try files.open(scene.path + segment, .readWrite).truncate(to: size)
+        // With it the store would notice the loss itself.
+        try files.remove(scene.path + "/recovery-point-offset-checkpoint")
         let shorter = try LogStore.open(scene.path, world: scene.world)
         for _ in 0..<appends { try shorter.topic("t").append("new") }
         let error = storeError { try shorter.backup(to: backup) }

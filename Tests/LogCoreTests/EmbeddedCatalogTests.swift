@@ -73,16 +73,16 @@ struct EmbeddedCatalogTests {
         try open().createTopic("torn", partitions: 2)
         try removeDirectory("torn-0")
         let topic = try open().topic("torn")
-        #expect(topic.partitionCount == 2 && topic.partitions.map(\.index) == [1])
+        #expect(topic.partitionCount == 2)
         guard
             case .damaged(let file, _, _) = storeError({
-                _ = try topic.partition(0)
+                try topic.partition(0).append("in its place")
             })
         else {
             Issue.record("it is there")
             return
         }
-        #expect(file == "torn-0")
+        #expect(file == path + "/torn-0")
         try topic.partition(1).append("still there")
         var reader = topic.reader()
         #expect(throws: LogStoreError.self, "half a topic is not read as if it were all") {

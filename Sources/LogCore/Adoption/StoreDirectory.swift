@@ -48,6 +48,8 @@ package enum StoreDirectory {
                 .error,
                 "transactions of the embedded store in \(directory.path) stay unfinished: \(error)")
         }
+        // A log may have an open transaction once its files are back.
+        if context.refusesLoss, !directory.logs(where: \.isDamaged).isEmpty { return }
         do throws(LogError) {
             try note.remove(ifEndedIn: directory.logs.filter(\.isOpen))
             try context.synchronizeNames(in: directory.path)

@@ -30,10 +30,8 @@ package struct StoredCursors: Sendable {
     /// - Precondition: no store has the directory open, and its transactions have been ended.
     /// - Throws: `damaged`, `io`, `tooManyCursors`.
     package init?(in directory: LogDirectory, newTo clusterID: String) throws(LogStoreError) {
-        let id = TopicPartition(topic: CursorTable.topicName, partition: PartitionIndex(0))
-        guard let log = directory.log(id) else { return nil }
-        let core = PartitionCore(log, clock: directory.context.world.clock, TransactionGate())
-        let head = "apus-groups 1 \(TopicCatalog.Line.word(clusterID)) \(log.topicID) "
+        guard let core = CursorTable.partition(in: directory) else { return nil }
+        let head = "apus-groups 1 \(TopicCatalog.Line.word(clusterID)) \(core.log.topicID) "
         let end = try core.stableEnd
         let noted = try Self.notedOffset(after: head, in: directory)
         if noted == end { return nil }

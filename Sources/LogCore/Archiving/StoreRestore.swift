@@ -62,7 +62,9 @@ struct StoreRestore {
             }
         }
         let directory = try engine { () throws(LogError) in
-            try LogDirectory.open(path, world: world, hooks: hooks)
+            try LogDirectory.open(
+                path, world: world, hooks: hooks, keepsInventory: true,
+                lossAdvice: LogStoreError.lossAdvice)
         }
         defer { directory.abandon() }
 

@@ -210,6 +210,7 @@ struct BackupDirectory {
         let item = path + "/" + name
         guard try files.attributes(item)?.kind == .directory else {
             let ofOpening = [
+                InventoryLine.fileName,
                 LogDirectory.markerName, HousekeepingBacklog.fileName, DirectoryClaim.witnessName,
             ]
             if OwnFileName.isStaged(name) || ofOpening.contains(name) { try removeIfFile(item) }

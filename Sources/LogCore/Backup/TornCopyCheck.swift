@@ -2,12 +2,9 @@ internal import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// Finds partitions that do not fit `__cursors`, as in a copy that `cp` made of a store in use.
-///
-/// No crash leaves these, because records are on disk before a decision or a cursor position counts,
-/// and a decision is on disk before its markers are written:
-/// - A partition ends before a committed transaction or a cursor does: it was copied too early.
-/// - A partition has a commit marker after its last decision: it was copied later than `__cursors`.
+/// Finds partitions that `cp` has copied later than `__cursors`, from a store in use: they have a commit marker after
+/// their last decision. No crash leaves that, because a decision is on disk before its markers are written.
+/// `LossCheck` finds those that were copied earlier.
 ///
 /// The check only reports. It cannot tell what else such a copy lacks.
 struct TornCopyCheck {
@@ -48,15 +45,7 @@ struct TornCopyCheck {
     private static func problem(
         in partition: PartitionCore, _ positions: [(key: CursorTable.Key, value: Int64)]
     ) throws -> String? {
-        let end = try partition.endOffset
         let decided = positions.first { $0.key.isEnd }?.value
-        if let decided, decided > end {
-            return "ends at \(end), but a committed transaction reaches to \(decided)"
-        }
-        let beyond = positions.filter { $0.value > end }
-        if let (key, offset) = beyond.min(by: { $0.key.cursor < $1.key.cursor }) {
-            return "ends at \(end), but cursor \(key.cursor) is at \(offset)"
-        }
         // The marker of the last decision is at `decided`.
         guard try partition.log.producer(.embeddedStore) != nil,
             let marker = try firstCommit(in: partition.log, from: decided.map { $0 + 1 } ?? 0)

@@ -13,7 +13,7 @@ extension FileRegion {
 
     /// - Parameter place: counts from the region's start.
     func damage(_ reason: String, at place: Int = 0) -> LogStoreError {
-        .damaged(file: file.path, position: position + place, reason: reason)
+        .damagedPartition(file: file.path, position: position + place, reason: reason)
     }
 
     /// The error for a batch that cannot be read. It is damage unless the codec is missing.

@@ -67,7 +67,7 @@ final class StoreLog: Sendable {
                 requested: requested.rawValue, start: archive.start(of: log, local: start).rawValue,
                 end: end.rawValue)
         }
-        return LogStoreError(error, topic: log.topicPartition.topic)
+        return LogStoreError(error, of: log.topicPartition)
     }
 
     /// The first offset that can be read, from the disk or from the archive.

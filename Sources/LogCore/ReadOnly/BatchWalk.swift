@@ -10,9 +10,10 @@ internal import ApusRecordFormat
 /// | found | conclusion |
 /// |---|---|
 /// | the end of the last segment | nothing more for now |
+/// | that end, below the checkpointed recovery point | `damaged` |
 /// | invalid bytes below the checkpointed recovery point | `damaged` |
 /// | other invalid bytes | nothing more for now: they are being written, or recovery will truncate them |
-/// | a gap before a segment that was flushed or compacted | the offsets do not exist: go on after them |
+/// | a gap before a segment that was flushed or compacted | `damaged` if the inventory says that there was none; otherwise go on after it |
 /// | any other gap | nothing more for now: recovery will remove what follows |
 /// | the offset is before the first segment, or after the last batch | `offsetOutOfRange` |
 ///
@@ -40,6 +41,8 @@ struct BatchWalk: Sendable {
     private var segment: SegmentPosition?
     /// `segment` was the last one when it was found.
     private var wasLast = false
+    /// The log has been seen to reach its recovery point, so a poll need not read the checkpoint.
+    private var isEndChecked = false
 
     /// How often a search starts again before it gives up on a directory that keeps changing.
     private static let attempts = 1000
@@ -97,7 +100,10 @@ struct BatchWalk: Sendable {
                 if case .invalid(let reason) = step { invalid = (segment, reason) }
                 reached = max(reached, segment.reached)
             }
-            if invalid == nil, candidates.following == nil, reached == next {
+            if invalid == nil, candidates.following == nil, reached == next,
+                try isEndChecked || partition.checkpoint(.recoveryPoint) <= next
+            {
+                isEndChecked = true
                 wasLast = segment?.reached == next
                 return nil
             }
@@ -111,13 +117,19 @@ struct BatchWalk: Sendable {
             segment = nil
             if let (walk, reason) = invalid {
                 guard walk.reached < seen.flushed else { return nil }
-                throw LogStoreError.damaged(
+                throw LogStoreError.damagedPartition(
                     file: partition.path(walk.name, .log), position: walk.position, reason: reason)
             }
-            guard let following = candidates.following, !candidates.holders.isEmpty else {
+            if candidates.following == nil {
+                let end = max(reached, try partition.checkpoint(.logStart))
+                if end < seen.flushed { throw partition.lost(end..<seen.flushed) }
+                if reached == next { return nil }
+            }
+            guard let following = candidates.following, let holder = candidates.holders.first else {
                 throw try partition.outOfRange(next)
             }
             guard following <= max(seen.flushed, seen.cleaned) else { return nil }
+            try partition.requireKnownGap(min(reached, next)..<following, after: holder.base)
             next = following
         }
         throw partition.keepsChanging

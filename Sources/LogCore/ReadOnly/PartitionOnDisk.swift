@@ -58,10 +58,37 @@ struct PartitionOnDisk: Sendable {
     }
 
     /// The first offset that can be read.
-    func startOffset() throws(FileError) -> Offset {
+    ///
+    /// - Throws: `FileError`; `damaged` if the oldest segments are lost.
+    func startOffset() throws -> Offset {
         // Listed twice, in case the first segment is being renamed.
-        let first = try (segments().prefix(1) + segments().prefix(1)).map(\.base).min()
-        return max(first ?? .zero, try checkpoint(.logStart))
+        let first = try (segments().prefix(1) + segments().prefix(1)).map(\.base).min() ?? .zero
+        let start = try checkpoint(.logStart)
+        if start < first, let line = InventoryLine(of: id, in: root, files), line.start < first,
+            try segments().first?.base == first
+        {
+            throw lost(line.start..<first)
+        }
+        return max(first, start)
+    }
+
+    /// Throws `damaged` unless the gap after the segment at `base` was there when the log was last opened.
+    func requireKnownGap(_ gap: Range<Offset>, after base: Offset) throws {
+        // A follower's offsets may jump further than a segment reaches.
+        guard gap.upperBound.distance(from: base) <= Int64(Int32.max),
+            let line = InventoryLine(of: id, in: root, files),
+            case let first = max(gap.lowerBound, line.start, line.gaplessFrom),
+            first < gap.upperBound
+        else { return }
+        // Kafka's cleaner leaves gaps, and Kafka keeps the line of a log that starts within a segment.
+        if try checkpoint(.cleaner) > .zero, try line.start > segments().first?.base ?? .zero {
+            return
+        }
+        throw lost(first..<gap.upperBound)
+    }
+
+    func lost(_ offsets: Range<Offset>) -> LogStoreError {
+        LogStoreError(.lost([offsets], in: directory), of: id)
     }
 
     /// The last entry of an index for which `isBelow` holds, and whether that is the index's last.
@@ -105,9 +132,13 @@ struct PartitionOnDisk: Sendable {
         let result = Result { try translatingErrors(body) }
         try translatingErrors {
             if try storedTopicID() == topicID { return }
+            let isMissing = try files.attributes(directory) == nil
             guard try TopicOnDisk.list(in: root, files, named: id.topic).first?.id == topicID else {
                 throw LogStoreError.unknownTopic(id.topic)
             }
+            guard isMissing else { return }
+            let start = try checkpoint(.logStart)
+            throw lost(start..<max(start, try checkpoint(.recoveryPoint)))
         }
         return try result.get()
     }

@@ -54,7 +54,8 @@ final class StoreDecisions: Sendable {
         if state.walk == nil {
             let topic = try TopicOnDisk.list(in: root, files, named: CursorTable.topicName).first
             guard let partition = topic?.partition(0) else { return }
-            state.walk = CommittedWalk(partition, from: try partition.startOffset(), decisions: nil)
+            let start = try partition.reading { try partition.startOffset() }
+            state.walk = CommittedWalk(partition, from: start, decisions: nil)
         }
         while let records = try state.walk?.read(), !records.isEmpty {
             Self.replay(records, into: &state.positions)

@@ -58,7 +58,10 @@ struct TopicOnDisk: Sendable {
                 return topic(stored ?? .zero, count)
             }
             guard line.state == .live else { return nil }
-            guard line.cluster != nil else { return topic(line.id, line.partitions) }
+            guard line.cluster != nil else {
+                // An older catalog that was put back must not hide partitions.
+                return topic(line.id, max(line.partitions, line.adding == nil ? count : 0))
+            }
             // The cluster that has adopted the topic may have deleted it, or added partitions.
             return indexes.isEmpty ? nil : topic(line.id, max(line.partitions, count))
         }

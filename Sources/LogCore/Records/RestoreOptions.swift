@@ -32,7 +32,7 @@ public struct RestorePoint: Sendable, Hashable {
     package let catalog: CatalogName
 }
 
-/// Records whose object in the archive is missing or damaged, and of which there is no other copy.
+/// Records whose file, or whose object in the archive, is missing or damaged.
 public struct LostRecords: Sendable, Hashable, CustomStringConvertible {
     /// `__cursors` stands for cursor commits.
     public let topic: String
@@ -40,7 +40,7 @@ public struct LostRecords: Sendable, Hashable, CustomStringConvertible {
     public let partition: Int
     /// Some of them may have held no record.
     public let offsets: Range<Int64>
-    /// Which object it is, and what is wrong with it.
+    /// Which file or object it is, and what is wrong with it.
     public let reason: String
 
     /// The partition, the offsets and the reason.

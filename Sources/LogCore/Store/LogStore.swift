@@ -103,7 +103,8 @@ public final class LogStore: Sendable {
     /// time.
     ///
     /// - Throws: `locked`; `damaged` for a list of topics or a checkpoint that cannot be read (a
-    ///   damaged partition throws when it is used, the others go on); `storageFull`; `io`, also
+    ///   partition that is damaged or has lost records throws when it is used, the others go on;
+    ///   see `acceptLoss`); `storageFull`; `io`, also
     ///   for a store that has evicted records and is opened without its archive.
     public static func open(
         _ path: String, options: Options = Options(),
@@ -159,6 +160,8 @@ public final class LogStore: Sendable {
             directory = try LogDirectory.open(
                 path, world: world, defaults: TopicSettings().logConfiguration,
                 hooks: StoreDirectory.hooks(readsArchive: options.archive != nil),
+                keepsInventory: StoreOpening.keepsInventory(in: path, world.files),
+                lossAdvice: LogStoreError.lossAdvice,
                 pageCache: options.managesPageCache ? .standard : nil,
                 progress: { found in HeldLocks.asAnotherThread { progress(RecoveryProgress(found)) }
                 })

@@ -118,7 +118,7 @@ extension LogStore.Recovery {
         findings = logs + (journal.map { [$0] } ?? [])
     }
 
-    /// What opening the directory found, and after an unclean stop what `TornCopyCheck` finds.
+    /// What opening the directory and `LossCheck` found, and after an unclean stop what `TornCopyCheck` finds.
     init(_ directory: LogDirectory, checking topics: [ExactString: TopicCore]) {
         let opened = Self(directory.report)
         let torn =
@@ -130,7 +130,16 @@ extension LogStore.Recovery {
                     description: $0.description)
             }
         for finding in torn { directory.context.world.log(.error, finding.description) }
-        self.init(wasClosedCleanly: opened.wasClosedCleanly, findings: opened.findings + torn)
+        let reported = Set(opened.findings.filter(\.isDamage).map { "\($0.topic)-\($0.partition)" })
+        let refused = directory.logs(where: \.isDamaged).compactMap { (log) -> Finding? in
+            let id = log.topicPartition
+            guard let damage = log.damage, !reported.contains("\(id)") else { return nil }
+            return Finding(
+                topic: id.topic, partition: Int(id.partition.rawValue), isDamage: true,
+                description: "log \(id): \(damage)")
+        }
+        self.init(
+            wasClosedCleanly: opened.wasClosedCleanly, findings: opened.findings + refused + torn)
     }
 }
 

@@ -22,6 +22,13 @@ struct StoreOpening {
         self.transactions = transactions
     }
 
+    /// False for the directory of a cluster's member that has no inventory, because a store adds no file there. It is
+    /// asked before the directory is locked: if a broker has it, opening fails anyway.
+    static func keepsInventory(in path: String, _ files: any FileSystem) -> Bool {
+        (try? files.attributes(path + "/" + InventoryLine.fileName)) != nil
+            || (try? ClusterMembership(path: path, files: files).isMember()) != true
+    }
+
     /// Also ends unfinished transactions. On a full disk it uses the store's reserve.
     func run() throws(LogStoreError) -> LogStore.State {
         let reserve = transactions.reserve
@@ -34,14 +41,16 @@ struct StoreOpening {
             }
         }
         defer { reserve.refill() }
+        let stored = try TopicCatalog.read(in: directory.path, world.files)
+        // First, so that no marker goes to a log that is too short. A member's cursors are its cluster's.
+        if !isClusterMember { LossCheck(directory, stored).run() }
         return try reserve.spend(.all) { () throws(LogStoreError) in
             try StoreDirectory.endTransactions(in: directory)
-            return try reconcile()
+            return try reconcile(stored)
         }
     }
 
-    private func reconcile() throws(LogStoreError) -> LogStore.State {
-        let stored = try TopicCatalog.read(in: directory.path, world.files)
+    private func reconcile(_ stored: TopicCatalog) throws(LogStoreError) -> LogStore.State {
         var catalog = stored
         var topics: [ExactString: TopicCore] = [:]
         do throws(LogError) {

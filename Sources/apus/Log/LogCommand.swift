@@ -3,7 +3,7 @@ internal import ApusLogEngine
 internal import ApusLogInspection
 internal import ApusPrimitives
 
-/// `apus log`: looks into log directories without changing them.
+/// `apus log`: looks into log directories. Only `accept-loss` changes one.
 enum LogCommand {
     static func run(_ arguments: ArraySlice<String>, _ shell: Shell) -> ExitCode {
         let rest = arguments.dropFirst()
@@ -14,12 +14,14 @@ enum LogCommand {
             case "dump": return try DumpCommand(rest, shell).run()
             case "verify": return try VerifyCommand(rest, shell).run()
             case "stat": return try StatCommand(rest, shell).run()
+            case "accept-loss": return try AcceptLossCommand.run(rest, shell)
             case "--help", "help":
                 shell.output.write(help)
                 return .success
             case let other?:
                 return shell.refuse(
-                    unknown: other, in: "apus log", among: ["dump", "verify", "stat"])
+                    unknown: other, in: "apus log",
+                    among: ["dump", "verify", "stat", "accept-loss"])
             case nil: return shell.refuse("apus log: dump, verify or stat?", "apus log")
             }
         } catch {
@@ -54,7 +56,7 @@ enum LogCommand {
     }
 
     private static var help: String {
-        [dumpHelp, verifyHelp, statHelp, commonHelp].joined(separator: "\n")
+        [dumpHelp, verifyHelp, statHelp, commonHelp, AcceptLossCommand.help].joined(separator: "\n")
     }
 
     static let dumpHelp = """

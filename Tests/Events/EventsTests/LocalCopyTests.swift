@@ -112,6 +112,19 @@ extension LogTests {
         try await counting.check(upTo: 40)
     }
 
+    @Test(
+        "a copy that has lost files is read from the cluster again",
+        arguments: ["partition-0-0", "partition-0-0/00000000000000000000.log"])
+    func copyWithoutFiles(name: String) async throws {
+        let site = Site()
+        defer { withExtendedLifetime(site) {} }
+        let (log, counting, path) = try await countingWithCopy(in: site)
+        try FileManager.default.removeItem(atPath: "\(path)/\(name)")
+        try await counting.feed(20..<40)
+        try await log.run(counting.job, until: .end)
+        try await counting.check(upTo: 40)
+    }
+
     @Test("a copy whose damage only a lookup finds is read again in the same run")
     func damageFoundLater() async throws {
         let site = Site()

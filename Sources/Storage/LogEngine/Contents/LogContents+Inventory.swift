@@ -18,19 +18,24 @@ extension LogContents {
         }
     }
 
-    /// Marks the segments that have fewer aborted transactions than they had. Returns whether there are any.
+    /// The segments that have fewer aborted transactions than they had.
+    func segmentsLackingAborted(_ expected: [LogInventory.TransactionIndex]) -> [Int] {
+        expected.compactMap { old in
+            guard let index = index(ofSegmentAt: old.segment),
+                segments[index].size == old.segmentSize,
+                segments[index].transactionIndex?.storedBytes ?? 0 < old.size
+            else { return nil }
+            return index
+        }
+    }
+
+    /// Marks `segmentsLackingAborted`. Returns whether there are any.
     ///
     /// - Parameter doubtful: segments that are marked unless they have a transaction index.
     mutating func markMissingAborted(
         _ expected: [LogInventory.TransactionIndex], doubtful: Set<Offset>
     ) -> Bool {
-        for old in expected {
-            guard let index = index(ofSegmentAt: old.segment),
-                segments[index].size == old.segmentSize,
-                segments[index].transactionIndex?.storedBytes ?? 0 < old.size
-            else { continue }
-            segments[index].markAbortedMissing()
-        }
+        for index in segmentsLackingAborted(expected) { segments[index].markAbortedMissing() }
         for index in segments.indices
         where doubtful.contains(segments[index].baseOffset)
             && segments[index].transactionIndex == nil

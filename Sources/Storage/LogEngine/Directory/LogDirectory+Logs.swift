@@ -180,7 +180,7 @@ extension LogDirectory {
                 }
                 // A broker that starts would take a new topic of this name for one that has lost its records.
                 for file in [checkpoints.recoveryPoint, checkpoints.highWatermark]
-                where context.inventory != nil && !haveMoved {
+                where context.repairsLogs && !haveMoved {
                     // A full disk must not fail a deletion, and the next checkpoint drops the entries too.
                     try? file.forget(renamed.map(\.partition), context)
                 }

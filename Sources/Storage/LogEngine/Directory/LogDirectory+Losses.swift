@@ -30,6 +30,23 @@ extension LogDirectory {
         for directory in changed { try context.synchronizeNames(in: directory) }
     }
 
+    /// Adds a damaged log for a partition that should have a directory here, and has none.
+    package func addMissingLog(_ partition: TopicPartition, topicID: TopicID) {
+        let plan = OpeningPlan(
+            isClean: false, highWatermark: checkpoints.highWatermark[partition],
+            flushedUpTo: checkpoints.recoveryPoint[partition],
+            startOffset: checkpoints.logStart[partition] ?? .zero)
+        let log = Log(
+            partition, topicID: topicID, directory: path + "/\(partition)", plan: plan,
+            configuration: LogConfiguration(), isClaimed: false, context: context,
+            checkpoints: checkpoints, commits: commits)
+        log.refuseCalls(
+            with: .lost(
+                [log.checkpointedOffsets], in: log.directoryPath,
+                "the directory of this partition is missing"))
+        state.withLock { $0.logs[partition] = log }
+    }
+
     // MARK: Files that are changed by hand
 
     /// Calls `body` when `adoptFileChanges` has work. It may be called under a log's lock, so it must not block or use a

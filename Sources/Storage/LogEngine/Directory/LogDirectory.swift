@@ -98,6 +98,7 @@ package final class LogDirectory: Sendable {
     ///   - openFiles: how many files may be open at a time; by default a quarter of the process's limit.
     ///   - producerBytes: the memory for the producer tables of all logs.
     ///   - keepsInventory: logs are compared with what they had (`LogInventory`).
+    ///   - lossAdvice: with an inventory, a log that lacks records is damaged, and this is logged as the next step.
     ///   - neighbors: the owner's other log directories, because a log may have been moved between them by hand.
     ///   - journalBytes: the most that each half of the `Journal` grows to.
     ///   - pageCache: nil leaves writing back and evicting to the kernel, and removes files without pauses.
@@ -107,7 +108,7 @@ package final class LogDirectory: Sendable {
     package static func open(
         _ path: String, world: World, defaults: LogConfiguration = LogConfiguration(),
         openFiles: Int? = nil, producerBytes: Int = .max, hooks: Hooks = Hooks(),
-        keepsInventory: Bool = false, neighbors: [String] = [],
+        keepsInventory: Bool = false, lossAdvice: String? = nil, neighbors: [String] = [],
         journalBytes: Int = JournalFile.sizeLimit, pageCache: PageCacheSizes? = .standard,
         configuration: (TopicPartition) -> LogConfiguration? = { _ in nil },
         progress: @escaping @Sendable (RecoveryReport.Progress) -> Void = { _ in }
@@ -125,7 +126,8 @@ package final class LogDirectory: Sendable {
             context = DirectoryContext(
                 world: world, path: path, volume: try files.volume(path),
                 descriptors: openFiles ?? files.descriptorLimit / 4, producerBytes: producerBytes,
-                inventory: keepsInventory ? LogInventory() : nil, pageCache: pageCache)
+                inventory: keepsInventory ? LogInventory(lossAdvice: lossAdvice) : nil,
+                pageCache: pageCache)
         } catch {
             throw .io(error)
         }

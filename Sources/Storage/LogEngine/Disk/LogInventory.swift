@@ -1,7 +1,7 @@
 internal import ApusPrimitives
 internal import Synchronization
 
-/// What the logs of a broker's directory had, and what they were found to lack.
+/// What the logs of a broker's or a store's directory had, and what they were found to lack.
 ///
 /// The file `apus-inventory` has a line for each log. While it exists, no segment has been deleted since the log start
 /// offsets were checkpointed: retention removes it first, which needs no room on a full disk, and the next checkpoint
@@ -71,10 +71,16 @@ final class LogInventory: Sendable {
 
     static let fileName = "apus-inventory"
 
+    /// nil for a broker, which refills a log or goes on with a gap. Otherwise a log that lacks records is damaged, and
+    /// this says what its user can do.
+    let lossAdvice: String?
+
     private let state = Guarded(State())
     private let stored = Guarded(Stored(), rank: .checkpoint)
     /// Spares readers the lock.
     private let hasGaps = Atomic(false)
+
+    init(lossAdvice: String? = nil) { self.lossAdvice = lossAdvice }
 
     /// The metadata log has stricter rules of its own.
     static func covers(_ partition: TopicPartition) -> Bool {
@@ -94,6 +100,12 @@ final class LogInventory: Sendable {
             file.content = try context.readSmallFile(path)
             if let content = file.content {
                 read = try Self.decode(content, file: path) { starts[$0] }
+                // An earlier release of the store has created the topic again, and that start would hide its records.
+                for (id, entry) in read.entries
+                where context.refusesLoss && entry.start != starts[id] {
+                    read.entries[id] = nil
+                    read.undescribed.insert(id)
+                }
             } else {
                 let isNew = !found.contains(where: Self.covers)
                 file.exists = isNew && (try? context.world.files.open(path, .replace)) != nil
@@ -148,6 +160,12 @@ final class LogInventory: Sendable {
             }
         }
         return described
+    }
+
+    static func entries(
+        _ bytes: Bytes, file: String, starts: [TopicPartition: Offset]
+    ) throws(LogError) -> [TopicPartition: Entry] {
+        try decode(bytes, file: file) { starts[$0] }.entries
     }
 
     private static func decode(

@@ -19,6 +19,12 @@ struct MissingFiles: Sendable {
 }
 
 extension DirectoryContext {
+    /// A broker's directory. Its logs go on after a loss, and are repaired while they are open.
+    var repairsLogs: Bool { inventory != nil && !refusesLoss }
+
+    /// A store's directory. It has no replica, so a log that lacks records counts as damaged.
+    package var refusesLoss: Bool { inventory?.lossAdvice != nil }
+
     /// The file that lists the logs which have on disk all that their broker has confirmed.
     static let syncedLogsName = "apus-synced"
 
@@ -32,7 +38,7 @@ extension DirectoryContext {
     ///
     /// - Parameter isWrite: the failed call may have left its work half done.
     func blameLog(for error: FileError, isWrite: Bool) -> Bool {
-        guard inventory != nil, error.isMissingOrShort, error.path.hasPrefix(path + "/") else {
+        guard repairsLogs, error.isMissingOrShort, error.path.hasPrefix(path + "/") else {
             return false
         }
         let name = String(error.path.dropFirst(path.count + 1).prefix { $0 != "/" })

@@ -43,7 +43,7 @@ extension Log {
 
     /// For a log that was closed while its owner kept running: a shorter one must not pass for whole.
     func requireSameEnd(_ loaded: LogContents, _ state: inout State) throws(LogError) {
-        guard state.wasClosed, context.inventory != nil, LogInventory.covers(topicPartition),
+        guard state.wasClosed, context.repairsLogs, LogInventory.covers(topicPartition),
             loaded.endOffset < plan.recoveryPoint
         else { return }
         let cause = FileError(

@@ -65,9 +65,12 @@ extension Log {
     }
 
     /// Opening has found damage and truncated nothing. Every call throws that error.
-    package var isDamaged: Bool {
+    package var isDamaged: Bool { damage != nil }
+
+    /// What every call to a damaged log throws.
+    package var damage: LogError? {
         state.withLock { state in
-            if case .damaged = state.phase { true } else { false }
+            if case .damaged(let error, _) = state.phase { error } else { nil }
         }
     }
 

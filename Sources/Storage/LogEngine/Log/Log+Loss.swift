@@ -47,8 +47,11 @@ extension Log {
         }
         if end < plan.recoveryPoint { found.end = end..<plan.recoveryPoint }
         let missing = found.gaps + (found.end.map { [$0] } ?? [])
+        if context.refusesLoss, !found.gaps.isEmpty {
+            throw .lost(missing, in: contents.directory)
+        }
         let indexes = inventory.transactionIndexes(of: topicPartition)
-        if contents.markMissingAborted(indexes, doubtful: loader.doubtful) {
+        if context.repairsLogs, contents.markMissingAborted(indexes, doubtful: loader.doubtful) {
             context.suspect(topicPartition)
         }
         inventory.note(contents.transactionIndexes, of: topicPartition)
@@ -63,7 +66,7 @@ extension Log {
             isNews = !missing.isEmpty && found != loss
             (entry, loss) = (contents.inventoryEntry(gaplessFrom: gaplessFrom, found), found)
         }
-        if isNews { reportLoss(of: missing) }
+        if isNews, context.repairsLogs { reportLoss(of: missing) }
     }
 
     func reportLoss(of missing: [Range<Offset>]) {

@@ -62,7 +62,7 @@ extension Log {
     }
 
     private var hasStartMark: Bool {
-        context.inventory != nil && LogInventory.covers(topicPartition)
+        context.repairsLogs && LogInventory.covers(topicPartition)
     }
 
     /// nil if the mark is up to date, or the log cannot be used.

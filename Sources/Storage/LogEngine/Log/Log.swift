@@ -216,11 +216,12 @@ package final class Log: Sendable {
     }
 
     func noteDamaged(_ error: LogError, flushedUpTo: Offset?, _ state: inout State) {
+        let advice =
+            context.inventory?.lossAdvice
+            ?? "restore its files from a copy, or move its directory away to start with an empty log"
         context.world.log(
             .error,
-            "log \(topicPartition) is not usable: \(error); nothing was truncated: "
-                + "restore its files from a copy, or move its directory away to start "
-                + "with an empty log")
+            "log \(topicPartition) is not usable: \(error); nothing was truncated: \(advice)")
         state.phase = .damaged(error, flushedUpTo: flushedUpTo)
         noteUnreadable()
     }

@@ -99,6 +99,7 @@ extension LogLoader {
         }
         contents.endOffset = end
         if end < plan.recoveryPoint {
+            try requireFlushedRecords(from: end)
             guard configuration.toleratesLoss else {
                 let last = contents.segments[contents.activeIndex]
                 throw .corrupt(

@@ -59,7 +59,8 @@ struct LogLoader {
     }
 
     var files: any FileSystem { context.files }
-    private var hasInventory: Bool { context.inventory != nil && LogInventory.covers(partition) }
+    /// The open log rebuilds its transaction indexes, which a store has to do at once.
+    private var rebuildsLater: Bool { context.repairsLogs && LogInventory.covers(partition) }
 
     /// Stands in for a transaction index that the open log has yet to rebuild, so that a later start knows of it.
     private static var placeholder: Bytes { Bytes([0]) }
@@ -71,6 +72,7 @@ struct LogLoader {
         isSynced: Bool, scanned: (Int) -> Void
     ) throws(LogError) -> LogContents {
         let found = try listFiles(isSynced: isSynced || plan.isClean)
+        if found.logs.isEmpty { try requireFlushedRecords(from: .zero) }
         var contents = LogContents(
             context: context, partition: partition, directory: directory,
             segments: try segments(found), startOffset: plan.startOffset,
@@ -107,6 +109,16 @@ struct LogLoader {
         if highWatermark == nil { contents.highWatermark = nil }
         contents.checkAll()
         return contents
+    }
+
+    /// Throws for a store's log that ends at `end`, below its recovery point. Call it before a file is changed on account
+    /// of that end, so that the missing ones can still be put back.
+    func requireFlushedRecords(from end: Offset) throws(LogError) {
+        let first = max(end, plan.startOffset)
+        guard context.refusesLoss, LogInventory.covers(partition), first < plan.recoveryPoint else {
+            return
+        }
+        throw .lost([first..<plan.recoveryPoint], in: directory)
     }
 
     private func listFiles(isSynced: Bool) throws(LogError) -> PartitionFiles {
@@ -214,14 +226,14 @@ struct LogLoader {
                     file: contents.segments[index].path(.log), position: scan.end, reason: reason)
             }
             // The transaction index comes first, because only the lack of the others shows that it is needed.
-            if doubtful.contains(base), hasInventory {
+            if doubtful.contains(base), rebuildsLater {
                 // The open log rebuilds it once it knows its gaps.
                 try context.writing { () throws(FileError) in
                     try files.replaceDurably(
                         contents.segments[index].path(.txnindex), with: Self.placeholder,
                         directory: directory)
                 }
-            } else if doubtful.contains(base), context.inventory == nil, scan.damage == nil {
+            } else if doubtful.contains(base), !context.repairsLogs, scan.damage == nil {
                 // Without a high watermark, the replay starts at the segment's own snapshot.
                 let mark = contents.highWatermark.take()
                 defer { contents.highWatermark = mark }
@@ -309,10 +321,15 @@ struct LogLoader {
         let scanned =
             isTrusted
             ? contents.segments.count : contents.segmentIndex(for: plan.recoveryPoint) ?? 0
-        for index in 0..<min(scanned, contents.segments.count)
-        where try !contents.segments[index].isTransactionIndexSound(context) {
+        let listed = rebuildsLater ? [] : context.inventory?.transactionIndexes(of: partition) ?? []
+        let short = Set(contents.segmentsLackingAborted(listed))
+        for index in 0..<min(scanned, contents.segments.count) {
+            if !short.contains(index), try contents.segments[index].isTransactionIndexSound(context)
+            {
+                continue
+            }
             let path = contents.segments[index].path(.txnindex)
-            if hasInventory, (try? files.attributes(path))?.size == Self.placeholder.count {
+            if rebuildsLater, (try? files.attributes(path))?.size == Self.placeholder.count {
                 contents.segments[index].markAbortedMissing()
                 continue
             }

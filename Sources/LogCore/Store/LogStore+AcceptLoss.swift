@@ -1,0 +1,121 @@
+internal import ApusLogEngine
+package import ApusPrimitives
+internal import ApusRecordFormat
+
+extension LogStore {
+    /// **Gives up** the records that a closed store has lost, so that its partitions stop throwing `damaged`. It reads the
+    /// whole store, and changes no record of a sound one.
+    ///
+    ///     for lost in try LogStore.acceptLoss("/var/lib/shop") { print(lost) }
+    ///
+    /// Every batch that is intact stays at its offsets. The lost offsets are not used again, and readers and cursors pass
+    /// them. If `__cursors` has lost commits, cursors go back to earlier positions. Calling it again after a failure or a
+    /// crash is safe.
+    ///
+    /// - Returns: what was given up. That includes a transaction's records in a partition that has lost its marker.
+    /// - Throws: `locked` while the store is open; `belongsToCluster`; `io`, also if there is no store at `path`; `damaged`
+    ///   for a list of topics that cannot be read; `storageFull`.
+    @discardableResult
+    public static func acceptLoss(_ path: String) throws -> [LostRecords] {
+        try acceptLoss(absolute(path), world: .posix(log: MessageLog(handler: nil)))
+    }
+
+    /// As the form that blocks.
+    @discardableResult
+    public static func acceptLoss(_ path: String) async throws -> [LostRecords] {
+        try await DiskQueue(width: 1).run { try acceptLoss(path) }
+    }
+
+    /// As above, in a world of the caller's.
+    package static func acceptLoss(_ path: String, world: World) throws -> [LostRecords] {
+        do {
+            var acceptance = try LossAcceptance(path, world)
+            try acceptance.run()
+            return acceptance.losses
+        } catch let error as FileError {
+            throw LogStoreError(error)
+        } catch let error as LogError {
+            throw LogStoreError(error)
+        }
+    }
+}
+
+/// Opens a store's directory, salvages the logs that need it, and closes it, until an opening finds no damage.
+private struct LossAcceptance {
+    private let path: String
+    private let world: World
+    private(set) var losses: [LostRecords] = []
+    private var lastCommits: [TopicPartition: Offset] = [:]
+
+    /// One for the logs and `__cursors`, one for what its positions then show, and one that finds nothing.
+    private static let openings = 3
+
+    init(_ path: String, _ world: World) throws {
+        self.path = path
+        self.world = world
+        let signs = [TopicCatalog.fileName, OffsetCheckpoint.recoveryPoint.rawValue]
+        guard try signs.contains(where: { try world.files.attributes(path + "/" + $0) != nil })
+        else { throw LogStoreError.io(path: path, reason: "there is no store in \(path)") }
+    }
+
+    mutating func run() throws {
+        for number in 1...Self.openings {
+            let directory = try LogDirectory.open(
+                path, world: world, defaults: TopicSettings().logConfiguration,
+                hooks: StoreDirectory.hooks(readsArchive: true),
+                keepsInventory: StoreOpening.keepsInventory(in: path, world.files),
+                lossAdvice: LogStoreError.lossAdvice, pageCache: nil)
+            // It stays as cleanly stopped as it was, also after an error.
+            defer { try? directory.close(brokerEpoch: directory.report.brokerEpoch) }
+            if try ClusterMembership(path: path, files: world.files).isMember() {
+                throw LogStoreError.belongsToCluster(path: path)
+            }
+            try salvage(directory, readsAll: number == 1)
+            guard let damage = directory.logs.compactMap(\.damage).first else {
+                try StoreDirectory.endTransactions(in: directory)
+                return try restoreDecisions(in: directory)
+            }
+            if number == Self.openings { throw damage }
+        }
+    }
+
+    /// Leaves each log that it changes damaged, so that the next opening recovers it.
+    private mutating func salvage(_ directory: LogDirectory, readsAll: Bool) throws {
+        let claims = LossCheck(directory, try TopicCatalog.read(in: path, world.files)).run()
+        let ledger = try ArchiveLedger.read(in: path, world.files)
+        for log in directory.logs
+        where log.topicPartition.topic != PartitionDirectoryName.metadataTopic {
+            let id = log.topicPartition
+            var end = Offset.zero
+            do { end = try log.logEndOffset } catch { if !log.isDamaged { throw error } }
+            guard readsAll || log.isDamaged else { continue }
+            let archived = ledger?.entry(id, of: log.topicID)
+            // The archive goes on only if no offset that it has is used again.
+            if log.isDamaged { end = archived?.head.nextOffset ?? .zero }
+            let plan = try SalvagePlan(
+                log, evicted: archived?.evictedBelow ?? .zero,
+                claimed: max(end, claims[id]?.end ?? .zero))
+            lastCommits[id] = plan.lastCommit
+            if !log.isDamaged {
+                guard plan.changesSegments else { continue }
+                log.refuseCalls(with: .lost([], in: log.directoryPath, "a segment is damaged"))
+            }
+            try plan.write(to: log)
+            losses += plan.losses
+        }
+    }
+
+    /// Writes the decisions again that `__cursors` has lost, or `TornCopyCheck` would go on missing them.
+    private func restoreDecisions(in directory: LogDirectory) throws {
+        guard let cursors = CursorTable.partition(in: directory) else { return }
+        var decisions: [CursorTable.Key: Int64] = [:]
+        for log in directory.logs where log !== cursors.log {
+            let partition = PartitionCore(log, clock: world.clock, cursors.transactions)
+            decisions[CursorTable.Key(endIn: partition)] = lastCommits[log.topicPartition]?.rawValue
+        }
+        let table = CursorTable(cursors.transactions)
+        let listed = try TopicCatalog.read(in: path, world.files).lines.map(\.id)
+        try table.load(cursors, live: Set(listed + directory.logs.map(\.topicID)))
+        try table.commit(decisions, movingBack: false)
+    }
+}

@@ -1,0 +1,270 @@
+import ApusPrimitives
+import ApusRecordFormat
+import ApusTestSupport
+import Testing
+
+@testable import ApusLogEngine
+@testable import LogCore
+
+@Suite("A store that has lost files while it was closed")
+struct LostFileTests {
+    enum Accident: CaseIterable {
+        case firstRemoved, middleRemoved, lastRemoved, allRemoved, directoryRemoved
+        case middleTruncated, lastTruncated, olderPutBack
+
+        /// Of the 12 records, three in each segment.
+        var lost: Range<Int64> {
+            switch self {
+            case .firstRemoved: 0..<3
+            case .middleRemoved: 3..<6
+            case .lastRemoved: 9..<12
+            case .allRemoved, .directoryRemoved: 0..<12
+            case .middleTruncated: 5..<6
+            case .lastTruncated: 11..<12
+            case .olderPutBack: 7..<12
+            }
+        }
+    }
+
+    private let scene: Scene
+    private let files = PosixFileSystem()
+    private var partition: String { scene.path + "/t-0" }
+    private var older: String { scene.directory.path + "/older" }
+
+    init() throws {
+        scene = try Scene()
+        var settings = TopicSettings()
+        settings.segmentBytes = 1200
+        settings.indexesKeys = true
+        try using { store in
+            try store.createTopic("other").append("kept")
+            try append(7, to: store.createTopic("t", settings: settings))
+        }
+        try TemporaryDirectory.copy(scene.path, to: older)
+        try using { try append(5, to: $0.topic("t")) }
+    }
+
+    @discardableResult
+    private func using<Value>(_ body: (LogStore) throws -> Value) throws -> Value {
+        let store = try LogStore.open(scene.path, world: scene.world)
+        let value = try body(store)
+        try store.close()
+        return value
+    }
+
+    private func append(_ count: Int, to topic: Topic) throws {
+        for _ in 0..<count {
+            try topic.append(RecordBytes(String(repeating: "x", count: 300)), key: "k")
+        }
+    }
+
+    private func segment(_ base: Int64, _ kind: LogFileName.Kind = .log) -> String {
+        partition + "/" + LogFileName.name(Offset(base), kind)
+    }
+
+    private func offsets(in store: LogStore) throws -> [Int64] {
+        var reader = try store.topic("t").reader()
+        return try offsets { try reader.next() }
+    }
+
+    private func offsetsReadOnly() throws -> [Int64] {
+        var reader = try ReadOnlyStore.open(scene.path).topic("t").reader()
+        return try offsets { try reader.next() }
+    }
+
+    private func offsets(_ next: () throws -> LogRecord?) throws -> [Int64] {
+        var found: [Int64] = []
+        while let record = try next() { found.append(record.offset) }
+        return found
+    }
+
+    private func remove(_ path: String) {
+        if (try? files.remove(path)) == nil { files.removeTree(path) }
+    }
+
+    private func putBack(_ name: String) throws {
+        remove(scene.path + "/" + name)
+        try files.rename(older + "/" + name, to: scene.path + "/" + name)
+    }
+
+    private func cause(_ accident: Accident) throws {
+        switch accident {
+        case .firstRemoved, .middleRemoved, .lastRemoved:
+            try files.remove(segment(accident.lost.lowerBound))
+        case .allRemoved: for base: Int64 in [0, 3, 6, 9] { try files.remove(segment(base)) }
+        case .directoryRemoved: files.removeTree(partition)
+        case .middleTruncated, .lastTruncated:
+            let file = try files.open(segment(accident.lost.lowerBound - 2), .readWrite)
+            try file.truncate(to: file.size() / 3 * 2)
+        case .olderPutBack: try putBack("t-0")
+        }
+    }
+
+    private func expectLoss(
+        _ text: String, at place: SourceLocation = #_sourceLocation, _ body: () throws -> Void
+    ) {
+        let said = storeError(body)?.description ?? "no error"
+        #expect(said.contains(text) && said.contains("LogStore.acceptLoss"), sourceLocation: place)
+    }
+
+    @discardableResult
+    private func accept() throws -> [Range<Int64>] {
+        try LogStore.acceptLoss(scene.path, world: scene.world).map(\.offsets)
+    }
+
+    @Test(
+        "every use names the lost offsets, until the loss is accepted", arguments: Accident.allCases
+    )
+    func accepted(accident: Accident) throws {
+        try cause(accident)
+        let text = "offsets \(accident.lost.lowerBound) to \(accident.lost.upperBound - 1) are lost"
+        for _ in 0..<2 {
+            expectLoss(text) { _ = try offsetsReadOnly() }
+            try using { store in
+                expectLoss(text) { _ = try offsets(in: store) }
+                expectLoss(text) { try append(1, to: store.topic("t")) }
+                expectLoss(text) { _ = try store.topic("t").newestValue(forKey: "k") }
+                expectLoss(text) { try store.backup(to: scene.directory.path + "/backup") }
+                #expect(try store.topic("other").values == ["kept"])
+                try store.runHousekeeping()
+            }
+        }
+        #expect(try accept() == [accident.lost])
+        #expect(try accept() == [])
+        let left = (0...12).filter { !accident.lost.contains($0) }
+        try using { store in
+            #expect(store.recovery.wasClosedCleanly)
+            try append(1, to: store.topic("t"))
+            #expect(try offsets(in: store) == left)
+            #expect(try store.topic("t").history(forKey: "k").records.map(\.offset) == left)
+        }
+        #expect(try offsetsReadOnly() == left)
+    }
+
+    @Test("files that are put back end the error", arguments: Accident.allCases)
+    func repaired(accident: Accident) throws {
+        let copy = scene.directory.path + "/copy"
+        try TemporaryDirectory.copy(partition, to: copy)
+        try cause(accident)
+        try using { store in expectLoss("are lost") { _ = try offsets(in: store) } }
+        try files.createDirectoryDurably(partition)
+        for name in try files.list(copy) {
+            try files.rename(copy + "/" + name, to: partition + "/" + name)
+        }
+        #expect(try using(offsets(in:)) == Array(0..<12))
+    }
+
+    @Test("a cursor shows a loss that the checkpoints have forgotten, and skips no new record")
+    func cursorBeyondEnd() throws {
+        try using { try $0.cursor(named: "c").reset(to: .latest, in: $0.topic("t")) }
+        for name in ["t-0", OffsetCheckpoint.recoveryPoint.rawValue] { try putBack(name) }
+        try using { store in
+            #expect(store.recovery.findings.map(\.isDamage) == [true])
+            expectLoss("ends at 7, but cursor c is at 12") { try append(1, to: store.topic("t")) }
+        }
+        #expect(try accept() == [7..<12])
+        try using { store in
+            try append(1, to: store.topic("t"))
+            #expect(try store.cursor(named: "c").lag(in: store.topic("t")) == 1)
+        }
+    }
+
+    @Test("lost cursor commits throw, and the cursor then starts again", arguments: [false, true])
+    func lostCursors(isWhole: Bool) throws {
+        try using { try $0.cursor(named: "c").reset(to: .latest, in: $0.topic("t")) }
+        let directory = scene.path + "/__cursors-0"
+        remove(isWhole ? directory : directory + "/" + LogFileName.name(.zero, .log))
+        try using { store in
+            expectLoss("__cursors-0") { _ = try store.cursor(named: "c").lag(in: store.topic("t")) }
+        }
+        expectLoss("__cursors-0") {
+            _ = try ReadOnlyStore.open(scene.path).topic("t").partition(0).position(ofCursor: "c")
+        }
+        #expect(try accept().count == 1)
+        #expect(try using { try $0.cursor(named: "c").lag(in: $0.topic("t")) } == 12)
+    }
+
+    @Test("of a damaged segment only the damaged batch is given up, and the file is kept")
+    func damagedBatch() throws {
+        let file = try files.open(segment(3), .readWrite)
+        try file.write(Bytes("?"), at: file.size() / 2)
+        try using { store in expectLoss("03.log is damaged") { _ = try offsets(in: store) } }
+        // The scene's file system has no hard links.
+        #expect(try LogStore.acceptLoss(scene.path).map(\.offsets) == [4..<5])
+        #expect(try files.attributes(partition + "/apus-damaged-3")?.size == file.size())
+        #expect(try using(offsets(in:)) == (0..<12).filter { $0 != 4 })
+    }
+
+    @Test("records whose marker is lost are given up, so that the next marker does not decide them")
+    func lostMarker() throws {
+        try using { store in
+            try store.transaction { try $0.append("undecided", key: "k", to: store.topic("other")) }
+        }
+        let file = try files.open(
+            scene.path + "/other-0/" + LogFileName.name(.zero, .log), .readWrite)
+        try file.truncate(to: file.size() - 1)
+        #expect(try accept() == [1..<3])
+        try using { store in
+            try store.transaction { try $0.append("next", key: "k", to: store.topic("other")) }
+            #expect(try store.topic("other").values == ["kept", "next"])
+        }
+    }
+
+    @Test("a transaction index that has lost entries is rebuilt", arguments: [false, true])
+    func transactionIndex(isRemoved: Bool) throws {
+        try using { store in
+            let core = try store.topic("t").partition(0).core
+            let records = [NewRecord("aborted", key: "k")]
+            _ = try core.write(core.batch(records, TopicSettings(), isTransactional: true))
+            try core.storeLog.endTransaction(.abort)
+        }
+        let name = try #require(try files.list(partition).first { $0.hasSuffix(".txnindex") })
+        try files.open(partition + "/" + name, .readWrite).truncate(to: 0)
+        if isRemoved { try files.remove(partition + "/" + name) }
+        #expect(try using(offsets(in:)) == Array(0..<12))
+    }
+
+    @Test(
+        "an inventory that an earlier release has left out of date is no alarm, and hides nothing")
+    func outdatedInventory() throws {
+        try using { store in
+            try store.topic("t").partition(0).deleteRecords(before: 10)
+            try store.runHousekeeping()
+        }
+        let path = scene.path + "/" + LogInventory.fileName
+        let outdated = try files.readAll(path, limit: 4096)
+        try using { store in
+            try store.deleteTopic("t")
+            try append(4, to: store.createTopic("t"))
+            try store.topic("t").partition(0).deleteRecords(before: 1)
+        }
+        try files.replace(path, with: outdated)
+        try using { _ in }
+        #expect(try offsetsReadOnly() == [1, 2, 3])
+        #expect(try using(offsets(in:)) == [1, 2, 3])
+    }
+
+    @Test(
+        "a topic with a loss can be deleted",
+        arguments: [Accident.middleRemoved, .directoryRemoved])
+    func deleted(accident: Accident) throws {
+        try cause(accident)
+        try using { store in
+            try store.deleteTopic("t")
+            try append(1, to: store.createTopic("t"))
+        }
+        #expect(try using { try offsets(in: $0) == [0] && $0.recovery.wasClosedCleanly })
+    }
+
+    @Test("a loss is accepted only in a store, and only while it is closed")
+    func refusals() throws {
+        let absent = scene.directory.path + "/absent"
+        #expect(
+            storeError { try LogStore.acceptLoss(absent) }?.description.contains("no store") == true
+        )
+        #expect(try files.attributes(absent) == nil)
+        try using { _ in
+            #expect(storeError { try accept() } == .locked(path: scene.path + "/.lock"))
+        }
+    }
+}
