@@ -7,7 +7,8 @@ internal import LogCore
 ///
 /// They overlap at disk calls. The follower polls in the middle of the writer's operations, and the writer
 /// works in the middle of the follower's reads and of backups. The writer may also be killed at any change
-/// to the disk. What a power cut may do is the subject of `LogSchedule`.
+/// to the disk. What a power cut may do is the subject of `LogSchedule`. At the end the store is closed, and
+/// copies of it lose files (`StoreLossTrial`).
 ///
 /// `@unchecked Sendable`: the disk calls back on the thread that runs the round.
 package final class StoreRound: @unchecked Sendable {
@@ -19,6 +20,7 @@ package final class StoreRound: @unchecked Sendable {
     }
 
     package static let operations = 60
+    private static let lossTrials = 4
     static let path = "/store"
 
     package let seed: UInt64
@@ -39,6 +41,8 @@ package final class StoreRound: @unchecked Sendable {
     var deletedTopics: Set<String> = []
     var serial = 0
 
+    /// The disk at some moments since a topic was last deleted.
+    private var earlier: [DiskState] = []
     private var follower: StoreFollower?
     /// What `records()` has returned of the topic `events` since the last check.
     private var snapshots: [[LogRecord]] = []
@@ -73,8 +77,11 @@ package final class StoreRound: @unchecked Sendable {
                 interruptionsLeft = 0
                 if let failure { throw failure }
                 try checkWhatWasRead()
+                if !deletedTopics.isEmpty { earlier = [] }
                 if number % 10 == 9 || !deletedTopics.isEmpty { try compareAll() }
+                if number % 10 == 4 { earlier.append(disk.state.after(.processDeath)) }
             }
+            try loseFiles()
         } catch {
             throw error as? Violation ?? Violation("\(trace.last ?? "opening") fails: \(error)")
         }
@@ -166,6 +173,18 @@ package final class StoreRound: @unchecked Sendable {
         try writing {
             try open()
             try absorb(isCertain: false)
+        }
+    }
+
+    private func loseFiles() throws {
+        let contents = try StoreContents(opened())
+        try opened().close()
+        let closed = disk.state.after(.nothing)
+        for _ in 0..<Self.lossTrials {
+            var trial = StoreLossTrial(on: closed, clock, expected: contents, committed: committed)
+            try trial.tamper(earlier, &random)
+            note("in a copy of the closed store, \(trial.changes.joined(separator: ", and "))")
+            try trial.check()
         }
     }
 
