@@ -17,7 +17,7 @@ extension LogStore {
     ///   for a list of topics that cannot be read; `storageFull`.
     @discardableResult
     public static func acceptLoss(_ path: String) throws -> [LostRecords] {
-        try acceptLoss(absolute(path), world: .posix(log: MessageLog(handler: nil)))
+        try acceptLoss(absolute(StorePath.of(path)), world: .posix(log: MessageLog(handler: nil)))
     }
 
     /// As the form that blocks.
