@@ -111,4 +111,20 @@ extension LogTests {
         #expect(try await bench.log.rows(output) == expected)
         #expect(job.status.lateRecords == 2)
     }
+
+    @Test("a window stays closed if its last record was ahead of the clock, within the tolerance")
+    func closedAfterEarlyRecord() async throws {
+        let bench = try JobBench()
+        let (input, output) = (try await bench.rig.topic("in"), try await bench.rig.topic("out"))
+        let day: Int64 = 86_400_000
+        let morning = (LogStore.now / day + 1) * day + 3_600_000
+        bench.clock.skip(milliseconds: morning - LogStore.now)
+        var job = StreamJob("job")
+        job.closesWindowsAtEnd = true
+        job.sum(input, into: output, size: .milliseconds(day), grace: .zero)
+        let rows = [Row("a", 1, at: morning + 300_000), Row("a", 2, at: morning)]
+        try await bench.run(job, on: rows, in: input, restarts: true)
+        #expect(try await bench.log.rows(output).map(\.value) == [1])
+        #expect(job.status.lateRecords == 1)
+    }
 }

@@ -474,7 +474,7 @@ final class StageRounds {
             guard stage.isStep else { return merge.isAtTargets }
             return closingOffsets.map { merge.hasEnded(owned, at: $0) } ?? false
         }
-        for owned in due { owned.clock.closeAll() }
+        for owned in due { owned.clock.closeAll(streamLimit: context.futureLimit) }
         return !due.isEmpty
     }
 

@@ -55,6 +55,8 @@ final class PartitionClock {
     @safe @exclusivity(unchecked) private(set) var mayBeDue: Bool
     /// Whether the end of the input is closing its windows.
     private(set) var isClosing = false
+    /// While it does: a stream time up to this one is not from the future.
+    private var closingLimit: Int64 = 0
 
     init(
         _ schedules: [Schedule], quietAfter: Int64?, holdsDeadlines: Bool, in state: PartitionState,
@@ -246,7 +248,7 @@ final class PartitionClock {
                 guard schedule.givesResults, case let next = schedule.nextTime, next < .max,
                     next > schedule.now
                 else { continue }
-                if schedule.now <= max(plausibleTime, schedule.closedTime) {
+                if schedule.now <= max(plausibleTime, closingLimit, schedule.closedTime) {
                     schedule.closedTime = next
                     isChanged = true
                 }
@@ -301,7 +303,9 @@ final class PartitionClock {
     /// Whether `closeAll` would change anything.
     var hasOpenWindows: Bool { schedules.contains { $0.givesResults && $0.nextTime < .max } }
 
-    func closeAll() {
+    /// - Parameter streamLimit: as for `arrive`. Without one, a later run must be able to come back from the future.
+    func closeAll(streamLimit: Int64) {
+        closingLimit = streamLimit == .max ? 0 : streamLimit
         isClosing = true
         mayBeDue = true
     }
