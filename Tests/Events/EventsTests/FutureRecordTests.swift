@@ -101,6 +101,23 @@ extension LogTests {
         #expect(try await bench.log.facts(of: "job-dead-letters") == nil)
     }
 
+    @Test("a job warns that its timers do not follow such records", arguments: [false, true])
+    func futureRecordWithTimers(hasLimit: Bool) async throws {
+        let bench = try JobBench()
+        let (input, output) = (try await bench.rig.topic("in"), try await bench.rig.topic("out"))
+        var job = StreamJob("job")
+        if !hasLimit { job.futureTolerance = nil }
+        let timers: JobTimers<String> = job.timers("timers", key: .utf8) { key, context in
+            try context.append(1, key: key, to: output)
+        }
+        job.on(input) { try $2.setTimer(at: $2.timestamp + 5, for: $0, in: timers) }
+        let tomorrow = LogStore.now + 86_400_000
+        let rows = [Row("a", 1, at: tomorrow), Row("b", 1, at: tomorrow + 10)]
+        try await bench.run(job, on: rows, in: input)
+        #expect(try await bench.log.rows(output).count == (hasLimit ? 0 : 1))
+        #expect(bench.warnings(with: "fires no timer").count == (hasLimit ? 1 : 0))
+    }
+
     @Test("a job loses no record on a machine whose clock has fallen behind")
     func clockBehind() async throws {
         let bench = try JobBench()

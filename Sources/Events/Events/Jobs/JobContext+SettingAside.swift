@@ -44,6 +44,16 @@ extension JobContext {
         }
     }
 
+    /// Warns that timers and times to live do not follow a record past `horizon`.
+    func warnOfIgnored(_ time: Int64, of record: LogRecord, of input: Int) {
+        warnings.warn(
+            .ignoredTime,
+            "the job \(job.name) fires no timer and expires no value for offset \(record.offset) of "
+                + "\(job.inputs[input].topic)-\(record.partition), because its time \(time) is too far "
+                + "ahead of this machine's clock (\(roundStart)); if times are ahead on purpose, set "
+                + "the job's futureTolerance to nil")
+    }
+
     /// Warns that the partition takes a record past `horizon`, because it does not trust the clock.
     func warnOfClock(in owned: OwnedPartition) {
         warnings.warn(
@@ -165,7 +175,7 @@ extension JobContext {
 /// Reports each kind of trouble at most every ten minutes.
 final class JobWarnings: Sendable {
     enum Kind: Hashable {
-        case futureDeadlines, rewound, setAside, clockBehind
+        case futureDeadlines, rewound, setAside, clockBehind, ignoredTime
         case future, placement, strayKey, splitKey, ownInput, shape, emptyState, waiting,
             trimming, rebalances
         case progress(String)

@@ -93,7 +93,8 @@ public struct StreamJob: Sendable {
     ///
     /// Windows and joins do not take a record that is further ahead, because it would make all later
     /// records late. It goes to their topic for late records, or else to `deadLetters`, and the job warns.
-    /// Without either it goes to `NAME-dead-letters`, which the job creates then. Handlers get it as usual.
+    /// Without either it goes to `NAME-dead-letters`, which the job creates then. Handlers get it as usual,
+    /// but it fires no timer and expires no value.
     ///
     /// Without a limit, such a record closes all windows and fires all timers, and the job warns. Timers
     /// recover with the next record. Windows and joins recover once the job has a limit.

@@ -298,7 +298,10 @@ final class StageRounds {
         var limit = present
         var streamLimit = context.futureLimit
         if time > context.horizon {
-            guard owned.isAhead(of: context.horizon) else { return true }
+            guard owned.isAhead(of: context.horizon) else {
+                if owned.clock.hasDeadlines { context.warnOfIgnored(time, of: record, of: input) }
+                return true
+            }
             context.warnOfClock(in: owned)
             limit = .max
             streamLimit = .max

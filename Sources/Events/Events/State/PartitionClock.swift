@@ -27,7 +27,8 @@ final class PartitionClock {
     let schedules: [Schedule]
     private let state: PartitionState
     private let quietAfter: Int64?
-    private let hasDeadlines: Bool
+    /// Whether it has timers or times to live.
+    let hasDeadlines: Bool
     /// Whether timers and times to live wait for `upstreamHold` too.
     private let holdsDeadlines: Bool
     private var storedHolds: StoredHolds
