@@ -160,4 +160,19 @@ import Testing
         }
         #expect(try await log.rows(output) == [Row("all", 1, at: 99), Row("all", 1, at: 199)])
     }
+
+    @Test("timers in a step hold a round time, so that they need not report each of theirs")
+    func timersHoldRoundTime() async throws {
+        var job = StreamJob("job")
+        let results = job.rekey("results", key: .utf8, value: .integer) { (step, out: Numbers) in
+            declare(.timers, in: &step) { try $0.append(1, key: "all", to: out) }
+        }
+        let counts = counts(in: &job)
+        job.on(results) { try $2.add($1, for: $0, to: counts) }
+        let busy = [980, 1040, 1070, 1200].map { Row(own[0][0], 1, at: $0) }
+        try await bench.run(job, on: busy + [Row(own[1][0], 1, at: 1090)], in: left)
+        #expect(try await log.rows(output).map(\.time) == [989])
+        try await bench.run(job, on: [Row(own[1][0], 1, at: 1200)], in: left)
+        #expect(try await log.rows(output).map(\.time) == [989, 1049, 1079])
+    }
 }

@@ -238,7 +238,8 @@ struct ModelPartition {
 
     private mutating func reportHeldTime() {
         guard let holder else { return }
-        let own = declarations.compactMap { heldTime(of: $0) } + effects.timerChecks
+        let timers = effects.timerChecks.map { $0 - $0 % 100 }
+        let own = declarations.compactMap { heldTime(of: $0) } + timers
         let time = own.reduce(upstreamHold) { min($0, $1) }
         if time == reportedHold { return }
         reportedHold = time

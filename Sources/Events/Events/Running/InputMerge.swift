@@ -91,6 +91,8 @@ final class InputMerge {
         fileprivate let origins: [(origin: Origin, place: Place)]
         /// The `JobStage.dueOrigin` of a channel's step.
         fileprivate var dueOrigin: Origin?
+        /// nil unless it is a channel of a step that reports what it holds.
+        fileprivate var holds: UpstreamHolds?
         @safe @exclusivity(unchecked) fileprivate var hasHead = false
         /// The head's turn. It is `.min` for a record that has no place in time, which goes at once.
         @safe @exclusivity(unchecked) private(set) var turn: Int64 = 0
@@ -175,7 +177,7 @@ final class InputMerge {
     let inputs: [Input]
     private let sources: [Source]
     /// By partition number, the channels of the steps that report what they hold.
-    private var holding: [Int: [Channel]] = [:]
+    private var holding: [Int: UpstreamHolds] = [:]
     /// Whether several sources meet in the handlers of one partition number.
     let hasMeetingSources: Bool
     /// Whether it waits for a source at all. The partitions of one input wait for each other too, so
@@ -225,8 +227,11 @@ final class InputMerge {
             for source in sources where source.input.queue.place.topic == step.job.name {
                 source.dueOrigin = origin
                 guard step.job.reportsHeldTime, let channel = source.channel else { continue }
-                try channel.loadHeldTime()
-                holding[source.input.queue.place.partition, default: []].append(channel)
+                let partition = source.input.queue.place.partition
+                let holds = holding[partition] ?? UpstreamHolds()
+                try holds.add(channel)
+                holding[partition] = holds
+                source.holds = holds
             }
         }
         self.inputs = inputs
@@ -368,14 +373,16 @@ final class InputMerge {
 
     /// Like `removeHead`, for a head that is a hold.
     func removeHold(of source: Source) throws {
-        if let time = source.entry?.record.timestamp { source.channel?.hold(at: time) }
+        if let time = source.entry?.record.timestamp, let channel = source.channel {
+            source.holds?.hold(at: time, in: channel)
+        }
         source.input.handledCount -= 1
         try removeHead(of: source)
     }
 
     /// The earliest time that is held upstream of the partition.
     func heldTime(upstreamOf owned: OwnedPartition) -> Int64 {
-        holding[owned.number]?.reduce(.max) { min($0, $1.heldTime) } ?? .max
+        holding[owned.number]?.earliest ?? .max
     }
 
     /// Puts the channels into the state.

@@ -12,17 +12,26 @@ enum ResultDelay: Sendable {
     case beforeDue(Int64)
     /// No result is more than this many milliseconds before the stream time.
     case beforeStreamTime(Int64)
+
+    var length: Int64 {
+        switch self {
+        case .beforeDue(let length), .beforeStreamTime(let length): length
+        }
+    }
 }
 
 extension Schedule {
     /// A step reports each change of a held time. One that follows the stream time changes only this often
     /// within its delay.
     private static let changesPerDelay: Int64 = 16
+    /// Timers have no delay, and each may have a time of its own. They hold a multiple of this.
+    private static let timerUnit: Int64 = 100
 
     /// No result that it has yet to give is earlier; `.max` if it has none.
     var heldTime: Int64 {
         guard let delay, case let next = nextTime, next < .max else { return .max }
         switch delay {
+        case .beforeDue where followsInput: return max(next, 0) / Self.timerUnit * Self.timerUnit
         case .beforeDue(let length): return max(next, length) - length
         case .beforeStreamTime(let length):
             let unit = max(length / Self.changesPerDelay, 1)
