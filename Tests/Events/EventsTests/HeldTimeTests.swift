@@ -58,12 +58,16 @@ import Testing
         }
     }
 
-    /// Every third left record has a partner. Partition 1 is quiet for most of the time.
-    private func feed(_ job: StreamJob, restarts: Bool) async throws {
+    /// Some keys of each partition.
+    private var own: [[String]] {
         let keys = (0..<100).map { "k\($0)" }
-        let own = [0, 1].map { number in
+        return [0, 1].map { number in
             keys.filter { log.backend.partition(of: RecordBytes($0), among: 2) == number }
         }
+    }
+
+    /// Every third left record has a partner. Partition 1 is quiet for most of the time.
+    private func feed(_ job: StreamJob, restarts: Bool) async throws {
         for number in 0..<30 {
             let row = Row(own[number % 14 == 1 ? 1 : 0][number], 1, at: 1000 + 20 * Int64(number))
             try await log.append([row], to: left)
@@ -174,5 +178,32 @@ import Testing
         #expect(try await log.rows(output).map(\.time) == [989])
         try await bench.run(job, on: [Row(own[1][0], 1, at: 1200)], in: left)
         #expect(try await log.rows(output).map(\.time) == [989, 1049, 1079])
+    }
+
+    /// Sums the results of a left join in a step.
+    private func joinInStep() -> StreamJob {
+        var job = StreamJob("job")
+        let results = job.rekey("results", key: .utf8, value: .integer) { (step, out: Numbers) in
+            declare(.leftJoin, in: &step) { try $0.append(1, key: "all", to: out) }
+        }
+        job.sum(results, into: output, grace: .zero)
+        return job
+    }
+
+    @Test(
+        "a quiet join holds nothing once its records have matched, wherever it stores them",
+        arguments: [1, 1 << 20])
+    func matchedJoin(cacheBytes: Int) async throws {
+        let (job, log) = (joinInStep(), try bench.rig.log(limits: { $0.cacheBytes = cacheBytes }))
+        let (quiet, busy) = (
+            own[1].prefix(9).map { Row($0, 1, at: 10) }, [Row(own[0][0], 1, at: 900)]
+        )
+        try await log.append(quiet + busy, to: left)
+        try await log.append(quiet.dropFirst() + busy, to: right)
+        try await log.run(job, until: .end)
+        #expect(try await log.rows(output) == [])
+        try await log.append(quiet.prefix(1), to: right)
+        try await log.run(job, until: .end)
+        #expect(try await log.rows(output) == [Row("all", 9, at: 99)])
     }
 }

@@ -219,8 +219,8 @@ struct ModelPartition {
         effects.streamTimes[name] = max(effects.streamTimes[name] ?? 0, min(wanted, upstreamHold))
     }
 
-    /// Windows hold the time of their earliest result. Sessions and outer joins hold the earliest time that a
-    /// result could have, rounded down to a sixteenth of their delay.
+    /// Windows hold the time of their earliest result. Sessions, and outer joins with an unmatched record, hold
+    /// the earliest time that a result could have, rounded down to a sixteenth of their delay.
     private func heldTime(of declaration: Declaration) -> Int64? {
         guard let entries = effects.entries[declaration.name], !entries.isEmpty,
             let now = effects.streamTimes[declaration.name]
@@ -229,7 +229,10 @@ struct ModelPartition {
         switch declaration.operation {
         case .windows(.hopping, _, _): return entries.map { $0.end - 1 }.min()
         case .windows(.session(let gap), let grace, _): delay = gap + grace
-        case .join(_, let within, let grace, let kind) where kind != .inner: delay = within + grace
+        case .join(_, let within, let grace, let kind) where kind != .inner:
+            guard entries.contains(where: { !$0.hasMatched && ($0.isLeft || kind == .outer) })
+            else { return nil }
+            delay = within + grace
         default: return nil
         }
         let time = max(now - delay, 0)

@@ -75,6 +75,7 @@ struct JoinRecords: Sendable {
             if side < times.outerSides, !record.hasMatched {
                 record.hasMatched = true
                 try state.set(stateKey, to: record.stored)
+                try countUnmatched(-1, in: state)
             }
             try visit(record.time, record.value)
         }
@@ -93,6 +94,7 @@ struct JoinRecords: Sendable {
         let stateKey = recordKey(
             key, bucket: number, side: side, number: bucket[side].upperBound - 1)
         try state.insert(stateKey, record.stored)
+        if side < times.outerSides, !record.hasMatched { try countUnmatched(1, in: state) }
         return stateKey
     }
 
@@ -121,7 +123,18 @@ struct JoinRecords: Sendable {
                 || state.get(recordKey(key, bucket: first, side: side, number: $0)) == nil
         }
         try state.set(bucketKey, to: bucket.stored)
-        return try stored.map { (key, side, try Self.record($0)) }
+        guard let record = try stored.map(Self.record) else { return nil }
+        if side < times.outerSides, !record.hasMatched { try countUnmatched(-1, in: state) }
+        return (key, side, record)
+    }
+
+    /// Earlier releases have not counted theirs, so the count stops at zero.
+    private func countUnmatched(_ change: Int64, in state: PartitionState) throws {
+        try state.update(keys(.joinUnmatched)) { old in
+            var reader = ByteReader(old ?? Bytes(numbers: 0))
+            let count = try reader.readInt64().asEventTime + change
+            return count > 0 ? Bytes(numbers: count) : nil
+        }
     }
 
     private static func record(_ stored: Bytes) throws -> Record {

@@ -123,7 +123,7 @@ final class StageRounds {
         due = partitions.filter(\.mayBeDue)
         // A partition without schedules is never due, and may not have reported in this assignment.
         for owned in partitions where reportsHeldTime && !owned.mayBeDue {
-            reportHeldTime(of: owned)
+            try reportHeldTime(of: owned)
         }
         context.beginRound(at: run.runtime.wallTime)
         merge.beginRound(horizon: context.horizon)
@@ -188,7 +188,7 @@ final class StageRounds {
         effects.counts.handled += 1
         guard try endCall(from: before, in: owned, path: [source.input.number]) else { return }
         try merge.removeHead(of: source)
-        if let owned { didHandleRecord(in: owned) }
+        if let owned { try didHandleRecord(in: owned) }
     }
 
     /// Moves the partition to its next record, and checks that record's key. Returns false if timers have
@@ -228,16 +228,16 @@ final class StageRounds {
         context.placement?.sample(key, encodedAs: key, of: input, in: partition)
     }
 
-    @inline(__always) private func didHandleRecord(in owned: OwnedPartition) {
+    @inline(__always) private func didHandleRecord(in owned: OwnedPartition) throws {
         owned.clock.didHandleRecord()
-        continueAfterInput(of: owned)
+        try continueAfterInput(of: owned)
     }
 
-    @inline(__always) private func continueAfterInput(of owned: OwnedPartition) {
+    @inline(__always) private func continueAfterInput(of owned: OwnedPartition) throws {
         if owned.mayBeDue {
             due.append(owned)
         } else if reportsHeldTime {
-            reportHeldTime(of: owned)
+            try reportHeldTime(of: owned)
         }
     }
 
@@ -248,15 +248,15 @@ final class StageRounds {
         move(owned, toTurn: source.turn)
         try merge.removeHold(of: source)
         owned.clock.hold(at: merge.heldTime(upstreamOf: owned))
-        continueAfterInput(of: owned)
+        try continueAfterInput(of: owned)
         try countCall(in: owned)
     }
 
     /// Tells all partitions downstream if the held time has changed.
     ///
     /// - Precondition: nothing is due.
-    @inline(never) private func reportHeldTime(of owned: OwnedPartition) {
-        let time = owned.clock.heldTime
+    @inline(never) private func reportHeldTime(of owned: OwnedPartition) throws {
+        let time = try owned.clock.heldTime()
         if time == owned.reportedHold { return }
         owned.reportedHold = time
         effects.rekeyed.appendHold(
@@ -317,8 +317,8 @@ final class StageRounds {
 
     /// Handles the next thing that is due. Returns false if nothing is.
     private func handleDue(in owned: OwnedPartition) throws -> Bool {
-        guard let number = owned.clock.nextDue() else {
-            if reportsHeldTime { reportHeldTime(of: owned) }
+        guard let number = try owned.clock.nextDue() else {
+            if reportsHeldTime { try reportHeldTime(of: owned) }
             return false
         }
         owned.clock.feeder = number
@@ -381,7 +381,7 @@ final class StageRounds {
             }
             guard isDone else { return }
             ownInputs.markFirst(in: &effects.output, with: owned.mark(for: topic))
-            didHandleRecord(in: owned)
+            try didHandleRecord(in: owned)
         } catch is CallFailure {
             ownInputs.postpone(needsOffsets: context.hasShownEarlyRecord)
         }

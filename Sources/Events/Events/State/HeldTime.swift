@@ -28,8 +28,9 @@ extension Schedule {
     private static let timerUnit: Int64 = 100
 
     /// No result that it has yet to give is earlier; `.max` if it has none.
-    var heldTime: Int64 {
-        guard let delay, case let next = nextTime, next < .max else { return .max }
+    func heldTime() throws -> Int64 {
+        guard let delay, case let next = nextTime, next < .max, try blocks?.hasUnmatched() ?? true
+        else { return .max }
         switch delay {
         case .beforeDue where followsInput: return max(next, 0) / Self.timerUnit * Self.timerUnit
         case .beforeDue(let length): return max(next, length) - length
@@ -40,8 +41,8 @@ extension Schedule {
     }
 
     /// The earliest time that its feeders hold, or theirs.
-    var timeHeldByFeeders: Int64 {
-        feeders.reduce(.max) { min($0, $1.heldTime, $1.timeHeldByFeeders) }
+    func timeHeldByFeeders() throws -> Int64 {
+        try feeders.reduce(.max) { try min($0, $1.heldTime(), $1.timeHeldByFeeders()) }
     }
 }
 

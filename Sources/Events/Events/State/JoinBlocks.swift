@@ -154,6 +154,11 @@ final class JoinBlocks {
         return nil
     }
 
+    /// Whether a record is unmatched, here or among those that the join stores by key.
+    func hasUnmatched() throws -> Bool {
+        try firstUnmatched != nil || state.get(keys(.joinUnmatched)) != nil
+    }
+
     func record(_ number: Int) throws -> JoinBlock.Record {
         let entry = index[number]
         var reader = ByteReader(try contents(of: block(of: entry)))

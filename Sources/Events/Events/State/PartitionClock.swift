@@ -36,6 +36,8 @@ final class PartitionClock {
     @safe @exclusivity(unchecked) private(set) var upstreamHold = Int64.max
     /// The number of the schedule whose closure is running; -1 in the handlers of records, and in an inner join.
     @safe @exclusivity(unchecked) var feeder = -1
+    /// Whether any schedule has one.
+    @safe @exclusivity(unchecked) private var hasFeeders: Bool
 
     /// The latest event time of the partition's records.
     @safe @exclusivity(unchecked) private var time: Int64 = 0
@@ -70,6 +72,7 @@ final class PartitionClock {
         hasDeadlines = schedules.contains(where: \.followsInput)
         self.holdsDeadlines = holdsDeadlines
         storedHolds = try StoredHolds(of: schedules, in: state)
+        hasFeeders = schedules.contains { !$0.feeders.isEmpty }
         mayBeDue = !schedules.isEmpty
         quiet = (now, 0)
         if schedules.isEmpty { return }
@@ -143,6 +146,8 @@ final class PartitionClock {
     func give(_ eventTime: Int64, to schedule: Schedule) {
         schedule.willChange(inCall: call)
         if feeder >= 0 { noteFeeder(of: schedule) }
+        // The event may change what it holds for others.
+        if hasFeeders { mayBeDue = true }
         if eventTime > schedule.wanted { want(eventTime, for: schedule) }
         schedule.last = .init(partitionTime: plausibleTime, streamTime: schedule.wanted)
         isChanged = true
@@ -154,6 +159,7 @@ final class PartitionClock {
             schedules[..<feeder].contains(where: { $0 === schedule })
         else { return }
         schedule.feeders.append(schedules[feeder])
+        hasFeeders = true
     }
 
     /// Sets the earliest time that the steps upstream hold.
@@ -168,7 +174,9 @@ final class PartitionClock {
     /// The earliest time that this partition holds, or a step upstream.
     ///
     /// - Precondition: nothing is due.
-    var heldTime: Int64 { schedules.reduce(upstreamHold) { min($0, $1.heldTime) } }
+    func heldTime() throws -> Int64 {
+        try schedules.reduce(upstreamHold) { try min($0, $1.heldTime()) }
+    }
 
     /// Must be called when a schedule has got something new.
     func didAdd(to schedule: Schedule) {
@@ -207,7 +215,7 @@ final class PartitionClock {
 
     /// The number of a schedule whose next thing is due. Windows and joins go first, in the job's order,
     /// and then the earliest of the others.
-    func nextDue() -> Int? {
+    func nextDue() throws -> Int? {
         repeat {
             var first: Int?
             nextDeadline = .max
@@ -222,15 +230,15 @@ final class PartitionClock {
             }
             reachedTime = max(reachedTime, min(nextDeadline, time))
             if nextDeadline <= time { return first }
-        } while followFeeders() || advanceWithoutRecord()
+        } while try followFeeders() || advanceWithoutRecord()
         mayBeDue = false
         return nil
     }
 
     /// Advances one schedule whose feeders have moved on, and returns whether there was one.
-    private func followFeeders() -> Bool {
+    private func followFeeders() throws -> Bool {
         for schedule in schedules where schedule.now < schedule.wanted && !schedule.followsInput {
-            let allowed = min(schedule.wanted, upstreamHold, schedule.timeHeldByFeeders)
+            let allowed = try min(schedule.wanted, upstreamHold, schedule.timeHeldByFeeders())
             guard allowed > schedule.now else { continue }
             advance(schedule, to: allowed)
             return true

@@ -57,6 +57,8 @@ struct StateKey: Sendable {
         case holds = 31
         /// Without a name, with an upstream partition and a step's name: the time that this partition holds.
         case upstreamHold = 32
+        /// How many of a join's records that are stored by key are unmatched, unless none is.
+        case joinUnmatched = 35
         /// Without a name, in a local copy only: the offset of the last record that it has, and a checksum.
         case lastCopied = 21
         /// Without a name: the `StageProgress`, which is the last record of each commit.
