@@ -206,4 +206,19 @@ import Testing
         try await log.run(job, until: .end)
         #expect(try await log.rows(output) == [Row("all", 9, at: 99)])
     }
+
+    @Test("a rare join follows the busy windows that it adds to", arguments: [false, true])
+    func rareJoin(restarts: Bool) async throws {
+        var job = StreamJob("job")
+        let busy = try await bench.rig.topic("busy", partitions: 2)
+        let counts = counts(in: &job)
+        job.on(busy) { try $2.add($1, for: "all", to: counts) }
+        declare(.leftJoin, in: &job) { try $0.add(1, for: "all", to: counts) }
+        try await log.append([Row("a", 1, at: 1000)], to: right)
+        try await log.append([Row("a", 1, at: 1000), Row("a", 1, at: 1065)], to: left)
+        let rows = [1060, 1200, 1300, 1400].map { Row("a", 10, at: $0) }
+        try await bench.run(job, on: rows, in: busy, restarts: restarts)
+        #expect(try await log.rowsInOrder(output).map(\.value) == [1, 11, 10, 10])
+        #expect(job.status.lateRecords == 0)
+    }
 }

@@ -44,6 +44,17 @@ extension Schedule {
     func timeHeldByFeeders() throws -> Int64 {
         try feeders.reduce(.max) { try min($0, $1.heldTime(), $1.timeHeldByFeeders()) }
     }
+
+    /// A join or windows among its feeders, or theirs, that are more than their own delay behind `time`, and
+    /// the stream time at which they would not be.
+    func laggingFeeder(behind time: Int64) -> (feeder: Schedule, time: Int64)? {
+        for feeder in feeders {
+            let needed = time - (feeder.delay?.length ?? 0)
+            if !feeder.followsInput, feeder.wanted < needed { return (feeder, needed) }
+            if let found = feeder.laggingFeeder(behind: time) { return found }
+        }
+        return nil
+    }
 }
 
 /// Stores the feeders of a partition's schedules, and the stream times that they wait to reach. Most jobs have

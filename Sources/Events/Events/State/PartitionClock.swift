@@ -235,12 +235,18 @@ final class PartitionClock {
         return nil
     }
 
-    /// Advances one schedule whose feeders have moved on, and returns whether there was one.
+    /// Advances one schedule whose feeders have moved on, or a feeder that other records have left behind. Returns
+    /// whether there was one.
     private func followFeeders() throws -> Bool {
         for schedule in schedules where schedule.now < schedule.wanted && !schedule.followsInput {
             let allowed = try min(schedule.wanted, upstreamHold, schedule.timeHeldByFeeders())
-            guard allowed > schedule.now else { continue }
-            advance(schedule, to: allowed)
+            if allowed > schedule.now {
+                advance(schedule, to: allowed)
+                return true
+            }
+            let passed = min(schedule.wanted, plausibleTime) - (schedule.delay?.length ?? 0)
+            guard let lagging = schedule.laggingFeeder(behind: passed) else { continue }
+            want(lagging.time, for: lagging.feeder)
             return true
         }
         return false
