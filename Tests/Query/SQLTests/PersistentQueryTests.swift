@@ -111,6 +111,29 @@ import Testing
         #expect(try await shop.records("T").map { $0.value?.string } == ["2,1"])
     }
 
+    @Test("a quiet partition of a left join does not keep a later window open")
+    func quietPartitionOfLeftJoin() async throws {
+        for name in ["a", "b"] {
+            try await define(
+                "CREATE STREAM \(name) (k STRING KEY, g STRING, n INT) "
+                    + "WITH (KAFKA_TOPIC = '\(name)', VALUE_FORMAT = 'DELIMITED', PARTITIONS = 4)")
+        }
+        let span = "WITHIN 1 SECOND GRACE PERIOD 0 SECONDS"
+        try await define(
+            """
+            CREATE TABLE t AS SELECT a.g, COUNT(*) AS n FROM a LEFT JOIN b \(span) ON a.k = b.k
+            WINDOW TUMBLING (SIZE 1 SECOND) GROUP BY a.g EMIT FINAL;
+            CREATE TABLE s AS SELECT a.g, COUNT(*) AS n FROM a LEFT JOIN b \(span) ON a.k = b.k
+            LEFT JOIN c ON a.g = c.k WINDOW TUMBLING (SIZE 1 SECOND) GROUP BY a.g EMIT FINAL
+            """)
+        // Each key but the last gets one row, so some partitions stay quiet with an unmatched one.
+        try await shop.feed("a 1 p x,1", "a 2 q x,2", "a 3 r x,3", "a 4 s x,4", "a 5 t x,5")
+        #expect(try await shop.records("T").isEmpty)
+        try await shop.feed("a 10000 z x,6", "a 20000 z x,7", "a 30000 z x,8")
+        #expect(try await shop.records("T").map { $0.value?.string } == ["5", "1"])
+        #expect(try await shop.records("S").map { $0.value?.string } == ["5", "1"])
+    }
+
     @Test("bad records become dead letters, which outlive their query, and the others go on")
     func deadLetters() async throws {
         try await define("CREATE TABLE t AS SELECT k, SUM(6 / n) FROM o GROUP BY k")

@@ -19,8 +19,8 @@ final class OwnedPartition {
     @safe @exclusivity(unchecked) var mark: RecordBytes?
     /// nil unless the stage is a re-key step.
     var outbox: Outbox?
-    /// The held time that it has reported last in this assignment.
-    var reportedHold: Int64?
+    /// What it has reported last in this assignment: the held time, and its turn in units of `turnUnit`.
+    var reported: (hold: Int64?, units: Int64) = (nil, 0)
     /// The latest event time that the partition has come to.
     @safe @exclusivity(unchecked) var turn: Int64 = 0
 

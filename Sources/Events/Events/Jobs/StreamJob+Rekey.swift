@@ -85,9 +85,18 @@ extension StreamJob {
             step.reportsHeldTime =
                 readsAsStream(step) && step.holdsTime
                 && (reportsHeldTime || clocked.contains { !$0.followsInput })
+            if let unit = pace?.unit { (step.reportsHeldTime, step.turnUnit) = (true, unit) }
             return step
         }
     }
+
+    /// How its joins follow the turns of its steps; nil if they do not.
+    var pace: (lag: Int64, unit: Int64)? {
+        guard reportsHeldTime, let longestLag else { return nil }
+        return (longestLag, max(ownDelay / 4, 100))
+    }
+
+    private var ownDelay: Int64 { clocked.reduce(0) { $0 + ($1.delay?.length ?? 0) } }
 
     /// Whether it, or a step upstream, gives results after the time that they have.
     private var holdsTime: Bool {

@@ -132,6 +132,11 @@ public struct StreamJob: Sendable {
     package var holdsExpiry = false
     /// Whether it is a step that holds times for windows or a join downstream.
     var reportsHeldTime = false
+    /// If it holds times for others, its joins stay at most this many milliseconds behind the latest record in any
+    /// partition of its steps. So a quiet partition holds nothing for long. All its inputs have to be steps.
+    package var longestLag: Int64?
+    /// A step of such a stage reports each time that its turn passes a multiple of this.
+    var turnUnit: Int64?
     /// Whether it has a state for its positions even if it declares none, so that they outlast its group's offsets.
     package var storesPositions = false
     /// Its caches are so many times smaller than usual.

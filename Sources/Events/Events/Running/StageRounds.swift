@@ -43,6 +43,8 @@ final class StageRounds {
     private let limits: EventRuntime.JobLimits
     private let largestRoundBytes: Int
     private let reportsHeldTime: Bool
+    private let turnUnit: Int64?
+    private let pace: (lag: Int64, unit: Int64)?
     private let clock: any Clock
     /// One moment by both of the machine's clocks.
     private let loadTime: (monotonic: MonotonicTime, wall: Int64)
@@ -84,6 +86,8 @@ final class StageRounds {
         self.limits = limits
         largestRoundBytes = Self.largestCommitBytes / threads
         reportsHeldTime = stage.job.reportsHeldTime
+        turnUnit = stage.job.turnUnit
+        pace = stage.job.pace
         clock = run.runtime.world.clock
         now = run.runtime.now
         deadline = run.runtime.now
@@ -121,11 +125,11 @@ final class StageRounds {
         nextCheck = 0
         isUnfinished = false
         due = partitions.filter(\.mayBeDue)
+        context.beginRound(at: run.runtime.wallTime)
         // A partition without schedules is never due, and may not have reported in this assignment.
         for owned in partitions where reportsHeldTime && !owned.mayBeDue {
             try reportHeldTime(of: owned)
         }
-        context.beginRound(at: run.runtime.wallTime)
         merge.beginRound(horizon: context.horizon)
         ownInputs?.beginRound()
         // The first call sorts all sources. With many, that alone would use up the round's time.
@@ -245,20 +249,27 @@ final class StageRounds {
     @inline(never) private func handleHold(of source: InputMerge.Source, in owned: OwnedPartition)
         throws
     {
-        move(owned, toTurn: source.turn)
+        let turn = source.turn
+        move(owned, toTurn: turn)
         try merge.removeHold(of: source)
         owned.clock.hold(at: merge.heldTime(upstreamOf: owned))
+        // It is rounded, so a report that a step repeats after a restart changes nothing.
+        if let pace, (0...present).contains(turn) {
+            owned.clock.follow(turn / pace.unit * pace.unit - pace.lag)
+        }
         try continueAfterInput(of: owned)
         try countCall(in: owned)
     }
 
-    /// Tells all partitions downstream if the held time has changed.
+    /// Tells all partitions downstream if the held time has changed, or the turn has passed a `turnUnit`.
     ///
     /// - Precondition: nothing is due.
     @inline(never) private func reportHeldTime(of owned: OwnedPartition) throws {
         let time = try owned.clock.heldTime()
-        if time == owned.reportedHold { return }
-        owned.reportedHold = time
+        var units = owned.reported.units
+        if let turnUnit, owned.turn <= present { units = owned.turn / turnUnit }
+        if time == owned.reported.hold, units == owned.reported.units { return }
+        owned.reported = (time, units)
         effects.rekeyed.appendHold(
             of: time, upstream: owned.number, turn: owned.turn, readers: stage.outputPartitions)
     }

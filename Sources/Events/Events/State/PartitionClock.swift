@@ -8,6 +8,7 @@ internal import ApusPrimitives
 /// | `arrive`: a record is next | `time` advances, or comes back from the future |
 /// | `give`: windows or a join get a record | their stream time advances, but not past a time that is held for them |
 /// | `hold`: a step reports what it holds | stream times that have waited for it advance |
+/// | `follow`: other partitions have moved on | stream times advance, in a stage with `longestLag` |
 /// | `didHandleRecord` | windows and joins that have been quiet for `quietAfter` follow the partition |
 /// | `passQuietTime`: no record has come | `time` advances with the machine's clock |
 /// | `closeAll`: the input has ended | windows and outer joins advance until they are empty |
@@ -168,6 +169,13 @@ final class PartitionClock {
         upstreamHold = new
         for schedule in schedules where !schedule.followsInput && schedule.now < schedule.wanted {
             want(schedule.wanted, for: schedule)
+        }
+    }
+
+    /// Moves the stream times that are behind a time which other partitions have passed.
+    func follow(_ passed: Int64) {
+        for schedule in schedules where !schedule.followsInput && schedule.wanted < passed {
+            want(passed, for: schedule)
         }
     }
 

@@ -176,6 +176,10 @@ struct QueryJob: Sendable {
         let grace = Duration.milliseconds(join.grace)
         job.hasKafkasGrace = true
         if join.isLeft {
+            // A row that is further behind than this would be late for the window.
+            job.longestLag = plan.window.map {
+                (within + .milliseconds($0.grace)).wholeMilliseconds
+            }
             job.leftJoin(
                 "pairs", left, right, within: within, grace: grace, late: nil, joined: joined)
         } else {
