@@ -221,4 +221,16 @@ import Testing
         #expect(try await log.rowsInOrder(output).map(\.value) == [1, 11, 10, 10])
         #expect(job.status.lateRecords == 0)
     }
+
+    @Test("a job warns when a quiet partition of a step has kept its windows open for long")
+    func staleHold() async throws {
+        let job = joinInStep()
+        try await log.append([Row(own[1][0], 1, at: 10)], to: left)
+        for (time, warnings) in [(1000, 0), (2000, 0), (100_000, 1)] as [(Int64, Int)] {
+            let rows = [Row(own[0][0], 1, at: time)]
+            try await log.append(rows, to: right)
+            try await bench.run(job, on: rows, in: left)
+            #expect(bench.warnings(with: "set the job's quietAfter").count == warnings)
+        }
+    }
 }

@@ -175,7 +175,7 @@ extension JobContext {
 /// Reports each kind of trouble at most every ten minutes.
 final class JobWarnings: Sendable {
     enum Kind: Hashable {
-        case futureDeadlines, rewound, setAside, clockBehind, ignoredTime
+        case futureDeadlines, rewound, setAside, clockBehind, ignoredTime, staleHold
         case future, placement, strayKey, splitKey, ownInput, shape, emptyState, waiting,
             trimming, rebalances
         case progress(String)

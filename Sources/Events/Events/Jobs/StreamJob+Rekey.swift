@@ -96,6 +96,12 @@ extension StreamJob {
         return (longestLag, max(ownDelay / 4, 100))
     }
 
+    /// How far its stream times can be held back while all partitions get records.
+    var longestHold: Int64 {
+        let upstream = steps.filter(readsAsStream).map(\.longestHold).max() ?? 0
+        return upstream + 2 * ownDelay + (longestLag ?? 0)
+    }
+
     private var ownDelay: Int64 { clocked.reduce(0) { $0 + ($1.delay?.length ?? 0) } }
 
     /// Whether it, or a step upstream, gives results after the time that they have.

@@ -28,6 +28,9 @@ final class StageRounds {
     /// While calls take microseconds, the clock is read only after so many.
     private static let callsBetweenClocks = 8
 
+    /// A partition counts as quiet when the time that it holds is this much older than its delays explain.
+    private static let staleHoldMilliseconds: Int64 = 60_000
+
     /// Undoes the early handling of a record whose handler has asked for its offset.
     private struct NeedsOffset: Error {}
 
@@ -44,6 +47,8 @@ final class StageRounds {
     private let largestRoundBytes: Int
     private let reportsHeldTime: Bool
     private let turnUnit: Int64?
+    /// A stream time that is held further back is reported; nil if `quietAfter` ends that.
+    private let longestHold: Int64?
     private let pace: (lag: Int64, unit: Int64)?
     private let clock: any Clock
     /// One moment by both of the machine's clocks.
@@ -88,6 +93,8 @@ final class StageRounds {
         reportsHeldTime = stage.job.reportsHeldTime
         turnUnit = stage.job.turnUnit
         pace = stage.job.pace
+        longestHold =
+            stage.job.quietAfter == nil ? stage.job.longestHold + Self.staleHoldMilliseconds : nil
         clock = run.runtime.world.clock
         now = run.runtime.now
         deadline = run.runtime.now
@@ -145,6 +152,7 @@ final class StageRounds {
             if failure.error is DecodedValues.EncodingFailed { throw failure.error }
             self.failure = failure
         }
+        warnOfStaleHolds()
         return try takeOutput()
     }
 
@@ -474,6 +482,22 @@ final class StageRounds {
             due.append(owned)
         }
         return !due.isEmpty
+    }
+
+    private func warnOfStaleHolds() {
+        guard let longestHold else { return }
+        for owned in partitions where !owned.mayBeDue {
+            // While the merge waits for a step, the report that ends the hold may be on its way.
+            guard let held = owned.clock.schedules.first(where: { $0.isHeld(beyond: longestHold) }),
+                merge.awaited == nil
+            else { continue }
+            run.warnings.warn(
+                .staleHold,
+                "the job \(stage.job.name) keeps the results of \(held.name.printable) in partition "
+                    + "\(owned.number) waiting at the time \(held.now), although its records have reached "
+                    + "\(held.wanted), because an earlier join, window or timer has an unfinished result in a "
+                    + "quiet partition; set the job's quietAfter")
+        }
     }
 
     /// With `closesWindowsAtEnd`, begins to close the windows of the partitions whose input has ended.

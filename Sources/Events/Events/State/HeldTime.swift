@@ -40,6 +40,11 @@ extension Schedule {
         }
     }
 
+    /// Whether something would be due if its stream time were not held back, by more than this.
+    func isHeld(beyond length: Int64) -> Bool {
+        !followsInput && wanted - now > length && nextTime <= wanted
+    }
+
     /// The earliest time that its feeders hold, or theirs.
     func timeHeldByFeeders() throws -> Int64 {
         try feeders.reduce(.max) { try min($0, $1.heldTime(), $1.timeHeldByFeeders()) }
