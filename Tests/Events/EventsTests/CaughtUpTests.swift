@@ -50,4 +50,20 @@ extension LogTests {
         try await eventually { try await rig.log.lag(of: "nobody", in: topic) == 3 }
         #expect(await backlog(of: topic, in: rig.log, as: nil) == [1])
     }
+
+    @Test("a reader catches up over the gaps of compaction", arguments: [false, true])
+    func caughtUpAfterCompaction(isNamed: Bool) async throws {
+        let rig = try Rig(.store)
+        let (store, topic) = (try #require(rig.store), numbers("table"))
+        var settings = TopicSettings.compacted
+        (settings.segmentBytes, settings.compaction.dirtyRatio) = (1024, 0)
+        _ = try await store.openTopic(topic.name, settings: settings)
+        for value in 1...Int64(60) {
+            try await rig.log.transaction { try $0.append(value, key: "k", to: topic) }
+        }
+        try await store.runHousekeeping()
+        let kept = try await rig.log.rows(topic).map(\.value).sorted()
+        #expect(kept.count < 30 && kept.last == 60)
+        #expect(await backlog(of: topic, in: rig.log, as: isNamed ? "reader" : nil) == kept)
+    }
 }
