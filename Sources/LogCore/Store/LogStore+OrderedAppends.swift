@@ -66,7 +66,7 @@ extension LogStore {
         var unsynced: [SyncTarget] = []
         for write in writes {
             // Its own caller learns how it ends.
-            if let earlier = write.topic.lastTransaction.withLock({ $0.take() }) {
+            if let earlier = committer.lastByTopic.withLock({ $0[ObjectIdentifier(write.topic)] }) {
                 try? committer.finish(earlier)
             }
             do {

@@ -60,20 +60,19 @@ extension LogStore {
     }
 
     private nonisolated(nonsending) func commit(_ transaction: Transaction) async throws {
-        let topics = transaction.parts.map(\.topic)
+        let topics = transaction.parts.map { ObjectIdentifier($0.topic) }
         // The queue's threads may keep their closures for a moment after this call, but not the store.
         let waiting = Guarded<Transaction?>(transaction)
-        let lanes = topics.map { ObjectIdentifier($0) }
-        let step: @Sendable (()) throws -> PendingTransaction? = { _ in
+        let step: @Sendable (()) throws -> PendingTransaction? = { [committer] _ in
             let transaction = waiting.withLock { $0.take() }
             let pending = try transaction.flatMap { try $0.store.submit($0) }
-            for topic in topics { topic.lastTransaction.withLock { $0 = pending } }
+            committer.lastByTopic.withLock { for topic in topics { $0[topic] = pending } }
             return pending
         }
-        if let pending = try await disk.run(inOrderOf: lanes, preparing: {}, step) {
+        if let pending = try await disk.run(inOrderOf: topics, preparing: {}, step) {
             defer {
-                for topic in topics {
-                    topic.lastTransaction.withLock { if $0 === pending { $0 = nil } }
+                committer.lastByTopic.withLock {
+                    for topic in topics where $0[topic] === pending { $0[topic] = nil }
                 }
             }
             // Its one thread commits all that have come by then.

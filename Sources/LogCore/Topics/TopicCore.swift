@@ -16,8 +16,6 @@ final class TopicCore: Sendable {
     private let turn = Atomic<Int>(0)
     /// As `TopicCatalog.Line.earlierCounts`. Set before `count` grows.
     let earlierCounts = Guarded<[Int]>([])
-    /// The last async transaction that writes here, until it has ended. A later async append must not pass it.
-    let lastTransaction = Guarded<PendingTransaction?>(nil)
     private let currentSettings: Guarded<TopicSettings>
 
     init(name: String, id: TopicID, partitions: [PartitionCore?], settings: TopicSettings) {

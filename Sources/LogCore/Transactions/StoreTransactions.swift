@@ -33,6 +33,9 @@ final class StoreTransactions: Sendable {
     private let cursors: CursorTable
     private let directory: LogDirectory
     private let queue = Guarded<[PendingTransaction]>([])
+    /// For each topic, the last async transaction that writes to it, until that has ended. A later async append must
+    /// not pass it.
+    let lastByTopic = Guarded<[ObjectIdentifier: PendingTransaction]>([:])
 
     /// Positions that one group may change, unless a single transaction has more.
     private static let groupLimit = 1000
