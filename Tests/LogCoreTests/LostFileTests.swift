@@ -169,6 +169,49 @@ struct LostFileTests {
         }
     }
 
+    /// Leaves the files as they are if the program is killed after `body`.
+    private func kill(after body: (LogStore) throws -> Void) throws {
+        let copy = scene.directory.path + "/killed"
+        try using { store in
+            try body(store)
+            try TemporaryDirectory.copy(scene.path, to: copy)
+        }
+        files.removeTree(scene.path)
+        try files.rename(copy, to: scene.path)
+    }
+
+    @Test(
+        "synced segments that are lost after a kill are named, and the later ones stay",
+        arguments: [(9, 9..<12), (12, 12..<15), (15, 15..<18), (18, 18..<19)]
+            as [(Int64, Range<Int64>)])
+    func killed(base: Int64, lost: Range<Int64>) throws {
+        try kill { store in
+            try append(7, to: store.topic("t"))
+            try store.topic("t").partition(0).core.synchronize(upTo: 19)
+        }
+        try files.remove(segment(base))
+        let text = "offsets \(lost.lowerBound) to \(lost.upperBound - 1) are lost"
+        if base < 18 { expectLoss(text) { _ = try offsetsReadOnly() } }
+        for _ in 0..<2 { try using { store in expectLoss(text) { _ = try offsets(in: store) } } }
+        #expect(try accept() == [lost])
+        try using { try append(1, to: $0.topic("t")) }
+        #expect(try using(offsets(in:)) == (0...19).filter { !lost.contains($0) })
+        #expect(try SyncMark.highest(among: files.list(partition)) == .zero)
+    }
+
+    @Test("a synced segment that is torn after a kill does not take the later ones with it")
+    func killedAndTorn() throws {
+        try kill { store in
+            try append(7, to: store.topic("t"))
+            try store.cursor(named: "c").reset(to: .latest, in: store.topic("t"))
+        }
+        let file = try files.open(segment(12), .readWrite)
+        try file.truncate(to: file.size() - 1)
+        try using { store in expectLoss("12.log is damaged") { _ = try offsets(in: store) } }
+        #expect(try LogStore.acceptLoss(scene.path).map(\.offsets) == [14..<15])
+        #expect(try using(offsets(in:)) == (0..<19).filter { $0 != 14 })
+    }
+
     @Test("lost cursor commits throw, and the cursor then starts again", arguments: [false, true])
     func lostCursors(isWhole: Bool) throws {
         try using { try $0.cursor(named: "c").reset(to: .latest, in: $0.topic("t")) }

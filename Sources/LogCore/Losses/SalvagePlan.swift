@@ -51,7 +51,7 @@ struct SalvagePlan {
         start =
             (log.isDamaged ? log.inventoryStart : nil)
             ?? max(checkpointed.lowerBound, bases.first ?? evicted)
-        end = max(checkpointed.upperBound, claimed)
+        end = max(checkpointed.upperBound, claimed, SyncMark.highest(among: names))
         reached = min(start, bases.first ?? start)
         for (number, base) in bases.enumerated() {
             // Kafka leaves gaps between segments, and a follower's offsets may jump.

@@ -14,6 +14,7 @@ internal import ApusRecordFormat
 /// | invalid bytes below the checkpointed recovery point | `damaged` |
 /// | other invalid bytes | nothing more for now: they are being written, or recovery will truncate them |
 /// | a gap before a segment that was flushed or compacted | `damaged` if the inventory says that there was none; otherwise go on after it |
+/// | a gap that begins below the `SyncMark` | `damaged` |
 /// | any other gap | nothing more for now: recovery will remove what follows |
 /// | the offset is before the first segment, or after the last batch | `offsetOutOfRange` |
 ///
@@ -86,7 +87,7 @@ struct BatchWalk: Sendable {
 
     private mutating func search() throws -> RecordBatch? {
         // From the previous attempt. The checkpoints were read before this attempt began.
-        var before: (candidates: Candidates, flushed: Offset, cleaned: Offset)?
+        var before: (candidates: Candidates, flushed: Offset, cleaned: Offset, synced: Offset)?
         attempts: for _ in 0..<Self.attempts {
             let candidates = Candidates(for: next, among: try partition.segments())
             wasLast = false
@@ -110,7 +111,8 @@ struct BatchWalk: Sendable {
             guard let seen = before, seen.candidates == candidates else {
                 before = (
                     candidates, try partition.checkpoint(.recoveryPoint),
-                    try partition.checkpoint(.cleaner)
+                    try partition.checkpoint(.cleaner),
+                    SyncMark.highest(among: try partition.files.list(partition.directory))
                 )
                 continue
             }
@@ -128,7 +130,10 @@ struct BatchWalk: Sendable {
             guard let following = candidates.following, let holder = candidates.holders.first else {
                 throw try partition.outOfRange(next)
             }
-            guard following <= max(seen.flushed, seen.cleaned) else { return nil }
+            guard following <= max(seen.flushed, seen.cleaned) else {
+                guard reached < min(seen.synced, following) else { return nil }
+                throw partition.lost(reached..<following)
+            }
             try partition.requireKnownGap(min(reached, next)..<following, after: holder.base)
             next = following
         }

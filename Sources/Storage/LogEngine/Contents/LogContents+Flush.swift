@@ -193,6 +193,7 @@ extension LogContents {
         }
         recoveryPoint = max(recoveryPoint, reached)
         flushedPlace = plan.place
+        moveSyncMark()
     }
 
     /// - Parameter plan: the plan that has run; nil if there was nothing to sync.

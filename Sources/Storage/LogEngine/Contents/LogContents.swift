@@ -54,6 +54,10 @@ struct LogContents: Sendable {
     var isDeletingOldest = false
     /// Files were created or renamed since the directory was last synced.
     var hasUnsyncedNames = false
+    /// The `SyncMark`s in the directory, ascending.
+    var syncMarks: [Offset] = []
+    /// No `SyncMark` is due until a segment begins at this offset or later.
+    var markedUpTo = Offset.zero
     /// Records appended since the last flush.
     var unflushedRecords: Int64 = 0
     /// When the oldest unflushed record was appended.

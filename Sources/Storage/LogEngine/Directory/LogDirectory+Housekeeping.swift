@@ -168,6 +168,7 @@ extension LogDirectory {
             for (log, error) in Log.flush(open) { try log.interrupt(ifToBlameFor: error) }
             try commits.journal?.close()
             if !(keepsLosses && showsLoss) { try replaceCheckpoints() }
+            for log in open where context.refusesLoss { try log.removeSyncMarks() }
             // With the marker the next owner would trust the damaged files.
             if all.contains(where: { !$0.isSound }) { return }
             try hooks.willMarkClean(context, open)

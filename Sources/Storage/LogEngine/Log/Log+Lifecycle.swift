@@ -139,6 +139,11 @@ extension Log {
         }
     }
 
+    /// The last step of a clean stop, after the checkpoints.
+    func removeSyncMarks() throws(LogError) {
+        try state.withLock { (state) throws(LogError) in try state.contents?.removeSyncMarks() }
+    }
+
     /// Rejects further calls and closes the files. Slices that are being sent stay readable. After this
     /// returns, nothing writes to the log's directory.
     func shut() {

@@ -118,6 +118,8 @@ extension Log {
     ) throws(LogError) {
         if try end < logStartOffset { try removeStartMark() }
         try withContents { (contents, _) throws(LogError) in
+            try contents.removeSyncMarks()
+            contents.markedUpTo = min(contents.markedUpTo, point)
             contents.recoveryCeiling = point
             contents.recoveryPoint = min(contents.recoveryPoint, point)
             if let mark = contents.highWatermark { contents.highWatermark = min(mark, end) }

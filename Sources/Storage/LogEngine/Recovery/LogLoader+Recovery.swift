@@ -55,6 +55,7 @@ extension LogLoader {
             if index > first, end != contents.segments[index].baseOffset,
                 try !acceptsGap(from: end, toSegment: index, &contents)
             {
+                try requireFlushedRecords(from: end, to: contents.segments[index].baseOffset)
                 try removeSegments(from: index, &contents)
                 break
             }
@@ -152,7 +153,7 @@ extension LogLoader {
         _ index: Int, _ scan: SegmentScan, _ reason: String, _ contents: inout LogContents
     ) throws(LogError) {
         let path = contents.segments[index].path(.log)
-        guard scan.nextOffset >= plan.recoveryPoint else {
+        guard scan.nextOffset >= syncedEnd else {
             throw .corrupt(file: path, position: scan.end, reason: reason)
         }
         if plan.isRecoveryPointLost,

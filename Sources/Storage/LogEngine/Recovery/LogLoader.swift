@@ -40,6 +40,8 @@ struct LogLoader {
     private(set) var wasLeftByKafka = false
     /// The recovery point for the next start, if the log turns out to be damaged.
     var flushedUpTo: Offset?
+    /// The records below it were on disk: the recovery point, or after a store's crash its `SyncMark`.
+    private(set) var syncedEnd: Offset
     private(set) var findings: [RecoveryReport.Finding.Kind] = []
     /// Segments with transaction markers that have come without any index.
     private(set) var doubtful: Set<Offset> = []
@@ -53,6 +55,7 @@ struct LogLoader {
         self.directory = directory
         self.plan = plan
         flushedUpTo = plan.flushedUpTo
+        syncedEnd = plan.recoveryPoint
         self.configuration = configuration
         self.highWatermark = highWatermark
         self.now = now
@@ -72,6 +75,8 @@ struct LogLoader {
         isSynced: Bool, scanned: (Int) -> Void
     ) throws(LogError) -> LogContents {
         let found = try listFiles(isSynced: isSynced || plan.isClean)
+        let usesMarks = context.refusesLoss && !plan.isClean
+        if usesMarks { syncedEnd = max(syncedEnd, found.syncMarks.max() ?? .zero) }
         if found.logs.isEmpty { try requireFlushedRecords(from: .zero) }
         var contents = LogContents(
             context: context, partition: partition, directory: directory,
@@ -81,6 +86,8 @@ struct LogLoader {
             producers: ProducerTable(
                 limit: configuration.maximumProducers, memory: context.producerMemory))
         contents.snapshots = found.snapshots
+        contents.syncMarks = found.syncMarks.sorted()
+        contents.markedUpTo = syncedEnd
         if found.hasArchiveFile { contents.archive = try readArchiveFile().map(ArchiveLink.init) }
         var epochs = try readEpochs()
         if epochs?.latest ?? .none < context.inventory?[partition]?.epoch ?? .none { epochs = nil }
@@ -103,7 +110,9 @@ struct LogLoader {
             let flushed = contents.segmentIndex(for: plan.recoveryPoint) ?? 0
             try rebuildMissingIndexes(&contents, flushed, found)
             try recover(&contents, isSynced: isSynced, scanned)
+            try requireFlushedRecords(from: contents.endOffset)
         }
+        if context.inventory != nil, !usesMarks { try contents.removeSyncMarks() }
         if !isTrusted || epochs == nil { try readEarlierEpochs(&contents) }
         try settle(&contents)
         if highWatermark == nil { contents.highWatermark = nil }
@@ -111,14 +120,16 @@ struct LogLoader {
         return contents
     }
 
-    /// Throws for a store's log that ends at `end`, below its recovery point. Call it before a file is changed on account
+    /// Throws for a store's log that ends at `end`, below `syncedEnd`. Call it before a file is changed on account
     /// of that end, so that the missing ones can still be put back.
-    func requireFlushedRecords(from end: Offset) throws(LogError) {
+    ///
+    /// - Parameter next: where the next segment begins, if there is one.
+    func requireFlushedRecords(from end: Offset, to next: Offset = .zero) throws(LogError) {
         let first = max(end, plan.startOffset)
-        guard context.refusesLoss, LogInventory.covers(partition), first < plan.recoveryPoint else {
+        guard context.refusesLoss, LogInventory.covers(partition), first < syncedEnd else {
             return
         }
-        throw .lost([first..<plan.recoveryPoint], in: directory)
+        throw .lost([first..<(next > first ? next : syncedEnd)], in: directory)
     }
 
     private func listFiles(isSynced: Bool) throws(LogError) -> PartitionFiles {

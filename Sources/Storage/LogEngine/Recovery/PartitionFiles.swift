@@ -11,6 +11,7 @@ struct PartitionFiles {
     private(set) var transactional: Set<Offset> = []
     /// Offsets of snapshots, ascending.
     private(set) var snapshots: [Offset] = []
+    private(set) var syncMarks: [Offset] = []
     /// Files were removed or renamed.
     private(set) var wasRepaired = false
     private(set) var hasArchiveFile = false
@@ -49,6 +50,7 @@ struct PartitionFiles {
                 swaps.append(SwapFile(base: base, kind: kind, name: name))
             case .other:
                 if name == ArchiveFile.fileName { hasArchiveFile = true }
+                if let mark = SyncMark.offset(name) { syncMarks.append(mark) }
                 if let end = ArchiveFile.installEnd(ofFile: name) { installEnd = end }
             }
         }
