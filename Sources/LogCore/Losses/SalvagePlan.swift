@@ -24,6 +24,7 @@ struct SalvagePlan {
     private let log: Log
     private let start: Offset
     private let end: Offset
+    private let archived: Offset
     /// The offset after the last batch that stays.
     private var reached: Offset
     private var epoch = LeaderEpoch.zero
@@ -37,9 +38,10 @@ struct SalvagePlan {
 
     /// - Parameters:
     ///   - evicted: the offset below which an archive has the records.
+    ///   - archived: where the archive ends. No new batch spans that offset, so that uploads can go on from it.
     ///   - claimed: the log must reach at least this far.
     /// - Throws: `FileError`; `damaged` for messages of a format before Kafka 0.11, which are not lost.
-    init(_ log: Log, evicted: Offset, claimed: Offset) throws {
+    init(_ log: Log, evicted: Offset, archived: Offset, claimed: Offset) throws {
         let files = log.context.world.files
         let hasDirectory = try files.attributes(log.directoryPath) != nil
         let names = hasDirectory ? try files.list(log.directoryPath) : []
@@ -48,6 +50,7 @@ struct SalvagePlan {
         }.sorted()
         let checkpointed = log.checkpointedOffsets
         self.log = log
+        self.archived = archived
         start =
             (log.isDamaged ? log.inventoryStart : nil)
             ?? max(checkpointed.lowerBound, bases.first ?? evicted)
@@ -60,6 +63,12 @@ struct SalvagePlan {
             try read(base, before: bases[(number + 1)...])
         }
         if damage != nil || log.isDamaged { try fill(upTo: end) }
+        // An upload may read the active segment again, and would replace archived records with a filler. A filler may also
+        // take all the offsets that a segment spans.
+        let kept = bases.last { !discarded.contains($0) }
+        if let newest = written.keys.max(), newest >= kept ?? newest, reached > newest {
+            written[reached] = []
+        }
     }
 
     // MARK: Segments
@@ -144,7 +153,6 @@ struct SalvagePlan {
         let pieces = try filling(upTo: next)
         if pieces.isEmpty { return }
         written[first] = pieces
-        if next == end, next.distance(from: first) > Self.span { written[next] = [] }
     }
 
     /// The batches that take the offsets up to `next`.
@@ -168,9 +176,10 @@ struct SalvagePlan {
             firstLost = min(firstLost, header.baseOffset)
             reached = reached.advanced(by: 1)
         }
-        if reached < bound {
+        for limit in [min(archived, bound), bound] where reached < limit {
             let empty = RecordBatchBuilder(baseOffset: reached, leaderEpoch: epoch)
-            pieces.append(.new(try empty.build(lastOffset: bound.advanced(by: -1))))
+            pieces.append(.new(try empty.build(lastOffset: limit.advanced(by: -1))))
+            reached = limit
         }
         reached = next
         if next > start { note(max(firstLost, start).rawValue..<next.rawValue, reason) }

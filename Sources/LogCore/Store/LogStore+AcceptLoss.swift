@@ -94,6 +94,7 @@ private struct LossAcceptance {
             if log.isDamaged { end = archived?.head.nextOffset ?? .zero }
             let plan = try SalvagePlan(
                 log, evicted: archived?.evictedBelow ?? .zero,
+                archived: archived?.head.nextOffset ?? .zero,
                 claimed: max(end, claims[id]?.end ?? .zero))
             lastCommits[id] = plan.lastCommit
             if !log.isDamaged {

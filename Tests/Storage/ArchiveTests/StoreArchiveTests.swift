@@ -107,6 +107,34 @@ struct StoreArchiveTests {
         #expect(try failure(store.archiveNow).contains("gone away") && log.logStartOffset == .zero)
     }
 
+    @Test(
+        "uploads go on after a loss is accepted, and the archive keeps its records",
+        arguments: [1, 3], [false, true])
+    func acceptedLoss(archived: Int, isRemoved: Bool) throws {
+        let settings = scene.settings(sizes: ArchiveSizes())
+        var store = try scene.open("/store", settings)
+        _ = try fill(store, archived)
+        try store.archiveNow()
+        scene.objects.fail { _ in true }
+        _ = try fill(store, 3 - archived)
+        try store.close()
+        scene.objects.fail { _ in false }
+        let path = "/store/t-0/" + LogFileName.name(.zero, .log)
+        if isRemoved {
+            try scene.world.files.remove(path)
+        } else {
+            let file = try scene.world.files.open(path, .readWrite)
+            try file.write(Bytes("?"), at: file.size() / 2)
+        }
+        let lost = try LogStore.acceptLoss("/store", world: scene.world).map(\.offsets)
+        #expect(lost == [isRemoved ? 0..<3 : 1..<2])
+        store = try scene.open("/store", settings)
+        _ = try fill(store, 1)
+        try store.archiveNow()
+        try store.close()
+        #expect(try restoredOffsets() == (0...3).filter { $0 < archived || !lost[0].contains($0) })
+    }
+
     @Test("close ends a wait for a store that hangs, and warns")
     func hanging() throws {
         var settings = scene.settings()
