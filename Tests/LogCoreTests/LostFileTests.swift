@@ -212,6 +212,27 @@ struct LostFileTests {
         #expect(try using(offsets(in:)) == (0..<19).filter { $0 != 14 })
     }
 
+    @Test("a topic that a broker has served does not vanish with its only directory")
+    func adopted() throws {
+        try StoredTopic.note(adoptionBy: "c", of: { _ in true }, in: scene.path, files)
+        try cause(.directoryRemoved)
+        for _ in 0..<2 {
+            try using { store in expectLoss("0 to 11 are lost") { _ = try offsets(in: store) } }
+        }
+        #expect(try accept() == [0..<12])
+        #expect(try using { try $0.topic("t").partition(0).endOffset } == 12)
+    }
+
+    @Test("an empty partition of a topic that a broker has served gets its directory back")
+    func adoptedAndEmpty() throws {
+        try using { _ = try $0.createTopic("wide", partitions: 2) }
+        try StoredTopic.note(adoptionBy: "c", of: { _ in true }, in: scene.path, files)
+        files.removeTree(scene.path + "/wide-1")
+        try using { _ in }
+        #expect(try accept() == [])
+        #expect(try using { try $0.topic("wide").partition(1).endOffset } == 0)
+    }
+
     @Test("lost cursor commits throw, and the cursor then starts again", arguments: [false, true])
     func lostCursors(isWhole: Bool) throws {
         try using { try $0.cursor(named: "c").reset(to: .latest, in: $0.topic("t")) }

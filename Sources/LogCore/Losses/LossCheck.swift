@@ -55,6 +55,15 @@ struct LossCheck {
                 directory.addMissingLog(id, topicID: line.id)
             }
         }
+        // A cluster that deletes a topic leaves its line in the catalog, but not in the checkpoints.
+        for line in catalog.lines
+        where line.state == .live && line.cluster != nil && found[line.name] == nil {
+            let ids = line.partitions(in: 0..<line.partitions)
+            guard ids.contains(where: directory.missesRecords) else { continue }
+            for id in ids where directory.missesLog(of: id) {
+                directory.addMissingLog(id, topicID: line.id)
+            }
+        }
         // A broker may have a partition in another directory, but then these checkpoints do not list it.
         for (name, logs) in found.sorted(by: { $0.key < $1.key }) {
             guard let last = logs.last, catalog[name]?.state ?? .live == .live else { continue }
@@ -63,7 +72,7 @@ struct LossCheck {
             guard logs.count < count, TopicCatalog.partitionCounts.contains(count) else { continue }
             for index in 0..<count {
                 let id = TopicPartition(topic: name, partition: PartitionIndex(Int32(index)))
-                if directory.missesRecords(of: id) {
+                if directory.missesLog(of: id) {
                     directory.addMissingLog(id, topicID: last.topicID)
                 }
             }

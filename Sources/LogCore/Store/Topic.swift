@@ -24,7 +24,8 @@ public struct Topic: Sendable {
 
     // MARK: Partitions
 
-    /// All partitions, by number; without those whose directories are missing.
+    /// All partitions, by number. One whose directory is lost is among them, and throws `damaged`. Only those that a broker
+    /// kept in another log directory are left out.
     public var partitions: [LogPartition] {
         core.present.map { LogPartition(topic: self, core: $0) }
     }

@@ -30,6 +30,12 @@ extension LogDirectory {
         for directory in changed { try context.synchronizeNames(in: directory) }
     }
 
+    /// Whether the checkpoints list a partition that has no log here, also an empty one.
+    package func missesLog(of partition: TopicPartition) -> Bool {
+        log(partition) == nil
+            && (checkpoints.highWatermark[partition] ?? checkpoints.recoveryPoint[partition]) != nil
+    }
+
     /// Adds a damaged log for a partition that should have a directory here, and has none.
     package func addMissingLog(_ partition: TopicPartition, topicID: TopicID) {
         let plan = OpeningPlan(
