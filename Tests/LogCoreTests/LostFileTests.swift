@@ -233,6 +233,18 @@ struct LostFileTests {
         #expect(try using { try $0.topic("wide").partition(1).endOffset } == 0)
     }
 
+    @Test("an acceptance that fails names what it has given up")
+    func failedAcceptance() throws {
+        try files.remove(scene.path + "/other-0/" + LogFileName.name(.zero, .log))
+        let file = try files.open(segment(3), .readWrite)
+        try file.write(Bytes("?"), at: file.size() / 2)
+        try files.createDirectoryDurably(partition + "/apus-damaged-3/in-the-way")
+        let said = storeError { try accept() }?.description ?? "no error"
+        #expect(said.contains("apus-damaged-3") && said.contains("other-0 lacks offsets 0 to 0"))
+        files.removeTree(partition + "/apus-damaged-3")
+        #expect(try LogStore.acceptLoss(scene.path).map(\.offsets) == [4..<5])
+    }
+
     @Test("lost cursor commits throw, and the cursor then starts again", arguments: [false, true])
     func lostCursors(isWhole: Bool) throws {
         try using { try $0.cursor(named: "c").reset(to: .latest, in: $0.topic("t")) }

@@ -14,7 +14,8 @@ extension LogStore {
     ///
     /// - Returns: what was given up. That includes a transaction's records in a partition that has lost its marker.
     /// - Throws: `locked` while the store is open; `belongsToCluster`; `io`, also if there is no store at `path`; `damaged`
-    ///   for a list of topics that cannot be read; `storageFull`.
+    ///   for a list of topics that cannot be read; `storageFull`. A failure after it has begun to give records up is an
+    ///   `io` that names them, because the next call may not.
     @discardableResult
     public static func acceptLoss(_ path: String) throws -> [LostRecords] {
         try acceptLoss(absolute(StorePath.of(path)), world: .posix(log: MessageLog(handler: nil)))
@@ -28,15 +29,19 @@ extension LogStore {
 
     /// As above, in a world of the caller's.
     package static func acceptLoss(_ path: String, world: World) throws -> [LostRecords] {
+        var acceptance = try translatingErrors { try LossAcceptance(path, world) }
         do {
-            var acceptance = try LossAcceptance(path, world)
-            try acceptance.run()
-            return acceptance.losses
-        } catch let error as FileError {
-            throw LogStoreError(error)
-        } catch let error as LogError {
-            throw LogStoreError(error)
+            do { try translatingErrors { try acceptance.run() } } catch let error as LogError {
+                throw LogStoreError(error)
+            }
+        } catch  where !acceptance.losses.isEmpty {
+            let named = acceptance.losses.map(\.description).joined(separator: "; ")
+            throw LogStoreError.io(
+                path: path,
+                reason: "\(error); these records may have been given up already, and then no later "
+                    + "call names them: \(named)")
         }
+        return acceptance.losses
     }
 }
 
@@ -101,8 +106,9 @@ private struct LossAcceptance {
                 guard plan.changesSegments else { continue }
                 log.refuseCalls(with: .lost([], in: log.directoryPath, "a segment is damaged"))
             }
-            try plan.write(to: log)
+            // First, because a write that fails may have filled some of the holes.
             losses += plan.losses
+            try plan.write(to: log)
         }
     }
 
