@@ -212,6 +212,24 @@ struct LostFileTests {
         #expect(try using(offsets(in:)) == (0..<19).filter { $0 != 14 })
     }
 
+    @Test(
+        "another topic's retention does not make the store forget a loss",
+        arguments: [Accident.firstRemoved, .middleRemoved])
+    func retentionElsewhere(accident: Accident) throws {
+        try cause(accident)
+        try kill { store in
+            expectLoss("are lost") { _ = try offsets(in: store) }
+            let log = try store.topic("other").partition(0).core.log
+            try log.withdrawInventory()
+        }
+        try using { store in
+            expectLoss("are lost") { _ = try offsets(in: store) }
+            let values = try store.topic("other").values
+            #expect(values == ["kept"])
+        }
+        #expect(try accept() == [accident.lost])
+    }
+
     @Test("a topic that a broker has served does not vanish with its only directory")
     func adopted() throws {
         try StoredTopic.note(adoptionBy: "c", of: { _ in true }, in: scene.path, files)

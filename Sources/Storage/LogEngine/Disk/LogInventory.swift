@@ -60,6 +60,8 @@ final class LogInventory: Sendable {
         /// The `StartMark`s of the logs that had no checkpointed start when the file was read.
         var marks: [TopicPartition: Offset] = [:]
         var losses: [TopicPartition: LogLoss] = [:]
+        /// The logs of a store that only their entry shows to be damaged.
+        var refused: Set<TopicPartition> = []
     }
 
     private struct Stored {
@@ -70,6 +72,7 @@ final class LogInventory: Sendable {
     }
 
     static let fileName = "apus-inventory"
+    private static let noDescription = "-1 -1 -1 -1"
 
     /// nil for a broker, which refills a log or goes on with a gap. Otherwise a log that lacks records is damaged, and
     /// this says what its user can do.
@@ -197,16 +200,39 @@ final class LogInventory: Sendable {
     }
 
     /// Removes the file durably. Call it after a log's start has moved, and before the segments below it are deleted.
-    func withdraw(_ context: DirectoryContext) throws(LogError) {
+    ///
+    /// While the file shows a store's loss, only that log's lines go, if there is room to write the others again.
+    func withdraw(_ partition: TopicPartition, _ context: DirectoryContext) throws(LogError) {
+        let showsLoss = state.withLock { !$0.refused.isEmpty }
+        let path = context.path + "/" + Self.fileName
         try stored.withLock { (stored) throws(LogError) in
             stored.withdrawals += 1
             guard stored.exists else { return }
-            try context.committing { () throws(FileError) in
-                try context.files.removeIfPresent([context.path + "/" + Self.fileName])
+            var rest = showsLoss ? stored.content.flatMap { Self.without(partition, $0) } : nil
+            if let content = rest {
+                let isWritten = try context.succeedsUnlessShort { () throws(FileError) in
+                    try context.files.replace(path, with: content)
+                }
+                if !isWritten { rest = nil }
+            }
+            if rest == nil {
+                try context.committing { () throws(FileError) in
+                    try context.files.removeIfPresent([path])
+                }
             }
             try context.synchronizeNames(in: context.path)
-            (stored.content, stored.exists) = (nil, false)
+            (stored.content, stored.exists) = (rest, rest != nil)
         }
+    }
+
+    /// The file with a line that names the log and does not describe it; nil if the file is damaged.
+    private static func without(_ id: TopicPartition, _ content: Bytes) -> Bytes? {
+        guard let fields = try? CheckpointText.decode(content, fields: 6, file: fileName) else {
+            return nil
+        }
+        let name = "\(id.topic) \(id.partition) "
+        let others = fields.map { $0.joined(separator: " ") }.filter { !$0.hasPrefix(name) }
+        return CheckpointText.encode(others + [name + noDescription])
     }
 
     /// Writes the file after `checkpointStarts`, unless segments were deleted meanwhile. It returns the logs.
@@ -224,7 +250,7 @@ final class LogInventory: Sendable {
                 let more = (indexes[id] ?? []).map {
                     "\(TransactionIndex.lineMark) \($0.segment) \($0.segmentSize) \($0.size)"
                 }
-                return ([numbers ?? "-1 -1 -1 -1"] + more).map {
+                return ([numbers ?? Self.noDescription] + more).map {
                     "\(id.topic) \(id.partition) \($0)"
                 }
             })
@@ -267,11 +293,20 @@ final class LogInventory: Sendable {
         }
     }
 
+    /// Keeps the entry by which a store's log was found to be damaged, so that every later opening finds the same.
+    func noteRefusal(of partition: TopicPartition, by entry: Entry?) {
+        state.withLock { state in
+            state.entries[partition] = entry
+            state.refused.insert(partition)
+        }
+    }
+
     /// For logs that take the names of earlier ones.
     func forget(_ partitions: [TopicPartition]) {
         for id in partitions {
             update(id) { entry, loss in (entry, loss) = (nil, LogLoss()) }
             note([], of: id)
+            state.withLock { _ = $0.refused.remove(id) }
         }
     }
 

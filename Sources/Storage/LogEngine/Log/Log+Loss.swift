@@ -48,6 +48,7 @@ extension Log {
         if end < plan.recoveryPoint { found.end = end..<plan.recoveryPoint }
         let missing = found.gaps + (found.end.map { [$0] } ?? [])
         if context.refusesLoss, !found.gaps.isEmpty {
+            inventory.noteRefusal(of: topicPartition, by: expected)
             throw .lost(missing, in: contents.directory)
         }
         let indexes = inventory.transactionIndexes(of: topicPartition)

@@ -89,7 +89,9 @@ extension Log {
 
     /// Removes the inventory, which has the log's old start, until the next checkpoint.
     func withdrawInventory() throws(LogError) {
-        if LogInventory.covers(topicPartition) { try context.inventory?.withdraw(context) }
+        if LogInventory.covers(topicPartition) {
+            try context.inventory?.withdraw(topicPartition, context)
+        }
     }
 
     /// Like `lowerCheckpoints`, for emptying the log. If that is refused, the log gets its recovery point and its
