@@ -1,5 +1,5 @@
 package import ApusLogEngine
-internal import ApusPrimitives
+package import ApusPrimitives
 
 /// What any owner of a log directory has to do for a store that may have had it before.
 package enum StoreDirectory {
@@ -22,6 +22,30 @@ package enum StoreDirectory {
             try TransactionNote(context).remove(ifEndedIn: logs)
         }
         return hooks
+    }
+
+    /// For a broker's first start on a store. It would begin a partition again, empty, whose directory is missing, and
+    /// the store could then no longer tell. It only reads.
+    ///
+    /// - Parameter paths: the broker's log directories.
+    /// - Throws: `damaged`, which names the next step.
+    package static func requireAllPartitions(in paths: [String], _ files: any FileSystem)
+        throws(LogStoreError)
+    {
+        func has(_ name: String, in path: String) -> Bool {
+            do { return try files.attributes("\(path)/\(name)") != nil } catch { return true }
+        }
+        for path in paths where !has("meta.properties", in: path) {
+            let lines = (try? TopicCatalog.read(in: path, files).lines) ?? []
+            for line in lines where line.state == .live && line.cluster == nil {
+                for id in line.partitions(in: 0..<line.partitions)
+                where !paths.contains(where: { has("\(id)", in: $0) }) {
+                    throw .damagedPartition(
+                        file: "\(path)/\(id)", position: 0,
+                        reason: "the directory of this partition of the embedded store is missing")
+                }
+            }
+        }
     }
 
     /// Commits or aborts each unfinished transaction of a store. That is on disk when this returns.

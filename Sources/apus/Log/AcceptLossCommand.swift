@@ -16,7 +16,8 @@ enum AcceptLossCommand {
         }
         do {
             let losses = try LogStore.acceptLoss(
-                path.hasPrefix("/") ? path : shell.workingDirectory + "/" + path)
+                path.hasPrefix("/") || path.hasPrefix("file:/")
+                    ? path : shell.workingDirectory + "/" + path)
             for lost in losses { shell.output.write(line: "given up: \(lost)") }
             if losses.isEmpty { shell.output.write(line: "no record was given up") }
             return .success

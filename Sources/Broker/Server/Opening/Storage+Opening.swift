@@ -58,6 +58,7 @@ private struct StorageOpening {
         // Whose they are is looked at before anything is touched, and written when no other
         // process can do the same.
         try MetaProperties.check(paths, node: node, world: world)
+        try StoreDirectory.requireAllPartitions(in: paths, world.files)
         // A log that is opened has files, if it had none before.
         let traces =
             configuration.quorum.isAlone

@@ -228,6 +228,25 @@ struct EmbeddedDirectoryTests {
         #expect(try fixture.connect().values("orders", from: 0, partition: 1) == ["old"])
     }
 
+    @Test("no broker hides that a store has lost a partition's directory")
+    func lostDirectory() throws {
+        let (refused, fixture) = (try BrokerFixture(), try BrokerFixture())
+        let directory = "\(fixture.directory)/store"
+        let store = try LogStore.open(directory)
+        for partition in try store.createTopic("orders", partitions: 2).partitions {
+            try partition.append("old")
+        }
+        try store.close()
+        removeTree("\(directory)/orders-1")
+        let error = #expect(throws: (any Error).self) {
+            try refused.restart(with: ["log.dirs=\(directory)"])
+        }
+        #expect(error.map { "\($0)" }?.contains("accept-loss") == true)
+        #expect(try LogStore.acceptLoss(directory).map(\.offsets) == [0..<1])
+        try fixture.restart(with: ["log.dirs=\(directory)"])
+        #expect(try fixture.connect().values("orders", from: 0) == ["old"])
+    }
+
     @Test("a topic whose log has lost its id keeps its settings, and its records")
     func withoutID() throws {
         let fixture = try BrokerFixture()
