@@ -62,13 +62,16 @@ public final class JobContext {
 
     /// Appends a record to a topic, which must exist.
     ///
-    /// - Parameter timestamp: nil for that of the event.
+    /// - Parameter timestamp: nil for that of the event. If that is beyond `futureTolerance`, nil means the
+    ///   timestamp of its record, because a broker may refuse the other.
     public func append<Key, Value>(
         _ value: Value, key: Key? = nil, to topic: EventTopic<Key, Value>,
         headers: [LogHeader] = [], timestamp: Int64? = nil
     ) throws {
+        let isFromFuture = self.timestamp > horizon && !topic.codecs.isOfStep
         let record = try effects.output.encode(
-            value, key: key, for: topic, headers: headers, timestamp: timestamp ?? self.timestamp)
+            value, key: key, for: topic, headers: headers,
+            timestamp: timestamp ?? (isFromFuture ? current.timestamp : self.timestamp))
         guard topic.codecs.isOfStep else { return try append(record, to: topic.name) }
         guard topic.name == job.name else { throw undeclared("the re-key step \(topic.name)") }
         try rekey(record)
