@@ -199,6 +199,64 @@ struct LostFileTests {
         #expect(try SyncMark.highest(among: files.list(partition)) == .zero)
     }
 
+    @Test("the only segment of a program that never closes its store is missed", arguments: [1, 3])
+    func neverClosed(runs: Int) throws {
+        for _ in 0..<runs {
+            try kill { store in
+                let topic = try (try? store.topic("one")) ?? store.createTopic("one")
+                try topic.append("only")
+                try topic.partition(0).core.synchronize(upTo: topic.partition(0).endOffset)
+            }
+        }
+        try files.remove(scene.path + "/one-0/" + LogFileName.name(.zero, .log))
+        try using { store in
+            expectLoss("0 to \(runs - 1) are lost") { try append(1, to: store.topic("one")) }
+        }
+        #expect(try accept() == [0..<Int64(runs)])
+        #expect(try using { try $0.topic("one").partition(0).endOffset } == Int64(runs))
+    }
+
+    @Test(
+        "a backup that has the lost records is not replaced",
+        arguments: [Accident.firstRemoved, .middleRemoved, .lastRemoved])
+    func backupOfLost(accident: Accident) throws {
+        let (before, after) = (scene.directory.path + "/before", scene.directory.path + "/after")
+        try using { _ = try $0.backup(to: before) }
+        try cause(accident)
+        try accept()
+        try using { store in
+            let said = storeError { _ = try store.backup(to: before) }?.description ?? "no error"
+            #expect(
+                said.contains("offset \(accident.lost.lowerBound) of t-0, which this store has"))
+            for _ in 0..<2 { _ = try store.backup(to: after) }
+        }
+    }
+
+    @Test("a sound transaction index is not rebuilt at each opening")
+    func soundTransactionIndex() throws {
+        try using { store in
+            try store.transaction { try $0.append("undecided", key: "k", to: store.topic("other")) }
+        }
+        let file = try files.open(
+            scene.path + "/other-0/" + LogFileName.name(.zero, .log), .readWrite)
+        try file.truncate(to: file.size() - 1)
+        try accept()
+        #expect(try files.list(scene.path + "/other-0").contains { $0.hasSuffix(".txnindex") })
+        for _ in 0..<2 { #expect(try using { try $0.topic("other").values } == ["kept"]) }
+        #expect(!scene.lines.contains("txnindex is damaged"))
+    }
+
+    @Test("an empty list of topics names the next step, which works")
+    func emptyCatalog() throws {
+        let path = scene.path + "/" + TopicCatalog.fileName
+        try files.open(path, .readWrite).truncate(to: 0)
+        for error in [storeError { try using { _ in } }, storeError { try accept() }] {
+            #expect(error?.description.contains("from a backup, or remove it") == true)
+        }
+        try files.remove(path)
+        #expect(try using(offsets(in:)) == Array(0..<12))
+    }
+
     @Test("a synced segment that is torn after a kill does not take the later ones with it")
     func killedAndTorn() throws {
         try kill { store in

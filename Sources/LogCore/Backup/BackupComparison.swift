@@ -39,6 +39,10 @@ struct BackupComparison {
                 return "it has other records than this store at offset \(offset) of "
                     + partition.name
             }
+            if let offset = try firstGivenUp(in: partition) {
+                return "it has the record at offset \(offset) of \(partition.name), which this "
+                    + "store has lost"
+            }
         }
         return sharesTopic || isOfThisStore || isAncestor || ends.isEmpty
             ? nil : "it has none of this store's topics"
@@ -91,6 +95,56 @@ struct BackupComparison {
                 == nil
         else { return nil }
         return last.baseOffset
+    }
+
+    /// The first offset that the store has given up as lost, and at which the backup has a sound batch of records.
+    ///
+    /// Accepting a loss leaves its fillers in closed segments, so only those that are new to the backup are read.
+    private func firstGivenUp(in partition: StoreSnapshot.Partition) throws(FileError) -> Offset? {
+        let log = partition.core.log
+        for (base, size) in partition.listing.segments.dropLast() {
+            let name = LogFileName.name(base, .log)
+            if entries[partition.name + "/" + name]?.size == size { continue }
+            let file = try log.context.world.files.open(log.directoryPath + "/" + name, .read)
+            var scanner = BatchScanner(file: file, from: 0, to: size)
+            while case .batch(let header) = try scanner.peek() {
+                scanner.pass(header)
+                // A batch that compaction has emptied keeps its time.
+                guard header.recordCount == 0, header.maxTimestamp == .none,
+                    case let first = max(header.baseOffset, partition.listing.start),
+                    first < header.nextOffset,
+                    let offset = try firstBatch(in: first..<header.nextOffset, of: partition.name)
+                else { continue }
+                return offset
+            }
+        }
+        return nil
+    }
+
+    /// Where the backup's first sound batch of records among `offsets` begins.
+    private func firstBatch(in offsets: Range<Offset>, of partition: String) throws(FileError)
+        -> Offset?
+    {
+        let path = { partition + "/" + LogFileName.name($0, .log) }
+        let names = entries.keys.filter { $0.hasPrefix(partition + "/") && $0.hasSuffix(".log") }
+            .sorted()
+        let first = names.last { $0 <= path(offsets.lowerBound) } ?? ""
+        let buffer = ByteStorage(capacity: 65_536)
+        for name in names where name >= first && name < path(offsets.upperBound) {
+            let file = try files.open(directory.path + "/" + name, .read)
+            var scanner = BatchScanner(file: file, from: 0, to: entries[name]?.size ?? 0)
+            while case .batch(let header) = try scanner.peek() {
+                if header.recordCount > 0, !header.attributes.isControl,
+                    offsets.contains(header.lastOffset),
+                    try BatchScanner.verify(header, in: file, at: scanner.position, buffer: buffer)
+                        == nil
+                {
+                    return max(header.baseOffset, offsets.lowerBound)
+                }
+                scanner.pass(header)
+            }
+        }
+        return nil
     }
 
     /// nil if the log has deleted the offset, which it may do during a backup.

@@ -112,7 +112,16 @@ struct TopicCatalog: Sendable, Equatable {
         } catch {
             throw LogStoreError(error)
         }
-        return try TopicCatalog(decoding: bytes, file: path)
+        do throws(LogStoreError) {
+            return try TopicCatalog(decoding: bytes, file: path)
+        } catch {
+            guard case .damaged(let file, let position, let reason) = error else { throw error }
+            throw .damaged(
+                file: file, position: position,
+                reason: "\(reason); put the file back from a backup, or remove it: the topics then "
+                    + "keep their records and have the default settings, so set their retention again"
+            )
+        }
     }
 
     init(decoding bytes: Bytes, file: String) throws(LogStoreError) {

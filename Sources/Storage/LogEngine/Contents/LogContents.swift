@@ -58,6 +58,8 @@ struct LogContents: Sendable {
     var syncMarks: [Offset] = []
     /// No `SyncMark` is due until a segment begins at this offset or later.
     var markedUpTo = Offset.zero
+    /// The last owner did not stop cleanly, so a `SyncMark` is due for its records.
+    var isMarkOfEarlierRun = false
     /// Records appended since the last flush.
     var unflushedRecords: Int64 = 0
     /// When the oldest unflushed record was appended.

@@ -3,8 +3,8 @@ package import ApusPrimitives
 /// An empty file in the directory of a store's log. Every record below the offset in its name was on disk.
 ///
 /// Above the checkpointed recovery point, a power cut can leave any gap, and recovery removes what follows one. The mark
-/// tells a lost file from that. The first sync after a roll moves it, and a clean stop removes it. Nothing waits for its
-/// own name to be durable, because an older mark, or none, is true as well.
+/// tells a lost file from that. A log's first sync makes it, the first after a roll or a crash moves it, and a clean stop
+/// removes it. Nothing waits for its own name to be durable, because an older mark, or none, is true as well.
 package enum SyncMark {
     private static let prefix = "apus-synced-"
 
@@ -28,11 +28,12 @@ package enum SyncMark {
 }
 
 extension LogContents {
-    /// Call it when the recovery point has risen. It touches the disk only after a roll.
+    /// Call it when the recovery point has risen. It touches the disk only once for a segment, and once after a crash.
     mutating func moveSyncMark() {
-        guard segments[activeIndex].baseOffset >= markedUpTo, recoveryPoint > markedUpTo,
-            segments.count > 1, context.refusesLoss, LogInventory.covers(partition)
+        guard isMarkOfEarlierRun || segments[activeIndex].baseOffset >= markedUpTo,
+            recoveryPoint > markedUpTo, context.refusesLoss, LogInventory.covers(partition)
         else { return }
+        isMarkOfEarlierRun = false
         markedUpTo = recoveryPoint
         let path = SyncMark.path(recoveryPoint, in: directory)
         do throws(FileError) {

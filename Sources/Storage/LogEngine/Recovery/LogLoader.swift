@@ -88,6 +88,7 @@ struct LogLoader {
         contents.snapshots = found.snapshots
         contents.syncMarks = found.syncMarks.sorted()
         contents.markedUpTo = syncedEnd
+        contents.isMarkOfEarlierRun = usesMarks
         if found.hasArchiveFile { contents.archive = try readArchiveFile().map(ArchiveLink.init) }
         var epochs = try readEpochs()
         if epochs?.latest ?? .none < context.inventory?[partition]?.epoch ?? .none { epochs = nil }
@@ -333,12 +334,14 @@ struct LogLoader {
             isTrusted
             ? contents.segments.count : contents.segmentIndex(for: plan.recoveryPoint) ?? 0
         let listed = rebuildsLater ? [] : context.inventory?.transactionIndexes(of: partition) ?? []
-        let short = Set(contents.segmentsLackingAborted(listed))
-        for index in 0..<min(scanned, contents.segments.count) {
-            if !short.contains(index), try contents.segments[index].isTransactionIndexSound(context)
-            {
-                continue
-            }
+        let checked = 0..<min(scanned, contents.segments.count)
+        var unsound: Set<Int> = []
+        for index in checked where try !contents.segments[index].isTransactionIndexSound(context) {
+            unsound.insert(index)
+        }
+        // Only now, because the size of an index is unknown until it has been read.
+        unsound.formUnion(contents.segmentsLackingAborted(listed))
+        for index in checked where unsound.contains(index) {
             let path = contents.segments[index].path(.txnindex)
             if rebuildsLater, (try? files.attributes(path))?.size == Self.placeholder.count {
                 contents.segments[index].markAbortedMissing()
