@@ -163,6 +163,9 @@ package struct LeaderRole: Sendable {
     /// Whether readers wait for this leader's disk.
     package var needsSync: Bool { limit.needsSync(logEnd: logEnd) }
 
+    /// nil unless the topic is synced.
+    var flushedEnd: Offset? { limit.flushedEnd }
+
     package var lacksNote: Bool { limit.note == .missing }
 
     @inline(__always) package var isGapDue: Bool { logEnd < recovery.gapEnd }

@@ -10,7 +10,7 @@ package enum EpochNote: Sendable {
 /// Inputs: the log's end, and the disk's. Invariant: `end` never goes back, and lies between two batches.
 package struct ReadLimit: Sendable {
     /// nil unless the topic is synced.
-    private var flushedEnd: Offset?
+    private(set) var flushedEnd: Offset?
     private(set) var note: EpochNote
     private(set) var end = Offset.zero
 

@@ -91,6 +91,8 @@ package struct ReplicaMachine: Sendable {
     /// without the proposed replica.
     package private(set) var role: LeaderRole?
     package private(set) var intake = Intake.open
+    /// The last epoch that this replica has led in. nil once its topic is deleted.
+    private(set) var ended: EndedEpoch?
 
     package init(node: BrokerID, _ leadership: Leadership, minInSyncReplicas: Int, maxLag: Int64) {
         self.node = node
@@ -251,6 +253,7 @@ package struct ReplicaMachine: Sendable {
             // It may have moved since the new log took its own from the old one.
             if role != nil { effects.insert(.highWatermarkMoved) }
         case .retired(let isDeleted):
+            ended = isDeleted ? nil : role.map(EndedEpoch.init) ?? ended
             (phase, role) = (.retired(isDeleted: isDeleted), nil)
             effects.insert(.endWaits)
             if isHolding { endHold(&effects) }
@@ -300,6 +303,7 @@ package struct ReplicaMachine: Sendable {
     ) {
         let old = leadership
         if new.epoch > old.epoch {
+            if let role { ended = EndedEpoch(role) }
             (leadership, role) = (new, nil)
             hasFollowed = old.leader != node && old.leader != .none
             if canMove { phase = electedPhase }

@@ -211,7 +211,7 @@ extension Partition {
             // In a later epoch, other records may have the same offsets.
             guard state.machine.isLeading, let role = state.machine.role,
                 role.epoch == result.leaderEpoch
-            else { return (true, notLeading(state.machine.phase)) }
+            else { return (true, outcome(afterEpochOf: result, state.machine)) }
             if role.highWatermark >= end {
                 return (true, role.hasMinimum ? nil : Self.tooFewInSync)
             }
@@ -228,18 +228,14 @@ extension Partition {
         _ result: AppendResult, _ body: @escaping @Sendable (Refusal?) -> Void
     ) {
         let end = result.lastOffset.advanced(by: 1)
-        let (log, generation, refusal) = withState { state -> (Log, ReplicaGeneration, Refusal?) in
-            let isLeader =
-                state.machine.isLeading && state.machine.role?.epoch == result.leaderEpoch
-            if isLeader {
-                state.flushes.append(CommitWait(isWanted: nil, complete: body), until: end)
+        let (waiting, refusal) = withState { state -> ((Log, ReplicaGeneration)?, Refusal?) in
+            guard state.machine.isLeading, state.machine.role?.epoch == result.leaderEpoch else {
+                return (nil, outcome(afterEpochOf: result, state.machine))
             }
-            return (
-                state.log, state.machine.generation,
-                isLeader ? nil : notLeading(state.machine.phase)
-            )
+            state.flushes.append(CommitWait(isWanted: nil, complete: body), until: end)
+            return ((state.log, state.machine.generation), nil)
         }
-        if let refusal {
+        guard let (log, generation) = waiting else {
             // A leader whose epoch has only been renewed still has the records.
             noteFlush()
             return body(refusal)
@@ -252,6 +248,14 @@ extension Partition {
                 wait.complete(refusal)
             }
         }
+    }
+
+    /// What a producer is told when this replica no longer leads in the epoch of its append.
+    private func outcome(afterEpochOf result: AppendResult, _ machine: ReplicaMachine) -> Refusal? {
+        guard let ended = machine.ended, ended.epoch == result.leaderEpoch,
+            result.lastOffset < (result.isFlushDue ? ended.flushed : ended.committed)
+        else { return notLeading(machine.phase) }
+        return nil
     }
 
     /// Releases, now or later, a wait of `whenAcknowledged` that is no longer wanted.

@@ -133,6 +133,9 @@ package final class Partition: Sendable {
             state.uncommitted = nil
             wakeups.add(state.consumers)
             wakeups.add(state.followers)
+            if state.machine.role == nil, let flushed = state.machine.ended?.flushed {
+                wakeups.commits += state.flushes.popAll(upTo: flushed).map { ($0, nil) }
+            }
             let waits =
                 state.commits.popAll() + state.flushes.popAll() + state.confirmations.removeAll()
             wakeups.commits += waits.map { ($0, notLeading(state.machine.phase)) }
