@@ -41,6 +41,20 @@ struct EndedRoleTests {
         #expect(outcomes.all == [expected])
     }
 
+    @Test("an election between a write and its wait refuses only what was not committed")
+    func committed() throws {
+        let (lone, outcomes) = (try LonePartition(), Outcomes())
+        try lone.elect(1, epoch: 6, followers: [2])
+        let results = try ["committed", "not committed"].map {
+            try lone.partition.append(batch([$0]), acks: -1, now: PosixClock().wall())
+        }
+        try lone.fetch(by: 2, from: 1)
+        try #require(try lone.partition.highWatermark == Offset(1))
+        try lone.elect(2, epoch: 7, followers: [1])
+        for result in results { lone.partition.whenAcknowledged(result) { outcomes.add($0) } }
+        #expect(outcomes.all == [.noError, .notLeaderOrFollower])
+    }
+
     @Test("a refusal that waits for the controller's word does not wait beyond the leader epoch")
     func confirmation() throws {
         let broker = try BrokerParts()
