@@ -2,6 +2,7 @@ internal import ApusArguments
 internal import ApusLogEngine
 internal import ApusLogInspection
 internal import ApusPrimitives
+internal import LogCore
 
 /// `apus log verify`: says what is wrong and where, and how bad it is with the exit code.
 struct VerifyCommand {
@@ -30,17 +31,19 @@ struct VerifyCommand {
         }
         var (targets, code) = try LogCommand.targets(operands, shell)
         let form = FindingForm(output: shell.output, usesJSON: usesJSON)
-        var isInUse = false
-        var verifier = LogVerifier(files: shell.files, options: options) { findings, omitted in
+        var (isInUse, isDamaged) = (false, false)
+        func report(_ findings: [Finding], omitted: Int) {
             // The files of a running broker always look as they would after a crash.
             for finding in findings where !isInUse || finding.severity != .unclean {
                 form.write(finding)
+                if finding.severity == .damaged { isDamaged = true }
                 code = code.combined(with: finding.severity.exitCode)
             }
             if omitted > 0 { shell.errors.write("apus: \(omitted) more findings\n") }
         }
+        var verifier = LogVerifier(files: shell.files, options: options, report: report)
         for target in targets {
-            isInUse = false
+            (isInUse, isDamaged) = (false, false)
             if case .root(let path, _) = target, shell.isLocked(path + "/.lock") {
                 isInUse = true
                 shell.errors.write(
@@ -48,7 +51,15 @@ struct VerifyCommand {
                         "apus: \(path) is in use, so only damage is reported; stop the broker to check all"
                 )
             }
-            do throws(FileError) { try verifier.verify(target) } catch {
+            do throws(FileError) {
+                try verifier.verify(target)
+                if case .root(let path, _) = target, !isInUse, !isDamaged,
+                    try shell.files.attributes(path + "/meta.properties") == nil
+                {
+                    let missing = try MissingFiles.find(in: path, shell.files)
+                    report(missing.map { Finding(.damaged, $0.file, $0.reason) }, omitted: 0)
+                }
+            } catch {
                 shell.errors.write(line: "apus: \(error)")
                 code = code.combined(with: .io)
             }

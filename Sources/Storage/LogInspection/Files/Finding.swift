@@ -28,7 +28,7 @@ package struct Finding: Sendable, Equatable, CustomStringConvertible {
     /// What was found and what was expected.
     package let reason: String
 
-    init(
+    package init(
         _ severity: Severity, _ file: String, at position: Int? = nil, offset: Offset? = nil,
         _ reason: String
     ) {
