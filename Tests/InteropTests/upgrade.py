@@ -10,9 +10,11 @@ ACLs, quotas and users must stay as they are, and topics must get the default mi
 
 import argparse
 import json
+import os
 import re
 import shutil
 import signal
+import struct
 import subprocess
 import sys
 import tempfile
@@ -37,6 +39,7 @@ from confluent_kafka.admin import ConfigResource, NewTopic
 from confluent_kafka.schema_registry import SchemaRegistryClient, SchemaRegistryError
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
+from crc32c import crc32c
 from gateway import Gateway, avro_record
 from harness import require
 from httpx import TransportError
@@ -76,6 +79,9 @@ ALICE = {
 GROUPS = ("classic", "consumer")
 AVRO = SerializationContext("avro", MessageField.VALUE)
 NOTES = "data/apus-epoch-notes*"
+JOURNAL = "data/apus-journal/entries*"
+#: Where a journal's first frame begins (`JournalFile`).
+FIRST_FRAME = 8192
 #: Records that are further apart have a gap between them, and not just markers or aborted records.
 FAR = 1_000_000
 #: A load yields after each step whether it has advanced.
@@ -120,6 +126,32 @@ def compare(sent: list[Row], found: list[Row], compacted: bool = False) -> Itera
         yield f"{len(extra)} records are repeated, changed or aborted, first {extra[0]}"
     elif found != [row for row in sent if row in present]:
         yield "the records are out of order"
+
+
+def has_entries(journal: bytes) -> bool:
+    """Whether the first frame is whole, not empty, and of the generation that the header names."""
+    frame = journal[FIRST_FRAME:]
+    if len(frame) < 16:
+        return False
+    generation, checksum, length = struct.unpack_from(">8sII", frame)
+    is_whole = crc32c(frame[12 : 16 + length]) == checksum
+    return generation == journal[4:12] and length > 0 and is_whole
+
+
+def kill_with_journal(node: Node) -> None:
+    """Housekeeping empties the journal every second, so the node is frozen while its journal is read."""
+
+    def freeze_if_journaled() -> bool:
+        node.require_alive()
+        node.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, node.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+        if any(has_entries(file.read_bytes()) for file in node.directory.glob(JOURNAL)):
+            return True
+        node.process.send_signal(signal.SIGCONT)
+        return False
+
+    require(f"{node.name} has entries in its journal", True, freeze_if_journaled, PATIENCE)
+    node.kill()
 
 
 class Writer:
@@ -402,7 +434,7 @@ class Upgrade:
         self.log(f"compaction runs, and tiered offsets up to {last} are only in the bucket")
 
     def replace_node(self, node: Node, kill: bool) -> None:
-        (node.kill if kill else node.stop)()
+        (kill_with_journal if kill else Node.stop)(node)
         self.loads.require_progress()
         node.brokerd = str(self.new / "brokerd")
         earlier = len(node.log_text())
