@@ -18,12 +18,9 @@ import struct
 import subprocess
 import sys
 import tempfile
-import threading
 import time
-from collections import Counter, defaultdict
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, suppress
-from dataclasses import dataclass
+from contextlib import ExitStack, closing
 from itertools import count, pairwise
 from pathlib import Path
 
@@ -32,9 +29,9 @@ import machines
 from broker import Broker
 from buckets import BucketServer
 from clients.admin import confluent_admin, settle
-from clients.confluent import consumer, listed_ends, producer, read_to_end
+from clients.confluent import consumer
 from cluster import Cluster, Node, free_ports
-from confluent_kafka import KafkaException, Message, TopicPartition
+from confluent_kafka import TopicPartition
 from confluent_kafka.admin import ConfigResource, NewTopic
 from confluent_kafka.schema_registry import SchemaRegistryClient, SchemaRegistryError
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
@@ -43,11 +40,8 @@ from crc32c import crc32c
 from gateway import Gateway, avro_record
 from harness import require
 from httpx import TransportError
+from loads import GROUPS, PARTITIONS, PATIENCE, Load, Loads, Writer, partitions, read
 
-#: Revenue's topics have four partitions.
-PARTITIONS = 4
-#: Seconds between two steps of a load, and for anything that is waited for.
-PAUSE, PATIENCE = 0.5, 120
 SETTINGS = {
     "default.replication.factor": 3,
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -75,8 +69,6 @@ ALICE = {
     "sasl_username": "alice",
     "sasl_password": "secret",
 }
-#: A group of each protocol, with its name, reads the topic "plain".
-GROUPS = ("classic", "consumer")
 AVRO = SerializationContext("avro", MessageField.VALUE)
 NOTES = "data/apus-epoch-notes*"
 JOURNAL = "data/apus-journal/entries*"
@@ -84,48 +76,6 @@ JOURNAL = "data/apus-journal/entries*"
 FIRST_FRAME = 8192
 #: Records that are further apart have a gap between them, and not just markers or aborted records.
 FAR = 1_000_000
-#: A load yields after each step whether it has advanced.
-Load = Iterator[bool]
-
-
-@dataclass(frozen=True)
-class Row:
-    offset: int
-    key: bytes | None
-    value: bytes | None
-
-
-Rows = defaultdict[tuple[str, int], list[Row]]
-
-
-def add(rows: Rows, message: Message) -> None:
-    row = Row(message.offset(), message.key(), message.value())
-    rows[message.topic(), message.partition()].append(row)
-
-
-def partitions(topic: str, offset: int = 0) -> list[TopicPartition]:
-    return [TopicPartition(topic, index, offset) for index in range(PARTITIONS)]
-
-
-def read(address: str, topic: str) -> Rows:
-    rows: Rows = defaultdict(list)
-    with closing(consumer(address, auto_offset_reset="earliest")) as client:
-        ends = listed_ends(client, partitions(topic))
-        for message in read_to_end(client, partitions(topic), least_ends=ends):
-            add(rows, message)
-    return rows
-
-
-def compare(sent: list[Row], found: list[Row], compacted: bool = False) -> Iterator[str]:
-    """What is wrong with a partition. Compaction may remove all but each key's last record."""
-    needed = {row.key: row for row in sent}.values() if compacted else sent
-    acknowledged, present = set(sent), set(found)
-    if lost := [row for row in needed if row not in present]:
-        yield f"{len(lost)} acknowledged records are lost, first {lost[0]}"
-    if extra := [row for row in found if row not in acknowledged]:
-        yield f"{len(extra)} records are repeated, changed or aborted, first {extra[0]}"
-    elif found != [row for row in sent if row in present]:
-        yield "the records are out of order"
 
 
 def has_entries(journal: bytes) -> bool:
@@ -154,99 +104,20 @@ def kill_with_journal(node: Node) -> None:
     node.kill()
 
 
-class Writer:
-    """An idempotent producer that waits for its acknowledgements."""
-
-    def __init__(self, address: str, **settings: object) -> None:
-        self.client = producer(address, enable_idempotence=True, partitioner="murmur2", **settings)
-        self.reports: list[Message] = []
-
-    def send(self, topic: str, value: bytes, **fields: object) -> None:
-        self.client.produce(topic, value, on_delivery=lambda _, m: self.reports.append(m), **fields)
-
-    def finish(self, acknowledged: Rows) -> None:
-        assert self.client.flush(PATIENCE) == 0, "records are not acknowledged"
-        for message in self.reports:
-            assert not message.error(), f"a record is refused: {message.error()}"
-            add(acknowledged, message)
-        self.reports.clear()
-
-
-class Loads:
-    """Clients that stay up through the whole upgrade, each on its own thread."""
+class UpgradeLoads(Loads):
+    """Clients that stay up through the whole upgrade."""
 
     def __init__(self, address: str, registry: str) -> None:
-        self.address = address
+        super().__init__(address)
         self.registry = SchemaRegistryClient({"url": registry})
         #: Each phase has a new version of the schema, with this many fields.
         self.phase = 1
-        self.sent: Rows = defaultdict(list)
         self.encoded: dict[bytes, dict[str, int]] = {}
-        self.consumed: dict[str, Rows] = {group: defaultdict(list) for group in GROUPS}
-        self.steps: Counter[str] = Counter()
-        self.failures: list[str] = []
-        self.stopped: set[str] = set()
         loads = {name: self.write(name) for name in ("plain", "synced", "tiered", "compacted")}
         loads |= {"transactional": self.transact(), "avro": self.write_avro()}
         loads |= {"shop": self.sell(), "job": self.watch_job()}
         loads |= {group: self.consume(group) for group in GROUPS}
-        self.threads = {
-            name: threading.Thread(target=self.run, args=(name, load), daemon=True)
-            for name, load in loads.items()
-        }
-        for thread in self.threads.values():
-            thread.start()
-
-    def run(self, name: str, load: Load) -> None:
-        try:
-            while name not in self.stopped:
-                self.steps[name] += next(load)
-                time.sleep(PAUSE)
-        except Exception as error:
-            self.failures.append(f"load {name}: {error!r}")
-            raise
-
-    def require_progress(self) -> None:
-        before = self.steps.copy()
-
-        def stalled() -> list[str]:
-            assert not self.failures, self.failures
-            return [name for name in self.threads if self.steps[name] < before[name] + 5]
-
-        require("stalled loads", [], stalled, PATIENCE)
-
-    def stop(self, names: set[str]) -> None:
-        self.stopped |= names
-        for name in names:
-            self.threads[name].join(PATIENCE)
-            assert not self.threads[name].is_alive(), f"load {name} hangs"
-        assert not self.failures, self.failures
-
-    def write(self, topic: str) -> Load:
-        writer = Writer(self.address)
-        for step in count():
-            # Some keys are never written again, so compaction must keep the old release's records.
-            key = b"%d" % (step if step % 5 == 0 else step % 5)
-            for index in range(PARTITIONS):
-                writer.send(topic, b"%d of %d" % (step, index), key=key, partition=index)
-            writer.finish(self.sent)
-            yield True
-
-    def transact(self) -> Load:
-        writer = Writer(self.address, transactional_id="upgrade")
-        writer.client.init_transactions(PATIENCE)
-        for step in count():
-            writer.client.begin_transaction()
-            for index in range(PARTITIONS):
-                writer.send("transactional", b"%d" % step, partition=index)
-            writer.client.flush(PATIENCE)
-            time.sleep(PAUSE)
-            commits = step % 4 != 0
-            (writer.client.commit_transaction if commits else writer.client.abort_transaction)(
-                PATIENCE
-            )
-            writer.finish(self.sent if commits else defaultdict(list))
-            yield commits
+        self.start(loads)
 
     def encode(self, datum: dict[str, int], register: bool) -> bytes:
         """Asks the registry for the schema's id every time."""
@@ -294,23 +165,6 @@ class Loads:
                 waiting -= {m.partition() for m in client.consume(1000, 0) if not m.error()}
                 yield not waiting
 
-    def consume(self, group: str) -> Load:
-        settings = {"auto_offset_reset": "earliest", "enable_auto_offset_store": True}
-        client = consumer(self.address, group_id=group, group_protocol=group, **settings)
-        client.subscribe(["plain"])
-        committed: Counter[int] = Counter()
-        while True:
-            before = committed.total()
-            for message in client.consume(1000, 0):
-                if not message.error():
-                    assert message.offset() >= committed[message.partition()], "a commit is lost"
-                    add(self.consumed[group], message)
-            with suppress(KafkaException):
-                for place in client.commit(asynchronous=False):
-                    if not place.error and place.offset >= 0:
-                        committed[place.partition] = place.offset
-            yield committed.total() > before
-
 
 class Upgrade:
     """The processes, the steps of the upgrade, and the audit."""
@@ -344,8 +198,8 @@ class Upgrade:
         # This creates the job's topics.
         self.check_job(self.old)
         self.jobs = {name: self.start_job(self.old, name) for name in ("first", "second")}
-        self.loads = Loads(self.address, gateway.url)
-        stack.callback(self.loads.stopped.update, self.loads.threads)
+        self.loads = UpgradeLoads(self.address, gateway.url)
+        stack.push(self.loads)
 
     def log(self, text: str) -> None:
         print(f"{time.monotonic() - self.begun:6.1f} s  {text}", flush=True)
@@ -523,36 +377,10 @@ class Upgrade:
             self.end_phase(f"metadata.version {level}")
         self.require_housekeeping()
 
-    def require_offsets(self, group: str, offsets: list[int]) -> None:
-        with closing(consumer(self.address, group_id=group)) as client:
-
-            def committed() -> list[int]:
-                return [place.offset for place in client.committed(partitions("plain"), PATIENCE)]
-
-            require(f"offsets of group {group}", offsets, committed)
-
     def audit(self) -> Iterator[str]:
         loads = self.loads
-        loads.stop(set(loads.threads) - set(GROUPS))
-        self.require_offsets("idle", [3] * PARTITIONS)
-        for group in GROUPS:
-            ends = [loads.sent["plain", index][-1].offset + 1 for index in range(PARTITIONS)]
-            self.require_offsets(group, ends)
-        loads.stop(set(GROUPS))
-        for topic in (*TOPICS, "prices", "orders"):
-            found = read(self.address, topic)
-            for index in range(PARTITIONS):
-                for fault in compare(
-                    loads.sent[topic, index], found[topic, index], topic == "compacted"
-                ):
-                    yield f"{topic}-{index}: {fault}"
-        for group, consumed in loads.consumed.items():
-            for index in range(PARTITIONS):
-                # A group may read again what it had not committed.
-                once = list(dict.fromkeys(consumed["plain", index]))
-                yield from (
-                    f"group {group}: {f}" for f in compare(loads.sent["plain", index], once)
-                )
+        loads.require_offsets("idle", [3] * PARTITIONS)
+        yield from loads.audit([*TOPICS, "prices", "orders"])
         ids = {(value[:5], len(datum)): value for value, datum in loads.encoded.items()}
         for value in ids.values():
             loads.registry.clear_caches()
