@@ -5,9 +5,10 @@ from itertools import count
 from pathlib import Path
 
 import httpx
+from clients.confluent import Confluent
 from cluster import free_ports
 from harness import case, require
-from loads import PATIENCE, Load, Loads, read
+from loads import PATIENCE, Load, Loads
 
 from apache.distribution import FEW_PARTITIONS, KafkaContext, Script, write_properties
 
@@ -145,6 +146,6 @@ def copy_through_kills(context: KafkaContext) -> None:
             require("the sink's last line", lines[-1], lambda: distinct_lines(files["sink"])[-1], PATIENCE)
             for name in connectors:
                 require_owner(name)
-        stored = [row.value.decode() for row in read(cluster.bootstrap, "lines")["lines", 0]]
+        stored = [record.value.decode() for record in Confluent().consume(cluster.bootstrap, "lines", 0)]
         assert stored == lines, f"the topic's {len(stored)} records are not the file's {len(lines)} lines"
         assert distinct_lines(files["sink"]) == lines, "the sink's lines are not the source's"
