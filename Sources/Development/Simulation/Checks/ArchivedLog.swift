@@ -79,9 +79,16 @@ struct ArchivedLog {
             let last = batches[..<place].last(where: {
                 $0.producer.id == batch.producer.id && $0.commits == nil
             }),
-            last.start >= start, last.producer.epoch == batch.producer.epoch,
-            batch.producer.baseSequence != last.producer.baseSequence + Int32(last.timestamps.count)
+            last.start >= start, last.producer.epoch == batch.producer.epoch
         else { return nil }
+        let next = last.producer.baseSequence + Int32(last.timestamps.count)
+        if batch.producer.baseSequence == next { return nil }
+        // An idempotent producer goes on after the records that a known loss has taken.
+        if batch.producer.baseSequence > next, !batch.isTransactional,
+            batches(from: last.end, upTo: batch.start).contains(where: \.stored.isGap)
+        {
+            return nil
+        }
         return
             "\(batch.stored.text) do not continue their producer's sequence from offset \(last.start)"
     }

@@ -47,5 +47,5 @@ extension StoredLog {
 }
 
 extension StoredLog.Batch {
-    fileprivate var isGap: Bool { OffsetGap.isSize(Int64(end - start)) }
+    var isGap: Bool { OffsetGap.isSize(Int64(end - start)) }
 }
