@@ -11,9 +11,11 @@ struct StaleLeaderLogTests {
 
     /// Broker 4 is down, with an uncommitted record of epoch 1. In epoch 2, broker 5 has committed two
     /// records of epoch 0 that 4 lacks. nil if one of the links that this cuts leads to the active controller.
-    private func diverged(seed: UInt64, _ sabotage: Sabotage) throws -> ClusterField? {
+    private func diverged(seed: UInt64, isSynced: Bool, _ sabotage: Sabotage) throws
+        -> ClusterField?
+    {
         let field = try ClusterField(
-            of: 5, seed: seed, settings: [("acknowledge.after.flush", "true")],
+            of: 5, seed: seed, settings: [("acknowledge.after.flush", "\(isSynced)")],
             overrides: [
                 "replica.lag.time.max.ms=30000",
                 "replica.high.watermark.checkpoint.interval.ms=500",
@@ -37,12 +39,12 @@ struct StaleLeaderLogTests {
         return field
     }
 
-    private func afterPowerCut(_ sabotage: Sabotage) throws -> (
+    private func afterPowerCut(_ sabotage: Sabotage, isSynced: Bool = true) throws -> (
         field: ClusterField, committed: [StoredLog.Batch]
     ) {
         var found: ClusterField?
         for seed in 1...30 as ClosedRange<UInt64> where found == nil {
-            found = try diverged(seed: seed, sabotage)
+            found = try diverged(seed: seed, isSynced: isSynced, sabotage)
         }
         let field = try #require(found)
         try field.scene.pass(milliseconds: 1000)
@@ -56,6 +58,16 @@ struct StaleLeaderLogTests {
     @Test("they lose against records of an earlier epoch that were committed later")
     func olderRecordsCommittedLater() throws {
         try afterPowerCut(.none).field.requireRecords(0..<3)
+    }
+
+    @Test("they lose on a topic that opts out of syncs, if the power cut has taken nothing")
+    func unsyncedTopic() throws {
+        let (field, committed) = try afterPowerCut(.none, isSynced: false)
+        let kept = StoredLog(Self.log, on: field.node(5).content).batches
+        #expect(kept.first == committed.first)
+        withKnownIssue("such a topic notes no leader epochs, so the last record's epoch decides") {
+            #expect(kept == committed)
+        }
     }
 
     @Test(
