@@ -105,7 +105,9 @@ package struct Fitness: Sendable {
         for index in directories.indices { directories[index].waits.compare(with: means) }
         loops.compare(with: means)
         pauses.compare(with: means)
-        link.compare(with: peers.map { reports.echoes[$0.id] })
+        // A peer that waits may be what holds up this broker's echo, however quick its own is.
+        let witnesses = peers.filter { $0.waitSeconds < HealingLimits.undecidedSeconds }
+        link.compare(with: witnesses.map { reports.echoes[$0.id] })
         let unable =
             reports.silent + peers.filter { $0.waitSeconds >= HealingLimits.hangTicks }.map(\.id)
         // Only a peer's contact with a controller says anything about voters that are not brokers.

@@ -7,7 +7,7 @@ import ApusPrimitives
 /// A line that starts with `>` is a command. Indented lines are what the verdict has become, and are written again.
 ///
 ///     run SECONDS                     disk|loop|echo|pauses|round-trip MILLISECONDS     minimum COUNT
-///     set|unset FLAG                  peer ID well|silent|refuses|lost|kafka|waits|idle
+///     set|unset FLAG                  peer ID well|silent|refuses|lost|kafka|waits|idle|stalls
 ///     follower ID fetches|stops|receives                                     leader ID responds|stops
 ///
 /// The flags are `full`, `no-descriptors`, `stuck-lane`, `hung-sync`, `slow-frames`, `failing-echoes`, `no-controller`, `needed` (no
@@ -144,13 +144,14 @@ struct HealingScenario {
             let state = states["peer"]?[id] ?? "well"
             if state != "refuses" { reports.allRefused = false }
             // A peer times an echo when it is asked to.
-            if wereEchoesWanted, state == "well" { reports.echoes[id] = 5 }
+            if wereEchoesWanted, state == "well" || state == "stalls" { reports.echoes[id] = 5 }
             if wereEchoesWanted, state == "waits" {
                 reports.echoes[id] = verdict.work.link.echoMilliseconds
             }
             switch state {
             case "silent", "refuses": reports.silent.append(id)
             case "kafka": reports.peers.append((id, 0, nil, false))
+            case "stalls": reports.peers.append((id, 9, 1000, true))
             case "waits":
                 reports.peers.append(
                     (id, verdict.work.waitSeconds, verdict.work.meanWaitMilliseconds, true))

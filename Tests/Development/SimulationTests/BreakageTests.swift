@@ -32,6 +32,28 @@ struct BreakageTests {
         try #require(try BreakageCase.all(containing: [name]).first).run()
     }
 
+    @Test("a leader whose only running peer is stalled does not take its own link for narrow")
+    func stalledEcho() throws {
+        let target = BreakageTarget(layout: .dedicated, role: .follower)
+        let cases = try BreakageCase.all(for: target, of: [BesideStoppedNode.self])
+        let stall = try #require(cases.first { $0.breakage.name.hasSuffix("stall, the disk") })
+        try stall.run(compares: false) { #expect($0.firstRange(of: "link is narrow") == nil) }
+    }
+
+    @Test("writes go on in time if a leader is cut off just after it has removed a follower")
+    func cutOffAfterEviction() throws {
+        let name = "staggered by 5 s, link, packets from node 3, then node 1"
+        // The clients' back-offs decide on which side of the limit the wait ends.
+        try withKnownIssue(
+            "a leader that min.insync.replicas needs stays until its session ends",
+            isIntermittent: true
+        ) {
+            try run(name, of: Staggered.self, on: .leader)
+        } matching: { issue in
+            issue.error.map { "\($0)".contains("ms for a write") } ?? false
+        }
+    }
+
     @Test("a leader with a stalled loop keeps the follower that it needs to be replaced")
     func followerOnStalledLoop() throws {
         let target = BreakageTarget(layout: .dedicated, role: .leader)
