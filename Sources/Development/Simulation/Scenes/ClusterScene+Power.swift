@@ -23,6 +23,11 @@ extension ClusterScene {
 
     /// As `blackOut`. Returns for each partition of the topic the offsets whose records may be gone.
     func blackOut(seed: UInt64, watching name: String) -> [Range<Int>] {
+        offsetsAtRisk(in: name) { blackOut(seed: seed) }
+    }
+
+    /// For each partition of the topic, the offsets whose records `cutPower` may have taken.
+    func offsetsAtRisk(in name: String, from cutPower: () -> Void) -> [Range<Int>] {
         let partitions = nodes.image?.topic(named: name)?.partitions ?? []
         func logs(of partition: PartitionImage) -> [StoredLog] {
             nodes.replicas(of: partition).map {
@@ -30,7 +35,7 @@ extension ClusterScene {
             }
         }
         let ends = partitions.map { logs(of: $0).compactMap(\.allBatches.last?.end).max() ?? 0 }
-        blackOut(seed: seed)
+        cutPower()
         return zip(partitions, ends).map { partition, end in
             Int(min(StoredLog.commonEnd(of: logs(of: partition)), end))..<Int(end)
         }
@@ -42,6 +47,13 @@ extension ClusterScene {
             node.change { disk in
                 for directory in directories { disk.writeBack(log, in: directory) }
             }
+        }
+    }
+
+    /// As `writeBack`, for all partitions of these topics.
+    func writeBack(topics names: [String]) {
+        for topic in topics where names.contains(topic.name) {
+            for partition in topic.partitions { writeBack("\(topic.name)-\(partition.index)") }
         }
     }
 

@@ -33,6 +33,8 @@ final class TransactionLedger {
     private var entries: [TransactionMark.Name: Entry] = [:]
     private var seen: [Place: TransactionMark] = [:]
     private(set) var committedCount = 0
+    /// Transactions that were written whole, and that nobody is going to ask to commit.
+    private(set) var abandonedCount = 0
     private(set) var mayHaveLost = false
     /// By partition.
     private(set) var losses: [LogLosses]
@@ -50,6 +52,8 @@ final class TransactionLedger {
 
     /// From now on it may be committed.
     func askToCommit(_ name: TransactionMark.Name) { entries[name]?.fate = .asked }
+
+    func noteAbandoned() { abandonedCount += 1 }
 
     func committed(_ name: TransactionMark.Name) {
         entries[name]?.fate = .committed

@@ -11,6 +11,8 @@ internal import ApusWireProtocol
 /// two nodes after a power cut. In the end every transaction that was acknowledged is there, whole and
 /// once; others are there whole or not at all; whatever was worked off has exactly one result; and no
 /// transaction is open. `TransactionLedger` says what a loss of records excuses.
+///
+/// A run that opts out of syncs then goes on with power cuts just as a worker abandons a transaction, and has a second audit.
 package final class TransactionSeed: NodesSeed {
     let scene: ClusterScene
     private let topic: ReplicatedTopic
@@ -95,6 +97,7 @@ package final class TransactionSeed: NodesSeed {
         if scene.nodes.count > 1 { try operate() }
         try finish()
         try audit()
+        if case .unsynced = durability { try loseAborts() }
         return BrokerSeed.Outcome(
             of: scene, since: start, batches: ledger.committedCount)
     }
@@ -241,6 +244,37 @@ extension TransactionSeed {
                 node, milliseconds: Int64(random.below([300, 3000, 15_000][random.below(3)])))
         case .disconnect: scene.fabric.cutOne(notices: .both)
         }
+    }
+
+    /// Random power cuts seldom leave a partition with an open transaction that its coordinator is not going to end.
+    private func loseAborts() throws(Violation) {
+        for index in workers.indices { replace(index) }
+        for _ in 0..<4 {
+            try cutPowerDuringAbort()
+            try scene.heal(within: Self.healing)
+            // A commit that adopts the records comes before the leaders look for hanging transactions.
+            try scene.pass(milliseconds: 1500)
+        }
+        try requireCommits(" after a lost abort")
+        try finish()
+        try audit()
+    }
+
+    /// The partitions keep the records of an abandoned transaction, and the coordinator's log is from before it began.
+    private func cutPowerDuringAbort() throws(Violation) {
+        scene.writeBack(topics: [CoordinatorTopic.transactions])
+        let before = ledger.abandonedCount
+        try scene.within(Self.healing, "a worker abandons a transaction") {
+            ledger.abandonedCount > before
+        }
+        scene.writeBack(topics: [topic.name, CoordinatorTopic.offsets])
+        // Or else the abort is under way.
+        if random.chance(4) { try scene.pass(milliseconds: Int64(random.below(20))) }
+        scene.trace?(.info, "fault: a power cut during an abort")
+        let taken = scene.offsetsAtRisk(in: topic.name) {
+            for node in scene.nodes { node.losePower(.nothing) }
+        }
+        ledger.notePowerCut(taking: taken)
     }
 
     /// Another process takes over what a worker does, who does not know.

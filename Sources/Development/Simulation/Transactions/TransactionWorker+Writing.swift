@@ -160,9 +160,10 @@ extension TransactionWorker {
 
     private func decide(_ plan: Plan) {
         // As a process that crashes, and starts over.
-        if random.chance(12) { return isReplaced ? () : begin() }
-        let isCommit = !random.chance(8)
-        if isCommit { ledger.askToCommit(plan.name) }
+        let crashes = random.chance(12)
+        let isCommit = !crashes && !random.chance(8)
+        if isCommit { ledger.askToCommit(plan.name) } else { ledger.noteAbandoned() }
+        if crashes { return isReplaced ? () : begin() }
         end(plan, commit: isCommit) { [weak self] answer in
             guard let self else { return }
             trace?(.debug, "\(name): \(plan.name) is \(isCommit ? "committed" : "aborted")")
