@@ -85,6 +85,9 @@ extension Partition {
         do throws(LogError) {
             if loss == .committed { try abortOpenTransactions(&state) }
             if fencesProducers { try appendGaps(leaving: 0, &state) }
+            #if APUS_SABOTAGE
+            if isSabotaged("gapBeforeRecord") { try appendGaps(leaving: 0, &state) }
+            #endif
         } catch {
             if state.machine.role?.recovery.phase == .due(loss) {
                 context.warn(

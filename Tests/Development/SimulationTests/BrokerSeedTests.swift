@@ -46,7 +46,7 @@ struct BrokerSeedTests {
             .releaseAfterReopening, .unfencedAfterLoss, .hangingTransactionsStay,
             .unsyncedCoordinators, .offsetsUsedAgain, .shownBeforeSync, .handoverWithoutHold,
             .droppedProposal, .lateTopicForShard, .decisionAfterLeadership, .unreadCoordinator,
-            .ignoredProgress, .holdForSuccessorOnly:
+            .ignoredProgress, .holdForSuccessorOnly, .gapAfterPowerCut, .gapBeforeRecord:
             nil
         case .skippedSync: (["is out of range", "was read before"] + changed, 12)
         case .unprovenRecovery: (["CRC", "magic"] + changed, 16)

@@ -14,11 +14,12 @@ struct TransactionSeedTests {
     private static let symptoms = [
         "nobody has asked to commit it", "is there in part", "is there twice", "is lost",
         "was left out", "one too many", "are held up", "every worker commits transactions",
-        ", now it is", "at offset",
+        ", now it is", "at offset", "has no gap",
     ]
 
     private static let switches: [Sabotage] = [
         .unfencedAfterLoss, .hangingTransactionsStay, .unsyncedCoordinators, .offsetsUsedAgain,
+        .gapAfterPowerCut,
     ]
 
     /// A seed that is quick to find it.
@@ -27,6 +28,7 @@ struct TransactionSeedTests {
         case .forgottenTransactions: 2
         case .offsetsUsedAgain: 6
         case .keptEpoch: 3
+        case .unfencedAfterLoss, .hangingTransactionsStay, .gapAfterPowerCut: 4
         case .offsetsOutside: 5
         default: 1
         }

@@ -165,10 +165,18 @@ struct PartitionChange {
         {
             (after.leader, after.isr) = (next, [next])
             after.eligibleLeaderReplicas.removeAll { $0 == next }
+            #if APUS_SABOTAGE
+            if isSabotaged("gapAfterPowerCut"), election == .complete(next) {
+                after.noteLoss(hasFlushedRecords: false)
+            }
+            #endif
         } else if let next = able.first(where: {
             election == .unclean($0) || election == .best($0) || isLastKnownAndAlone($0, in: image)
         }) {
             (after.leader, after.isr, after.eligibleLeaderReplicas) = (next, [next], [])
+            #if APUS_SABOTAGE
+            if isSabotaged("gapAfterPowerCut") { return after.noteLoss(hasFlushedRecords: false) }
+            #endif
             // A sole replica has said at its registration whether it may have lost records.
             guard after.replicas.count > 1 else { return }
             if election == .unclean(next) {

@@ -137,6 +137,10 @@ package enum Sabotage: String, CaseIterable, Sendable {
     case unsyncedCoordinators
     /// A leader that lacks committed records leaves no gap.
     case offsetsUsedAgain
+    /// A power cut counts as a known loss, so a gap follows it.
+    case gapAfterPowerCut
+    /// A leader writes its gap at once, so that the log ends in it until the next record.
+    case gapBeforeRecord
     /// Elections compare logs by their last records, and ignore the leader epochs that replicas have noted.
     case rankWithoutNote
     /// The high watermark of a synced topic passes what is on the leader's disk.
@@ -228,7 +232,7 @@ package enum Sabotage: String, CaseIterable, Sendable {
     package var isSwitch: Bool {
         [
             .unfencedAfterLoss, .hangingTransactionsStay, .unsyncedCoordinators, .offsetsUsedAgain,
-            .rankWithoutNote,
+            .gapAfterPowerCut, .gapBeforeRecord, .rankWithoutNote,
             .shownBeforeSync, .handoverWithoutHold,
             .holdForSuccessorOnly,
         ]

@@ -14,10 +14,12 @@ final class DiskField {
     /// The topics with a replica on every node.
     var topics: [String] { ids.map { "led-by-\($0)" } }
 
-    init(of count: Int = 3, overrides: [String] = [], seed: UInt64 = 1) throws {
+    init(of count: Int = 3, overrides: [String] = [], seed: UInt64 = 1, sabotage: Sabotage = .none)
+        throws
+    {
         scene = try ClusterScene(
             of: count, seed: seed, overrides: [NodeSettings.syncing(false)] + overrides,
-            sabotage: .none)
+            sabotage: sabotage)
         scene.fabric.weather = .calm
         ids = Array(1...Int32(count))
         callers = scene.nodes.map { [scene] in Caller(scene, to: $0) }

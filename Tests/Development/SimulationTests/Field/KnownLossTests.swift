@@ -12,14 +12,15 @@ import Testing
     private static let log = "/data/\(ClusterField.partition)/"
     private static let notes = "/data/\(EpochNotes.fileName)"
 
-    private func field(isSynced: Bool = true, minimum: Int = 1, overrides: [String] = []) throws
-        -> ClusterField
-    {
+    private func field(
+        isSynced: Bool = true, minimum: Int = 1, overrides: [String] = [],
+        sabotage: Sabotage = .none
+    ) throws -> ClusterField {
         let field = try ClusterField(
             of: 5,
             settings: [
                 ("acknowledge.after.flush", "\(isSynced)"), ("min.insync.replicas", "\(minimum)"),
-            ], overrides: overrides)
+            ], overrides: overrides, sabotage: sabotage)
         try field.insist(field.records(0..<3))
         return field
     }
@@ -39,12 +40,28 @@ import Testing
     }
 
     @Test("a power cut of all replicas leaves Kafka's offsets", arguments: [true, false])
-    func powerCut(isSynced: Bool) throws {
-        let field = try field(isSynced: isSynced)
+    func powerCut(isSynced: Bool) throws { try cutPower(isSynced: isSynced, .none) }
+
+    private func cutPower(isSynced: Bool, _ sabotage: Sabotage) throws {
+        let field = try field(isSynced: isSynced, sabotage: sabotage)
         for node in field.scene.nodes { node.losePower(.nothing) }
         try field.start([1, 2, 3, 4, 5])
         try requireEnd(isSynced ? 3 : 0, field)
-        #expect(try field.insist(field.records(3..<4)) == (isSynced ? 3 : 0))
+        let offset = try field.insist(field.records(3..<4))
+        if offset != (isSynced ? 3 : 0) { throw Violation("the next record gets offset \(offset)") }
+    }
+
+    @Test("so does a power cut of a single node", arguments: [true, false])
+    func powerCutAlone(isSynced: Bool) throws { try cutPowerAlone(isSynced: isSynced, .none) }
+
+    private func cutPowerAlone(isSynced: Bool, _ sabotage: Sabotage) throws {
+        let field = try DiskField(
+            of: 1, overrides: [NodeSettings.syncing(isSynced)], sabotage: sabotage)
+        field.node(1).losePower(.nothing)
+        field.node(1).start()
+        try field.requireWrites(within: 5000)
+        let end = try field.end(of: field.topics[0]) ?? -1
+        if end != (isSynced ? 2 : 1) { throw Violation("the log ends at \(end)") }
     }
 
     enum Accident: CaseIterable { case removedLog, restoredDisk }
@@ -52,8 +69,10 @@ import Testing
     @Test(
         "after a loss on the last in-sync disk, the gap waits for the next record, through a restart and another leader",
         arguments: Accident.allCases)
-    func lastDisk(_ accident: Accident) throws {
-        let field = try field()
+    func lastDisk(_ accident: Accident) throws { try loseLastDisk(by: accident, .none) }
+
+    private func loseLastDisk(by accident: Accident, _ sabotage: Sabotage) throws {
+        let field = try field(sabotage: sabotage)
         try stop([5], field)
         let backup = field.node(5).backUp()
         try field.start([5])
@@ -78,6 +97,26 @@ import Testing
         try requireEnd(3, field)
         #expect(try field.insist(field.records(6..<7)) == 3 + OffsetGap.unit)
         try field.requireRecords([6], from: 6)
+    }
+
+    @Test(
+        "a gap after a power cut, and a log that ends in its gap, are found out",
+        .enabled(if: Sabotage.gapAfterPowerCut.isCompiledIn))
+    func sabotage() {
+        for isSynced in [true, false] {
+            let needless = #expect(throws: Violation.self) {
+                try cutPower(isSynced: isSynced, .gapAfterPowerCut)
+            }
+            #expect(needless?.description.contains("the next record gets offset 100000") == true)
+            let alone = #expect(throws: Violation.self) {
+                try cutPowerAlone(isSynced: isSynced, .gapAfterPowerCut)
+            }
+            #expect(alone?.description.contains("the log ends at 100000") == true)
+        }
+        let early = #expect(throws: Violation.self) {
+            try loseLastDisk(by: .removedLog, .gapBeforeRecord)
+        }
+        #expect(early?.description.contains("the log ends at 3") == true)
     }
 
     @Test(

@@ -75,7 +75,8 @@ struct SiteOutageTests {
     @Test(
         "a server without one of the guards is found out",
         arguments: Sabotage.allCases.filter {
-            $0.isSwitch && $0.isCompiledIn && $0 != .rankWithoutNote
+            $0.isSwitch && $0.isCompiledIn
+                && ![.rankWithoutNote, .gapAfterPowerCut, .gapBeforeRecord].contains($0)
         })
     func sabotage(_ sabotage: Sabotage) {
         func expect(_ symptom: String, _ scenario: (Sabotage) throws -> Void) {
