@@ -58,6 +58,7 @@ package enum Excuse: String, CaseIterable, Sendable {
     case lackingResult
     case resultBeforeRefusal
     case emptyStateOnStore
+    case refusedRestore
 
     /// What was accepted, and why.
     package var explanation: String {
@@ -111,6 +112,7 @@ package enum Excuse: String, CaseIterable, Sendable {
         case .lackingResult: "a restored output lacks results, and the job has warned of that"
         case .resultBeforeRefusal: "a job commits a wrong result before it refuses a restore"
         case .emptyStateOnStore: "a job on a store only warns that its restored state is empty"
+        case .refusedRestore: "a job refuses a restore whose topics are of different times"
         }
     }
 }
