@@ -16,13 +16,15 @@ struct LeaderRoleTests {
         var barred: Set<BrokerID> = []
 
         init(
-            _ replicas: [BrokerID], inSync: [BrokerID], highWatermark: Int64 = 4, minimum: Int = 1
+            _ replicas: [BrokerID], inSync: [BrokerID], highWatermark: Int64 = 4, minimum: Int = 1,
+            start: Int64 = 0
         ) {
             role = LeaderRole(
                 leader: one, epoch: LeaderEpoch(5),
                 assignment: LeaderRole.Assignment(
                     replicas: replicas, inSync: inSync, partitionEpoch: PartitionEpoch(7)),
-                logEnd: Offset(10), highWatermark: Offset(highWatermark), minimum: minimum,
+                logEnd: Offset(10), logStart: Offset(start), highWatermark: Offset(highWatermark),
+                minimum: minimum,
                 at: Self.time(0))
         }
 
@@ -42,9 +44,9 @@ struct LeaderRoleTests {
 
         /// Returns whether the high watermark moved.
         @discardableResult
-        func fetch(by id: BrokerID, at end: Int64, life: Int64 = 1) -> Bool {
+        func fetch(by id: BrokerID, at end: Int64, life: Int64 = 1, start: Int64 = 0) -> Bool {
             let progress = LeaderRole.Progress(
-                logEnd: Offset(end), logStart: .zero, brokerEpoch: BrokerEpoch(life))
+                logEnd: Offset(end), logStart: Offset(start), brokerEpoch: BrokerEpoch(life))
             return role.fetched(by: id, progress, at: now, mayJoin: mayJoin)
         }
 
@@ -155,11 +157,35 @@ struct LeaderRoleTests {
     func repeatableOrder() {
         let replicas = (1...12).map { BrokerID($0) }
         var asked: [BrokerID] = []
-        _ = Leader(replicas, inSync: replicas).role.allBegin(at: Offset(5)) { id, _ in
+        let leader = Leader(replicas, inSync: [Self.one])
+        for id in replicas.reversed() { leader.fetch(by: id, at: 0) }
+        _ = leader.role.allBegin(at: Offset(5)) { id, _ in
             asked.append(id)
             return false
         }
         #expect(asked == Array(replicas.dropFirst()))
+    }
+
+    // MARK: Deleted records
+
+    @Test(
+        "a replica needs the start that an earlier leader may have acknowledged, in order to join")
+    func inheritedStart() {
+        let leader = Leader([Self.one, Self.two], inSync: [Self.one], start: 3)
+        leader.fetch(by: Self.two, at: 10, start: 2)
+        #expect(leader.join(Self.two) == nil)
+        leader.fetch(by: Self.two, at: 10, start: 3)
+        #expect(leader.join(Self.two) == [Self.one, Self.two])
+    }
+
+    @Test("a deletion waits for a replica that is proposed to be in sync, even if it is fenced")
+    func deletionAndProposal() {
+        let leader = Leader([Self.one, Self.two], inSync: [Self.one])
+        leader.fetch(by: Self.two, at: 10)
+        func isDeleted() -> Bool { leader.role.allBegin(at: Offset(3)) { _, _ in false } }
+        #expect(isDeleted())
+        #expect(leader.join(Self.two) != nil)
+        #expect(!isDeleted())
     }
 
     // MARK: The high watermark

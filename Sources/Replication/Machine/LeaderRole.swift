@@ -20,6 +20,7 @@ package import ApusWireProtocol
 /// - The leader is always in its own in-sync set.
 /// - A replica joins only if it has all that this leader's predecessors committed: its log reaches the
 ///   high watermark *and* the start of this leader epoch. Nobody joins before the leader has recovered.
+/// - Every replica that could be elected has stored the start of each acknowledged DeleteRecords.
 package struct LeaderRole: Sendable {
     /// What the cluster's metadata says of the partition.
     package struct Assignment: Sendable, Equatable {
@@ -110,21 +111,26 @@ package struct LeaderRole: Sendable {
     package private(set) var sync = Sync.idle
     package private(set) var recovery: LeaderRecovery
     private var ceiling: OffsetCeiling
+    /// This leader or an earlier one may have acknowledged the deletion of the records below it.
+    private var deletedBelow: Offset
 
     /// - Parameters:
     ///   - logEnd: the leader's log end at the start of its leader epoch.
+    ///   - logStart: its log start offset then; zero if the archive's head holds the start.
     ///   - highWatermark: the last one known from before; what is above it waits for the followers.
     ///   - minimum: replicas that must be in sync for acks=all.
     ///   - maxLag: `replica.lag.time.max.ms`
     ///   - hasTakenOver: it followed another leader until this epoch.
     package init(
         leader: BrokerID, epoch: LeaderEpoch, assignment: Assignment, logEnd: Offset,
-        highWatermark: Offset, minimum: Int, maxLag: Int64 = 30_000, hasTakenOver: Bool = false,
-        limit: ReadLimit = .unlimited, recovery: LeaderRecovery = .unneeded, at now: MonotonicTime
+        logStart: Offset = .zero, highWatermark: Offset, minimum: Int, maxLag: Int64 = 30_000,
+        hasTakenOver: Bool = false, limit: ReadLimit = .unlimited,
+        recovery: LeaderRecovery = .unneeded, at now: MonotonicTime
     ) {
         self.limit = limit
         self.limit.advance(logEnd: logEnd)
         self.recovery = recovery
+        deletedBelow = logStart
         ceiling = OffsetCeiling(logEnd: max(logEnd, recovery.gapEnd), at: now)
         self.maxLag = maxLag
         self.leader = leader
@@ -203,10 +209,16 @@ package struct LeaderRole: Sendable {
         return facts
     }
 
-    /// Whether the logs of all replicas that live begin at the offset or after it.
+    /// Whether the logs of all replicas that live, or could be elected, begin at the offset or after it. With too few
+    /// replicas in sync, any other may be an eligible leader replica.
     package func allBegin(at start: Offset, mayJoin: MayJoin) -> Bool {
-        assignment.replicas.compactMap { followers[$0] }.allSatisfy {
-            $0.progress.logStart >= start || !mayJoin($0.id, $0.progress.brokerEpoch)
+        assignment.replicas.allSatisfy { replica in
+            let progress = followers[replica]?.progress
+            if replica == leader || max(progress?.logStart ?? .zero, .zero) >= start { return true }
+            let isMember =
+                assignment.inSync.contains(replica) || pending?.inSync.contains(replica) == true
+            if isMember || !hasMinimum { return false }
+            return progress.map { !mayJoin(replica, $0.brokerEpoch) } ?? true
         }
     }
 
@@ -315,6 +327,11 @@ package struct LeaderRole: Sendable {
         return true
     }
 
+    /// DeleteRecords is about to be acknowledged. From now on, a replica needs that start in order to join.
+    package mutating func acknowledgeDeletion(before start: Offset) {
+        deletedBelow = max(deletedBelow, start)
+    }
+
     package mutating func syncEnded() { sync = .idle }
 
     package mutating func recoveryFailed() { recovery.fail() }
@@ -366,6 +383,7 @@ package struct LeaderRole: Sendable {
         let progress = follower.progress
         guard pending == nil, recovery.openLoss == nil, !lacksNote,
             progress.logEnd >= max(highWatermark, epochStart),
+            progress.logStart == .none || progress.logStart >= deletedBelow,
             mayJoin(replica, progress.brokerEpoch)
         else { return nil }
         return propose(assignment.inSync + [replica])

@@ -30,8 +30,8 @@ package struct ReplicaMachine: Sendable {
         case minimumChanged(Int)
         /// The leader epoch has been started in the log. Only while `mustStartEpoch`.
         case epochStarted(
-            logEnd: Offset, highWatermark: Offset, limit: ReadLimit = .unlimited,
-            recovery: LeaderRecovery = .unneeded)
+            logEnd: Offset, logStart: Offset = .zero, highWatermark: Offset,
+            limit: ReadLimit = .unlimited, recovery: LeaderRecovery = .unneeded)
         /// More of the leader's log is on disk, or `acknowledge.after.flush` has changed.
         case limitChanged(ReadLimit)
         /// The sync that `startSyncIfDue` asked for in this epoch has ended, well or not.
@@ -174,6 +174,10 @@ package struct ReplicaMachine: Sendable {
         return effects
     }
 
+    package mutating func acknowledgeDeletion(before start: Offset) {
+        role?.acknowledgeDeletion(before: start)
+    }
+
     // MARK: Events
 
     package mutating func step(
@@ -187,12 +191,12 @@ package struct ReplicaMachine: Sendable {
         case .minimumChanged(let minimum):
             minInSyncReplicas = minimum
             advanceHighWatermark(at: now, mayJoin)
-        case .epochStarted(let logEnd, let highWatermark, let limit, let recovery):
+        case .epochStarted(let logEnd, let logStart, let highWatermark, let limit, let recovery):
             precondition(mustStartEpoch, "a leader epoch starts once, on its leader")
             role = LeaderRole(
                 leader: node, epoch: leadership.epoch, assignment: leadership.assignment,
-                logEnd: logEnd, highWatermark: highWatermark, minimum: requiredInSync,
-                maxLag: maxLag, hasTakenOver: hasFollowed, limit: limit,
+                logEnd: logEnd, logStart: logStart, highWatermark: highWatermark,
+                minimum: requiredInSync, maxLag: maxLag, hasTakenOver: hasFollowed, limit: limit,
                 recovery: recovery, at: now)
         case .limitChanged(let limit):
             // A follower that had to wait for the leader's note joins with its next fetch.

@@ -21,9 +21,10 @@ extension Partition {
         // No fetch needs waking: the election woke every waiter, and a waiter's read starts the epoch.
         var wakeups = Wakeups()
         let limit = try readLimit(&state)
+        let start = state.tier == nil ? startBeforeLoss(try log.logStartOffset, &state) : .zero
         step(
             .epochStarted(
-                logEnd: end, highWatermark: committed, limit: limit,
+                logEnd: end, logStart: start, highWatermark: committed, limit: limit,
                 recovery: recovery(logEnd: end, &state)), &state, &wakeups)
         // A hold may be drained now.
         for (wait, refusal) in wakeups.commits { context.soon { wait.complete(refusal) } }
@@ -315,7 +316,8 @@ extension Partition {
         return logs.map { errors[ObjectIdentifier($0)].map { Refusal($0) } }
     }
 
-    /// Whether no live replica has records before the offset any more, so the next leader cannot bring them back.
+    /// Whether no replica that lives, or could be elected, has records before the offset any more. If so, none joins
+    /// the in-sync set with them, so no later leader can bring them back.
     ///
     /// - Throws: NOT_LEADER_OR_FOLLOWER once the epoch of the deletion is over: the next leader may have them.
     package func isDeletedEverywhere(
@@ -330,7 +332,12 @@ extension Partition {
                 // Every later leader knows the head.
                 if state.tier?.head?.start ?? .none >= start { return true }
             }
-            return role.allBegin(at: start, mayJoin: context.mayJoin)
+            guard role.allBegin(at: start, mayJoin: context.mayJoin) else { return false }
+            if state.tier == nil {
+                let told = startBeforeLoss(start, &state)
+                state.machine.acknowledgeDeletion(before: told)
+            }
+            return true
         }
     }
 

@@ -117,7 +117,10 @@ struct SessionPartitions: Sendable {
             let change = changes.removeValue(forKey: target.identity)
             if var change {
                 change.sentHighWatermark = target.sentHighWatermark
-                change.sentLogStart = target.sentLogStart
+                // A follower ignores a response that its newer request has crossed, and needs the start in order to join the ISR.
+                if change.logStart == .none || change.logStart >= target.sentLogStart {
+                    change.sentLogStart = target.sentLogStart
+                }
                 kept.append(change)
             } else if !gone.contains(target.identity) {
                 kept.append(target)

@@ -9,8 +9,8 @@ internal import ApusWireProtocol
 ///
 /// Topics that are only compacted keep theirs. Segments that lie wholly below are removed by the
 /// housekeeping. The answer waits until the new start is on this broker's disk. It then waits until the same
-/// holds for the replicas that live, or `timeoutMs` is over. Where the leader changes meanwhile, the client is
-/// to ask the next one. A partition that is named again is passed over. For a tiered topic it waits for the
+/// holds for the replicas that live or could be elected, or `timeoutMs` is over. Where the leader changes meanwhile, the
+/// client is to ask the next one. A partition that is named again is passed over. For a tiered topic it waits for the
 /// controller instead, and not for the bucket.
 struct DeleteRecordsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...2
