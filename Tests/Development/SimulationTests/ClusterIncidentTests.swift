@@ -62,6 +62,7 @@ struct ClusterIncidentTests {
         // No checkpoint of the high watermark is written, so no tail is set aside.
         let field = try ClusterField(
             overrides: ["replica.high.watermark.checkpoint.interval.ms=600000"])
+        field.scene.judge.take(.unsyncedTopic)
         let (nodes, victim) = (field.scene.nodes, field.node(1))
         let topic = ReplicatedTopic(ClusterField.topicName, partitions: 1, judge: field.scene.judge)
         let check = CommittedBatchCheck(topic, in: field.scene)
@@ -116,6 +117,30 @@ struct ClusterIncidentTests {
             violation = "\(error)"
         }
         #expect(isExcused ? violation.isEmpty : violation.contains("node 1 discards"))
+        withExtendedLifetime(check) {}
+    }
+
+    @Test(
+        "committed records may go from a damaged log only if a power cut has damaged it",
+        arguments: [true, false])
+    func damagedLog(losesPower: Bool) throws {
+        let field = try ClusterField()
+        let topic = ReplicatedTopic(ClusterField.topicName, partitions: 1, judge: field.scene.judge)
+        let check = CommittedBatchCheck(topic, in: field.scene)
+        let (node, directory) = (field.node(1), "/data/\(ClusterField.partition)")
+        let segment = directory + "/00000000000000000000.log"
+        for number in Int32(0)..<2 { try field.insist(field.records(number..<number + 1)) }
+        try field.requireEqualReplicas()
+        var disk = node.content
+        topic.committed[0] = Set(StoredLog(directory, on: disk).batches)
+        if losesPower { node.losePower(.nothing) } else { node.kill() }
+        var bytes = try #require(disk.content(segment))
+        bytes[30] ^= 1
+        disk.replace(segment, with: bytes)
+        node.whenDiscarding?(Discard(path: segment), disk)
+        let judge = field.scene.judge
+        #expect(judge.excuses[.damagedLog] == (losesPower ? 1 : nil))
+        #expect(judge.violation?.contains("node 1 discards") == (losesPower ? nil : true))
         withExtendedLifetime(check) {}
     }
 

@@ -68,6 +68,9 @@ final class ArchiveLedger: @unchecked Sendable {
         if let problem { scene.judge.accuse("\(name)-\(index): \(problem)") }
     }
 
+    /// Counts the excuse, and returns true, if records may be lost.
+    func excuses(_ loss: Excuse) -> Bool { scene.judge.excuse(loss, if: isLossy) }
+
     /// The cluster's disks are gone. The next heads are restored ones.
     func loseCluster() { (isLost, metadataOffset) = (true, .none) }
 
@@ -149,7 +152,9 @@ final class ArchiveLedger: @unchecked Sendable {
         case .milliseconds(let age):
             let first = max(last.start.rawValue, partition.deletionLimit)
             let newest = partition.log.records(from: first, upTo: start).map(\.time).max() ?? 0
-            let isEarly = newest > scene.agenda.clock.wall().rawValue - age && !check.hasClockJumped
+            let isEarly =
+                newest > scene.agenda.clock.wall().rawValue - age
+                && !scene.judge.excuse(.wrongClock, if: check.hasClockJumped)
             return isEarly ? "\(problem), and deletes records that have not expired" : nil
         case .bytes(let limit):
             let local = scene.nodes.map { node in
@@ -159,7 +164,7 @@ final class ArchiveLedger: @unchecked Sendable {
                 .filter { $0.end > head.nextOffset.rawValue }.reduce(0) { $0 + $1.size }
             }
             let left = partition.log.batches(from: start).reduce(local.max() ?? 0) { $0 + $1.size }
-            return left < limit && !isLossy
+            return left < limit && !excuses(.lostBeforeUpload)
                 ? "\(problem), and leaves \(left) of \(limit) bytes" : nil
         }
     }
@@ -187,7 +192,10 @@ final class ArchiveLedger: @unchecked Sendable {
 
     func runDeferredChecks() {
         for (index, partition) in partitions.enumerated() {
-            for check in partition.deferred { accuse(index, check(partition.log)) }
+            for problem in partition.deferred.compactMap({ $0(partition.log) })
+            where !excuses(.lostBeforeUpload) {
+                accuse(index, problem)
+            }
             partitions[index].deferred = []
         }
     }

@@ -66,7 +66,8 @@ extension ArchiveSeed {
         // A late election may choose a leader that needs the bucket.
         let isSame =
             leaders == scene.nodes.image?.topic(clients.ledger.id)?.partitions.map(\.leaderEpoch)
-        scene.judge.require(isDone || !isSame, "writers wait for the bucket")
+        scene.judge.require(
+            isDone || scene.judge.excuse(.lateElection, if: !isSame), "writers wait for the bucket")
         weather.outages = [:]
     }
 

@@ -156,7 +156,7 @@ extension ArchiveSeed {
             let found = try committedOffsets(metadata: isRewound ? "" : "note")
             let expected = min(max(one.offset, head?.start ?? .zero), head?.nextOffset ?? .zero)
                 .rawValue
-            if found[index] != expected, flushes || !isLossy {
+            if found[index] != expected, flushes || !ledger.excuses(.lostOffset) {
                 ledger.accuse(
                     index, "the group is restored at offset \(found[index] ?? -1), not \(expected)")
             }

@@ -87,6 +87,10 @@ package final class ArchiveSeed: NodesSeed {
             of: count, seed: random.next(), streaming: StreamingMix(seed: seed),
             overrides: overrides + sizes.map { "internal.remote.storage.\($0)" },
             sabotage: sabotage, trace: trace)
+        if isLossy {
+            for risk in [Risk.uncleanElection, .destroyedCopies] { scene.judge.take(risk) }
+        }
+        if !flushes { scene.judge.take(.unsyncedTopic) }
         let bucket = SimulatedBucket(clock: scene.agenda.clock)
         check = BucketLedger(bucket, weather, deleteDelay: Int64(delay), in: scene)
         for node in scene.nodes {

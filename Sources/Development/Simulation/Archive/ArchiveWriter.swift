@@ -120,7 +120,6 @@ final class ArchiveWriter: @unchecked Sendable {
 
     private func acknowledged(at offset: Int64) {
         (acknowledgedCount, lastOffset) = (acknowledgedCount + 1, offset)
-        if ledger.isLossy { return }
         ledger.partitions[partition].deferred.append { [producer, partition, unowned ledger] log in
             guard let found = log.batch(at: offset) else {
                 return offset < ledger.partitions[partition].start
@@ -134,9 +133,9 @@ final class ArchiveWriter: @unchecked Sendable {
     }
 
     private func refused(_ code: ErrorCode?) {
-        if code == .outOfOrderSequenceNumber || code == .unknownProducerId, !ledger.isLossy,
-            !isTransactional,
-            let lastOffset, lastOffset >= ledger.partitions[partition].start
+        if code == .outOfOrderSequenceNumber || code == .unknownProducerId, !isTransactional,
+            let lastOffset, lastOffset >= ledger.partitions[partition].start,
+            !ledger.excuses(.forgottenProducer)
         {
             ledger.accuse(
                 partition, "the leader has forgotten the producer of offset \(lastOffset)")

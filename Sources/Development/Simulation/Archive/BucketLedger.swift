@@ -151,11 +151,16 @@ final class BucketLedger: @unchecked Sendable {
             scene.judge.accuse("\(key) is deleted, and a head needs it")
         }
         let all = catalogs[folder] ?? []
-        let limit = scene.agenda.clock.wall().rawValue - (hasClockJumped ? 0 : deleteDelay)
-        let base = all.lastIndex { $0.written.rawValue <= limit } ?? 0
-        for kept in all[base...] where kept.key == key || kept.needed?.contains(key) == true {
-            scene.judge.accuse("\(key) is deleted, and catalog \(kept.number) needs it")
+        func catalogNeedingIt(within delay: Int64) -> Int? {
+            let limit = scene.agenda.clock.wall().rawValue - delay
+            let base = all.lastIndex { $0.written.rawValue <= limit } ?? 0
+            return all[base...].firstIndex { $0.key == key || $0.needed?.contains(key) == true }
         }
+        guard let index = catalogNeedingIt(within: deleteDelay) else { return }
+        scene.judge.require(
+            scene.judge.excuse(
+                .wrongClock, if: hasClockJumped && catalogNeedingIt(within: 0) == nil),
+            "\(key) is deleted, and catalog \(all[index].number) needs it")
     }
 
     /// An object that the sweeps should have deleted, if there is one.

@@ -29,7 +29,7 @@ struct LeaderCheck {
 
     private func check(isFinal: Bool, _ problem: @escaping (ArchivedLog) -> String?) {
         if isFinal { return ledger.accuse(partition, problem(log)) }
-        if !ledger.isLossy { ledger.partitions[partition].deferred.append(problem) }
+        ledger.partitions[partition].deferred.append(problem)
     }
 
     // MARK: Fetches

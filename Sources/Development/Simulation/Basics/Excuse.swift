@@ -1,11 +1,13 @@
 /// A reason for which a checker accepts what it would otherwise report.
 ///
-/// `Judge` counts an excuse when the check would have failed without it. A run of seeds prints the count of
-/// each one that applied, so an excuse that hides most of a check shows.
+/// `Judge` counts an excuse when the check would have failed without it. The run fails if the count exceeds the
+/// excuse's ceiling (`allowance`), or if the run has taken none of its `risks`. `origin` says whose behaviour it is.
 package enum Excuse: String, CaseIterable, Sendable {
     // Power cuts on topics that opt out of syncs, and known losses
     case lostRecord
+    case lostReadRecord
     case gapInRecords
+    case skippedOffsets
     case offsetUsedAgain
     case skippedRecord
     case beyondEnd
@@ -16,6 +18,7 @@ package enum Excuse: String, CaseIterable, Sendable {
     case lostResults
     case lostShareState
     case lostDeadLetter
+    case lostBeforeUpload
 
     // Producers
     case retriableError
@@ -39,6 +42,7 @@ package enum Excuse: String, CaseIterable, Sendable {
     case revivedBatches
     case overtakenTruncation
     case logStartMovesBack
+    case unstoredLogStart
 
     // Time
     case pausedNode
@@ -46,10 +50,13 @@ package enum Excuse: String, CaseIterable, Sendable {
     case lateWakeUp
     case slowHandOver
     case failedDisk
+    case wrongClock
+    case lateElection
 
     // Share groups and the client
     case unseenDeliveries
     case lockInDoubt
+    case lostShareSession
     case clientError
 
     // Stream jobs after a restore
@@ -64,6 +71,9 @@ package enum Excuse: String, CaseIterable, Sendable {
     package var explanation: String {
         switch self {
         case .lostRecord: "an acknowledged record is gone after a loss"
+        case .lostReadRecord: "a record that a client has seen is gone after a loss"
+        case .skippedOffsets: "a log has a gap after a known loss"
+        case .lostBeforeUpload: "an archive lacks a record that was lost before its upload"
         case .gapInRecords: "some of a producer's records are missing after a loss"
         case .offsetUsedAgain:
             "an offset that a power cut took from an unsynced topic is used again"
@@ -97,15 +107,20 @@ package enum Excuse: String, CaseIterable, Sendable {
         case .revivedBatches: "a restored node discards batches that every replica had lost"
         case .overtakenTruncation:
             "an out-of-sync replica truncates batches that were first read two epochs later"
-        case .logStartMovesBack: "deleted records return after a restart or a change of the ISR"
+        case .logStartMovesBack:
+            "deleted records return, because a full disk refused the checkpoint"
+        case .unstoredLogStart: "a crash undoes what retention did since the last checkpoint"
         case .pausedNode: "a paused node does not respond in time"
         case .waitingForOthers: "a request that waits for other clients does not end in time"
         case .lateWakeUp:
             "a long poll wakes late: it wants more bytes, reads slowly, or its broker has gone"
         case .slowHandOver: "a long poll wakes late, because a simulated job ran on a slow disk"
-        case .failedDisk: "a broker stops after its disk has failed"
+        case .failedDisk: "a broker gives up, or does not start or stop cleanly, after disk trouble"
+        case .wrongClock: "retention or the archive's sweep deletes early after a clock has jumped"
+        case .lateElection: "writers wait for the bucket, and their leader has just changed"
         case .unseenDeliveries: "a record reaches its delivery limit only with lost fetches"
         case .lockInDoubt: "an acknowledgement is refused, and its lock or leader may have ended"
+        case .lostShareSession: "a share session ends with its connection or its broker"
         case .clientError: "a program gets an error that the client's manual allows"
         case .repeatedResult: "a job repeats a result, and has warned of that"
         case .repeatedByNewJob: "a job repeats a result, because its restored state is empty"

@@ -124,6 +124,7 @@ struct BreakageJudgement {
             try topic.requireCommittedRecords(on: broker)
         }
         try cluster.until { () throws(Violation) in try unexplainedProblem() }
+        if terms.destroysRecords { cluster.scene.judge.take(.destroyedCopies) }
         try cluster.scene.requireLegalGaps(on: cluster.brokers.filter(\.isUp)) { _ in
             terms.destroysRecords
         }

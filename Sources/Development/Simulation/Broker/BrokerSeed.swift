@@ -15,14 +15,17 @@ package final class BrokerSeed: TroubledSeed {
         package let steps: Int
         /// Batches that were acknowledged, or sent where no acknowledgement is asked for.
         package let batches: Int
-        package let excuses: [Excuse: Int]
+        package let uses: [Excuse: Excuse.Use]
         package var milestones: [Milestone: Int] = [:]
 
         init(of scene: some Scene, since start: MonotonicTime, batches: Int) {
             simulatedMilliseconds = scene.agenda.now.milliseconds(since: start)
             (fingerprint, steps) = (scene.agenda.fingerprint, scene.agenda.stepCount)
-            (self.batches, excuses) = (batches, scene.judge.excuses)
+            (self.batches, uses) = (batches, scene.judge.uses)
         }
+
+        /// How often each excuse has applied.
+        package var excuses: [Excuse: Int] { uses.mapValues(\.count) }
     }
 
     let scene: BrokerScene

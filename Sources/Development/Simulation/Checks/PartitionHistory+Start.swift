@@ -32,7 +32,7 @@ extension PartitionHistory {
 
     /// Somebody was told where the log begins.
     func told(_ reader: String, start offset: Int64, asked: Moment) {
-        if let wrong = start.told(offset, asked: asked.start, life: judge.life) {
+        if let wrong = start.told(offset, asked: asked.start, before: judge) {
             judge.accuse("\(reader): \(name) \(wrong)")
         }
         served()

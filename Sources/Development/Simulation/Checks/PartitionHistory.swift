@@ -153,6 +153,7 @@ final class PartitionHistory {
     /// - Parameter era: the one in which the request was sent; nil for the present one.
     func see(_ mark: RecordMark, at offset: Int, era: Int? = nil) {
         let era = era ?? self.era
+        if losses.mayBeLost(offset, since: era) { judge.note(.exposedRecord) }
         if let before = seen[offset] {
             let mayDiffer = losses.mayBeUsedAgain(offset, since: min(era, before.era))
             judge.require(
@@ -165,7 +166,9 @@ final class PartitionHistory {
 
     /// Somebody has read an empty batch.
     func see(gap: Range<Int>) {
-        judge.require(losses.allowsGap, "\(name) skips the offsets \(gap) without a known loss")
+        judge.require(
+            judge.excuse(.skippedOffsets, if: losses.allowsGap),
+            "\(name) skips the offsets \(gap) without a known loss")
     }
 
     /// What nobody had flushed may be gone.
@@ -185,7 +188,11 @@ final class PartitionHistory {
     private func beginEra() {
         growth = []
         startOfEra = nil
-        requiredEnd = min(requiredEnd, Int64(losses.keptEnd(since: era - 1)))
+        let kept = losses.keptEnd(since: era - 1)
+        requiredEnd = min(requiredEnd, Int64(kept))
+        if kept == .max { return }
+        judge.note(.loss)
+        judge.note(.exposedRecord, times: seen.keys.count { $0 >= kept })
     }
 
     // MARK: The audit
@@ -196,7 +203,8 @@ final class PartitionHistory {
         judge.require(log.gaps.last?.upperBound != log.end, "\(name) ends in a gap, at \(log.end)")
         auditAcknowledged(log)
         let lost = seen.filter { offset, found in
-            offset >= log.start && log[offset] == nil && !losses.mayBeLost(offset, since: found.era)
+            offset >= log.start && log[offset] == nil
+                && !judge.excuse(.lostReadRecord, if: losses.mayBeLost(offset, since: found.era))
         }
         if let first = lost.keys.min() {
             judge.accuse(

@@ -23,6 +23,7 @@ package final class SimulatedTopic {
         self.name = name
         var configuration = [("internal.segment.bytes", "\(segmentBytes)")]
         configuration.append(("acknowledge.after.flush", "\(survivesPowerLoss)"))
+        if !survivesPowerLoss { judge.take(.unsyncedTopic) }
         if case .bySize(let bytes) = trimming {
             configuration.append(("retention.bytes", "\(bytes)"))
         }

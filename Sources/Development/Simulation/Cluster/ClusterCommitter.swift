@@ -28,6 +28,8 @@ final class ClusterCommitter: @unchecked Sendable {
     private(set) var answerCount = 0
     /// Counts the losses of power that may have taken commits.
     private var era = 0
+    /// What was acknowledged before such a loss, until the next fetch.
+    private var exposed: Int64 = -1
 
     private static let pace: ClosedRange<Int64> = 20...500
 
@@ -53,7 +55,8 @@ final class ClusterCommitter: @unchecked Sendable {
     /// What was acknowledged may be gone.
     func powerLost() {
         era += 1
-        acknowledged = -1
+        (exposed, acknowledged) = (max(exposed, acknowledged), -1)
+        judge.note(.loss)
     }
 
     private func goOnLater() {
@@ -107,6 +110,9 @@ final class ClusterCommitter: @unchecked Sendable {
                     knowsEnough && offset <= committer.sent,
                     "\(committer.group) has committed \(offset), acknowledged was \(least), sent "
                         + "\(committer.sent)")
+                if committer.era == era {
+                    judge.excuse(.lostOffset, if: offset < exchange(&committer.exposed, with: -1))
+                }
                 // What a coordinator returns is committed, even if the commit's own response was lost.
                 if committer.era == era { committer.acknowledged = max(least, offset) }
                 if committer.random.chance(4) { committer.consumer?.seek(to: max(offset, 0)) }

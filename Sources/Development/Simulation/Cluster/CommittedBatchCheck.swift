@@ -6,7 +6,7 @@ internal import ApusPrimitives
 /// It sees every call by which a node truncates, deletes or replaces a segment of the topic. A batch is committed once
 /// a consumer has read it. It may go only if:
 /// - another segment on that disk has it, such as a tail that was set aside;
-/// - a loss of power damaged the log before it;
+/// - a power cut of that node left it behind damage, and the log is still damaged;
 /// - a reassignment took the replica from the node, and the whole directory goes;
 /// - it was first read two leader epochs after it was written, and the node was out of sync then and is now. A leader in
 ///   between may have lacked it, and the truncation for that leader can end after the next one has committed it;
@@ -20,6 +20,10 @@ final class CommittedBatchCheck: @unchecked Sendable {
     private weak var scene: ClusterScene?
     /// By partition, the nodes that a reassignment has left out.
     private var unassigned: [Set<Int>]
+    /// By partition, the replicas that were last asked for.
+    private var assigned: [Int: [Int32]] = [:]
+    /// By node and partition, the batches that a power cut has taken, or left behind damage.
+    private var stranded: [Int: [Set<StoredLog.Batch>]] = [:]
     /// By node, the batches of its backup that the cluster no longer had.
     private var revived: [Int: [Set<StoredLog.Batch>]] = [:]
 
@@ -30,11 +34,15 @@ final class CommittedBatchCheck: @unchecked Sendable {
         self.scene = scene
         for node in scene.nodes {
             node.whenDiscarding = { [weak self, id = node.id] in self?.check($0, on: $1, of: id) }
+            node.afterPowerLoss = { [weak self, unowned node] in self?.notePowerLoss(of: node) }
         }
     }
 
     /// An operator asks that only these nodes keep the partition.
     func noteReassignment(of partition: Int, to replicas: [Int32]) {
+        if assigned.updateValue(replicas, forKey: partition) != replicas {
+            judge.note(.reassignment)
+        }
         unassigned[partition].formUnion(nodeIDs.filter { !replicas.contains(Int32($0)) })
     }
 
@@ -44,6 +52,24 @@ final class CommittedBatchCheck: @unchecked Sendable {
             let present = nodes.flatMap { StoredLog(of: history.name, on: $0.content).batches }
             return Set(StoredLog(of: history.name, on: backup).batches).subtracting(present)
         }
+        judge.note(.strandedBatch, times: revived[node]?.joined().count ?? 0)
+    }
+
+    private func notePowerLoss(of node: SimulatedNode) {
+        var all = stranded[node.id] ?? topic.histories.map { _ in [] }
+        for (index, history) in topic.histories.enumerated() {
+            let before = StoredLog(of: history.name, on: node.contentAtPowerLoss).batches
+            let cut = Set(before).subtracting(
+                Self.undamaged(StoredLog(of: history.name, on: node.content)))
+            judge.note(.strandedBatch, times: cut.count)
+            all[index].formUnion(cut)
+        }
+        stranded[node.id] = all
+    }
+
+    private static func undamaged(_ log: StoredLog) -> [StoredLog.Batch] {
+        let batches = log.batches
+        return batches.first?.start == 0 ? batches : []
     }
 
     /// Whether the server has renamed the file, or its directory, in order to delete it.
@@ -81,11 +107,10 @@ final class CommittedBatchCheck: @unchecked Sendable {
             lost.removeAll(where: revived.contains)
         }
         if lost.isEmpty { return }
-        if discard.path.hasPrefix(directory + "/") {
-            let undamaged = StoredLog(directory, on: disk).batches
-            let intact = undamaged.first?.start == 0 ? lost.filter(Set(undamaged).contains) : []
-            judge.excuse(.damagedLog, if: intact.count < lost.count)
-            lost = intact
+        if discard.path.hasPrefix(directory + "/"), let stranded = stranded[node]?[index] {
+            let damaged = stranded.subtracting(Self.undamaged(StoredLog(directory, on: disk)))
+            judge.excuse(.damagedLog, if: lost.contains(where: damaged.contains))
+            lost.removeAll(where: damaged.contains)
             if lost.isEmpty { return }
         }
         let others = disk.paths.filter {

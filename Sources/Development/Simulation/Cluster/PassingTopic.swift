@@ -23,6 +23,8 @@ final class PassingTopic: @unchecked Sendable {
     private var acknowledged: Set<RecordMark> = []
     /// After the last of these.
     private var acknowledgedEnd: Int64 = 0
+    /// Those that were acknowledged before a power cut, on brokers that opt out of syncs.
+    private var exposed: Set<RecordMark> = []
     /// Ids of topics that are gone.
     private var deleted: Set<UUID128> = []
     /// Counts the losses of power.
@@ -60,6 +62,8 @@ final class PassingTopic: @unchecked Sendable {
     /// What it has written may be gone.
     func powerLost() {
         era += 1
+        exposed.formUnion(acknowledged)
+        scene.judge.note(.exposedRecord, times: acknowledged.count)
         (acknowledged, acknowledgedEnd) = ([], 0)
     }
 
@@ -123,7 +127,7 @@ final class PassingTopic: @unchecked Sendable {
     private func begin() {
         if let id = link.known[0]?.topicID { deleted.insert(id) }
         number += 1
-        (lastMark, acknowledged, acknowledgedEnd) = (-1, [], 0)
+        (lastMark, acknowledged, acknowledgedEnd, exposed) = (-1, [], 0, [])
         // What was known of the last one does not count.
         link.stop()
         link = Self.makeLink(in: scene, seed: random.next())
@@ -223,6 +227,7 @@ final class PassingTopic: @unchecked Sendable {
         if let foreign = found.first(where: { $0.producer != number }) {
             scene.judge.accuse("\(label) has \(foreign) of an earlier topic")
         }
+        for _ in exposed.subtracting(found) { scene.judge.excuse(.lostRecord) }
         // Meanwhile a loss of power may have taken some.
         if let lost = expected.intersection(acknowledged).subtracting(found).first {
             scene.judge.accuse("\(label) lost \(lost)")

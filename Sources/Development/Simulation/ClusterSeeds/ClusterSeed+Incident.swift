@@ -115,6 +115,7 @@ extension ClusterSeed {
         // A clean stop writes the checkpoints, from which a node knows that it had records.
         for node in others { node.stop() }
         try scene.within(Self.healing, "all nodes stop") { others.allSatisfy(\.isDown) }
+        scene.judge.take(.destroyedCopies)
         for history in topic.histories {
             for node in others {
                 let directory = StoredLog(of: history.name, on: node.content).directory

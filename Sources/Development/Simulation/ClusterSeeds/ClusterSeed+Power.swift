@@ -42,7 +42,8 @@ extension ClusterSeed {
     }
 
     private var keptLogs: [KeptLog] {
-        var logs = [KeptLog(PassingTopic.name, 0) { [passing] _ in passing.powerLost() }]
+        var logs =
+            hasDefault ? [] : [KeptLog(PassingTopic.name, 0) { [passing] _ in passing.powerLost() }]
         // Any synced topic makes the coordinators' topics synced, and the side load has one.
         for index in 0..<Self.offsetsPartitions where !topic.isFlushed && sideLoad == nil {
             logs.append(

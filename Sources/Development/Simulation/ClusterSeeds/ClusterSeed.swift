@@ -38,6 +38,9 @@ package final class ClusterSeed: NodesSeed {
     /// Of the victim's disk, from some moment of the random faults.
     var backup: DiskState?
 
+    /// The brokers sync every topic that does not opt out.
+    let hasDefault: Bool
+
     /// See `ClusterSeed+Balance.swift`.
     let isBalanced: Bool
     var hasHadOfflineMove = false
@@ -96,6 +99,8 @@ package final class ClusterSeed: NodesSeed {
             ] + liveness + retention + (isInterleaved ? SideLoad.settings : [])
                 + (isBalanced ? Self.balanceSettings : []), sabotage: sabotage,
             isInterleaved: isInterleaved, trace: trace)
+        self.hasDefault = hasDefault
+        if !hasDefault { scene.judge.take(.unsyncedTopic) }
         let topic = ReplicatedTopic(
             "topic", partitions: partitions, isFlushed: isFlushed, judge: scene.judge)
         var producers: [ClusterProducer] = []

@@ -33,6 +33,8 @@ final class GroupHistory {
     private var holds = PartitionHolds()
     /// The highest acknowledged.
     private var committed: [TopicPartition: Int64] = [:]
+    /// What was acknowledged before a power cut that may have taken it, until a member starts there.
+    private var exposed: [TopicPartition: Int64] = [:]
     /// All that members ever asked to commit.
     private var sent: [TopicPartition: Set<Int64>] = [:]
     /// How often a partition was started over.
@@ -77,6 +79,8 @@ final class GroupHistory {
         era += 1
         generations = GenerationOwners()
         holds = PartitionHolds()
+        exposed.merge(committed, uniquingKeysWith: max)
+        judge.note(.loss)
         committed = [:]
         // What a leader finds shared out when it comes back may be what an earlier one did.
         if sharedOut != nil { sharedOut = 0 }
@@ -170,6 +174,7 @@ final class GroupHistory {
             "\(name): \(member) starts \(partition) at \(offset), which nobody has committed")
         guard isCurrent(asked, partition) else { return }
         let known = asked.committed[partition] ?? -1
+        judge.excuse(.lostOffset, if: offset < exposed.removeValue(forKey: partition) ?? -1)
         judge.require(
             offset >= known,
             "\(name): the committed offset of \(partition) goes back from \(known) to \(offset)")
@@ -185,7 +190,7 @@ final class GroupHistory {
 
     /// The records that the group had read are gone: it starts over.
     func restarted(_ partition: TopicPartition) {
-        committed[partition] = nil
+        (committed[partition], exposed[partition]) = (nil, nil)
         restarts[partition, default: 0] += 1
     }
 }

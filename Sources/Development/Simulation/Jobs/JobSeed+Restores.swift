@@ -36,6 +36,7 @@ extension JobSeed {
         try inCalm { () throws(Violation) in
             try writer.audit()
             scene.trace?(.info, "restores \(restore)")
+            scene.judge.take(.destroyedCopies)
             replaceOperator()
             if let disk = restore.disk.flatMap({ backups[$0].disk }) { try putBack(disk) }
             for topic in allTopics {

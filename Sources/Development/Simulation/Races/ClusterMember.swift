@@ -65,7 +65,8 @@ final class ClusterMember: SideClient, @unchecked Sendable {
             defer { stepLater() }
             if isLeaving { return }
             guard let response = try? result.get() else {
-                hasLostHeartbeat = epoch > 0
+                hasLostHeartbeat =
+                    epoch > 0 && (hasLostHeartbeat || scene.judge.excuse(.lostHeartbeat))
                 return
             }
             let isReplaced = term != scene.nodes.coordinator(of: Self.groupID)
@@ -93,7 +94,7 @@ final class ClusterMember: SideClient, @unchecked Sendable {
                 TopicPartition(topic: LongPoller.topic, partition: PartitionIndex($0))
             }
         }
-        if scene.judge.excuse(.lostHeartbeat, if: hasLostHeartbeat) { return }
+        if hasLostHeartbeat { return }
         let isRevoking = !before.allSatisfy(owned.contains)
         let end = (isRevoking ? firstSent : sent).adding(
             milliseconds: Int64(Self.sessionMilliseconds))

@@ -7,8 +7,7 @@ internal import ApusWireProtocol
 ///
 /// It checks that:
 /// - each key has its newest acknowledged record or a later one, unless that was deleted;
-/// - after DeleteRecords has succeeded, no leader's log begins earlier. A log start is not durable at once, so this
-///   holds only if all replicas were in sync and no node has restarted.
+/// - after DeleteRecords has succeeded, no later leader's log begins earlier.
 ///
 /// The topic acknowledges after the flush, so a loss of power excuses nothing.
 ///
@@ -35,6 +34,8 @@ final class KeyedTopic: SideClient, @unchecked Sendable {
     private var acknowledgedEnd: Int64 = 0
     /// The highest offset that it has asked to delete up to.
     private var deletionLimit: Int64 = 0
+    /// The highest for which that has succeeded.
+    private var deletedBelow: Int64 = 0
 
     init(in scene: ClusterScene, seed: UInt64) {
         super.init(Self.name, pace: 5...100, in: scene, seed: seed)
@@ -72,13 +73,6 @@ final class KeyedTopic: SideClient, @unchecked Sendable {
 
     // MARK: Deleting
 
-    /// Identifies the nodes' processes; nil unless all are up and in sync.
-    private var processes: [UInt64]? {
-        guard scene.nodes.allSatisfy(\.isUp), partition(name)?.isr.count == scene.nodes.count
-        else { return nil }
-        return scene.nodes.map(\.runs)
-    }
-
     private func deleteRecords() {
         // Enough records stay for compaction to have work.
         let offset = acknowledgedEnd - Int64(15 + random.below(10))
@@ -90,27 +84,22 @@ final class KeyedTopic: SideClient, @unchecked Sendable {
         (topic.name, topic.partitions) = (name, [partition])
         var request = DeleteRecordsRequest()
         (request.topics, request.timeoutMs) = ([topic], 2000)
-        let before = processes
         link.ask(leader, request, version: 2) { [self] result in
             let code = try? result.get().topics.first?.partitions.first?.errorCode
             // A new leader may not know yet that the offset is committed.
-            guard succeeded(code, "DeleteRecords", allowing: [.offsetOutOfRange]),
-                before != nil, before == processes
+            guard succeeded(code, "DeleteRecords", allowing: [.offsetOutOfRange])
             else { return stepLater() }
-            askStart { [self] start, _ in
-                scene.judge.require(
-                    start >= offset
-                        || scene.judge.excuse(.logStartMovesBack, if: before != processes),
-                    "\(name) begins at \(start), though records before \(offset) were deleted")
-                stepLater()
-            }
+            deletedBelow = offset
+            askStart { [self] _, _ in stepLater() }
         }
     }
 
     /// Asks until a leader responds.
     private func askStart(_ found: @escaping @Sendable (_ start: Int64, _ leader: Int32) -> Void) {
         let id = TopicPartition(topic: name, partition: PartitionIndex(0))
-        let (leader, request) = (leader, OffsetQuestion.start.request([id]))
+        // Without the epoch, a node that has missed the latest elections might respond.
+        let epoch = partition(name)?.leaderEpoch.rawValue ?? -1
+        let (leader, request) = (leader, OffsetQuestion.start.request([id], epoch: epoch))
         link.ask(leader, request, version: OffsetQuestion.version) { [self] result in
             let response = try? result.get().topics.first?.partitions.first
             guard succeeded(response?.errorCode, "ListOffsets"), let start = response?.offset else {
@@ -119,6 +108,11 @@ final class KeyedTopic: SideClient, @unchecked Sendable {
             scene.judge.require(
                 start <= deletionLimit,
                 "\(name) begins at \(start), but only records before \(deletionLimit) were deleted")
+            let hadNoRoom = scene.judge.count(of: .exitAfterFullDisk) > 0
+            scene.judge.require(
+                start >= deletedBelow || scene.judge.excuse(.logStartMovesBack, if: hadNoRoom),
+                "\(name) begins at \(start), though records before \(deletedBelow) were deleted")
+            deletedBelow = min(deletedBelow, start)
             found(start, leader)
         }
     }

@@ -14,6 +14,7 @@ extension ClusterScene {
     {
         let brokers = brokers ?? nodes
         let topics = brokers.image?.topicsByName.filter { $0.name != CoordinatorTopic.transactions }
+        var skipping: Set<String> = []
         // A follower may copy a gap and its record in two fetches.
         try eventually(within: 5000) {
             for topic in topics ?? [] {
@@ -21,8 +22,11 @@ extension ClusterScene {
                     let name = "\(topic.name)-\(partition.index)"
                     for node in brokers.replicas(of: partition) {
                         let batches = StoredLog(of: name, on: node.content).allBatches
-                        if let gap = batches.first(where: \.isGap), !hasKnownLoss(topic.name) {
-                            return "\(name) has no gap without a known loss: \(gap.text)"
+                        if let gap = batches.first(where: \.isGap), !skipping.contains(name) {
+                            guard judge.excuse(.skippedOffsets, if: hasKnownLoss(topic.name)) else {
+                                return "\(name) has no gap without a known loss: \(gap.text)"
+                            }
+                            skipping.insert(name)
                         }
                         if batches.last?.isGap == true {
                             return "\(name) does not end in a gap on node \(node.id)"
@@ -32,6 +36,7 @@ extension ClusterScene {
             }
             return nil
         }
+        try requireLegal()
     }
 }
 

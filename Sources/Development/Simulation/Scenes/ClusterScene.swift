@@ -88,9 +88,23 @@ final class ClusterScene: ClientScene {
         afterEachStep()
         guard nodes.contains(where: { $0.metadataOffset > metadataOffset }), let image = nodes.image
         else { return }
+        noteChanges(in: image)
         (metadataOffset, newestImage) = (image.provenance.offset, image)
         metadata?.note(image)
         whenMetadataChanges(image)
+    }
+
+    private func noteChanges(in image: MetadataImage) {
+        var (hasElection, hasChange) = (false, false)
+        for topic in image.topics.values where !hasElection {
+            guard let before = newestImage?.topic(topic.id) else { continue }
+            for (old, new) in zip(before.partitions, topic.partitions) {
+                if old.leaderEpoch != new.leaderEpoch { hasElection = true }
+                if old.partitionEpoch != new.partitionEpoch { hasChange = true }
+            }
+        }
+        if hasElection { judge.note(.election) }
+        if hasChange { judge.note(.partitionChange) }
     }
 
     /// A machine with an empty disk for a node that is a broker only. It is down.

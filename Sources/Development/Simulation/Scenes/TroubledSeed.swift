@@ -20,7 +20,9 @@ extension TroubledSeed {
         while agenda.now < end {
             let pause = plan.pace.lowerBound + Int64(random.below(plan.pace.count))
             try scene.drive(until: min(end, agenda.now.adding(milliseconds: pause)))
-            if agenda.now < end, let fault = plan.next(&random) { commit(fault) }
+            guard agenda.now < end, let fault = plan.next(&random) else { continue }
+            scene.judge.note(.disruption)
+            commit(fault)
         }
     }
 

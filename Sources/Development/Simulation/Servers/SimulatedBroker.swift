@@ -133,17 +133,20 @@ package final class SimulatedBroker {
     /// From here on there is room for so many bytes more.
     package func fill(spare bytes: Int) {
         trouble.capacity = content.usedBytes + bytes
+        judge.note(.diskFault)
         makeTrouble()
     }
 
     /// From here on one sync in so many fails.
     package func failSyncs(oneIn interval: Int) {
         trouble.failingSyncs = interval
+        judge.note(.diskFault)
         makeTrouble()
     }
 
     package func slowDown() {
         trouble.isSlow = true
+        judge.note(.diskFault)
         makeTrouble()
     }
 
@@ -220,7 +223,8 @@ package final class SimulatedBroker {
             trace?(.info, "broker is up, start \(starts)")
         } catch {
             if run.disk.isOff { return }
-            judge.require(mayFail(run), "the broker does not start: \(error)")
+            judge.require(
+                judge.excuse(.failedDisk, if: mayFail(run)), "the broker does not start: \(error)")
             trace?(.info, "broker does not start: \(error)")
             run.network.die(isSilent: false)
             end(run, with: run.disk.state.after(.processDeath))
@@ -250,6 +254,7 @@ package final class SimulatedBroker {
     }
 
     private func end(_ run: Run, with content: DiskState) {
+        if run.disk.refusedForRoom > 0 { judge.note(.exitAfterFullDisk) }
         run.release()
         end(with: content)
     }
@@ -264,6 +269,7 @@ package final class SimulatedBroker {
     /// the process's death is a loss of power.
     package func crash(_ survival: Survival) {
         judge.brokerHasStopped(cleanly: false)
+        if survival != .processDeath { judge.note(.powerCut) }
         guard case .up(let run) = state else {
             if survival != .processDeath { end(with: content.after(survival)) }
             return
@@ -300,7 +306,8 @@ package final class SimulatedBroker {
         if run.disk.isOff { return }
         judge.brokerHasStopped(cleanly: isClean)
         judge.require(
-            isClean || mayFail(run, refusedBefore: refused), "the broker does not stop cleanly")
+            isClean || judge.excuse(.failedDisk, if: mayFail(run, refusedBefore: refused)),
+            "the broker does not stop cleanly")
         run.network.die(isSilent: false)
         end(run, with: run.disk.state.after(.processDeath))
         trace?(.info, "broker stopped")

@@ -91,6 +91,7 @@ final class SimulatedNode: @unchecked Sendable {
     var costs = WorkCosts.machine
     /// Called when its process says that it cannot go on.
     var whenGivenUp: @Sendable () -> Void = {}
+    var afterPowerLoss: () -> Void = {}
     /// These observe the disk of each process that starts from now on.
     var whenDiscarding: Discard.Observer?
     var whenAppending: SimulatedDisk.AppendObserver?
@@ -177,6 +178,7 @@ final class SimulatedNode: @unchecked Sendable {
         guard case .down(let content) = state else { return }
         fabric.setDark(host, false)
         runs += 1
+        judge.note(.processStart)
         let run = makeRun(content)
         let world = World(
             clock: clock, random: SeededRandomSource(seed: seed &* 31 &+ runs),
@@ -186,7 +188,9 @@ final class SimulatedNode: @unchecked Sendable {
         let network = sabotage.wrapped(run.network, node: Int32(id))
         let failed: @Sendable (String) -> Void = { [weak self, agenda, judge, id] reason in
             if run.lifetime.isOver { return }
-            judge.require(run.hadTrouble.isSet, "node \(id) gives up: \(reason)")
+            judge.require(
+                judge.excuse(.failedDisk, if: run.hadTrouble.isSet),
+                "node \(id) gives up: \(reason)")
             agenda.after(milliseconds: 0) { [weak self] in self?.whenGivenUp() }
         }
         let objects = makeObjectStore?(run.lifetime, trace)
@@ -248,7 +252,8 @@ final class SimulatedNode: @unchecked Sendable {
         let thread = SimulatedThread(agenda.clock) { [judge, id] in
             let isClean = process.stop()
             judge.require(
-                isClean || run.lifetime.isOver || run.hadTrouble.isSet,
+                isClean || run.lifetime.isOver
+                    || judge.excuse(.failedDisk, if: run.hadTrouble.isSet),
                 "node \(id) does not stop cleanly")
         }
         state = .stopping(run, thread)
@@ -279,6 +284,8 @@ final class SimulatedNode: @unchecked Sendable {
             end(run, thread, survival)
         }
         powerLossCount += 1
+        judge.note(.powerCut)
+        afterPowerLoss()
         fabric.setDark(host, true)
         trace?(.info, "loses its power: \(survival)")
     }
@@ -332,6 +339,7 @@ final class SimulatedNode: @unchecked Sendable {
         _ run: Run, _ thread: SimulatedThread?, _ survival: Survival = .processDeath
     ) {
         (lastImage, stoppingBroker) = (image, nil)
+        if run.disk.refusedForRoom > 0 { judge.note(.exitAfterFullDisk) }
         state = .down(run.disk.state.after(survival))
         // Whatever still runs of it finds no disk.
         run.disk.release()
@@ -380,6 +388,7 @@ final class SimulatedNode: @unchecked Sendable {
     /// Every thread that calls its disk stalls until `repair`, also after a restart. See `DiskHang`.
     func hangDisk() {
         isDiskHanging = true
+        judge.note(.pause)
         if let run { trouble(run) }
         trace?(.info, "has a disk that hangs")
     }
@@ -401,6 +410,7 @@ final class SimulatedNode: @unchecked Sendable {
     /// One event loop of its process stands still until `repair`.
     func stall(loop index: Int) {
         isStalled = true
+        judge.note(.pause)
         run?.network.allLoops[index].stall()
         trace?(.info, "has a stalled event loop \(index)")
     }
@@ -410,6 +420,7 @@ final class SimulatedNode: @unchecked Sendable {
     /// The threads of one lane of its process stand still until `repair`.
     func stall(lane: BackgroundLane) {
         isStalled = true
+        judge.note(.pause)
         run?.background.stall(lane)
         trace?(.info, "has a stalled lane \(lane)")
     }
@@ -485,6 +496,7 @@ final class SimulatedNode: @unchecked Sendable {
 
     /// The process does nothing for so many milliseconds.
     func pause(milliseconds: Int64) {
+        judge.note(.pause)
         setPause(until: agenda.now.adding(milliseconds: milliseconds))
         trace?(.info, "pauses for \(milliseconds) ms")
     }
@@ -506,7 +518,10 @@ final class SimulatedNode: @unchecked Sendable {
 
     /// Pauses for half a second from now. A paused thread sleeps until the end that it saw, so a pause of unknown
     /// length has to be renewed in steps.
-    func prolongPause() { setPause(until: agenda.now.adding(milliseconds: 500)) }
+    func prolongPause() {
+        if pauseEnd <= agenda.now { judge.note(.pause) }
+        setPause(until: agenda.now.adding(milliseconds: 500))
+    }
 
     /// Ends a pause.
     func goOn() { setPause(until: agenda.now) }

@@ -55,6 +55,8 @@ package final class ShareSeed: NodesSeed {
         let rules = ShareRules(
             &random, isSynced: seed % 4 < 2, isUnclean: isUnclean, sabotage: sabotage)
         scene.trace?(.info, "\(rules)")
+        if !rules.isSynced { scene.judge.take(.unsyncedTopic) }
+        if rules.isUnclean { scene.judge.take(.uncleanElection) }
         let ledger = ShareLedger(rules, in: scene)
         admin = ShareAdmin(rules, in: scene, seed: random.next())
         producer = ShareProducer(ledger, in: scene, seed: random.next())

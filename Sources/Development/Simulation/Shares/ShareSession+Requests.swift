@@ -118,7 +118,9 @@ extension ShareSession {
         scene.trace?(.debug, "\(memberID) gets error \(code) from node \(node.id)")
         switch ErrorCode(rawValue: code) {
         case .shareSessionNotFound, .invalidShareSessionEpoch:
-            scene.judge.require(mayBeGone, "\(memberID) loses its session with error \(code)")
+            scene.judge.require(
+                scene.judge.excuse(.lostShareSession, if: mayBeGone),
+                "\(memberID) loses its session with error \(code)")
             for (index, list) in acknowledgements { ledger.histories[index].withdraw(list) }
         default: scene.judge.accuse("\(memberID): a request fails with error \(code)")
         }

@@ -4,7 +4,7 @@ internal import Synchronization
 
 /// Takes down what is illegal. A run ends at the first of it.
 ///
-/// It knows what has happened to the broker, as far as that excuses an answer.
+/// It knows what has happened to the broker, as far as that excuses an answer. Every excuse passes through it.
 package final class Judge: Sendable {
     private struct Circumstances {
         var starts = 0
@@ -16,8 +16,14 @@ package final class Judge: Sendable {
         var healed: MonotonicTime?
     }
 
+    private struct Account {
+        var risks: Set<Risk> = []
+        var occasions: [Occasion: Int] = [:]
+        var uses: [Excuse: Excuse.Use] = [:]
+    }
+
     private let found = Mutex<String?>(nil)
-    private let excuseCounts = Mutex<[Excuse: Int]>([:])
+    private let account = Mutex(Account())
     private let circumstances = Mutex(Circumstances())
     private let clock: any Clock
     private let start: MonotonicTime
@@ -48,12 +54,57 @@ package final class Judge: Sendable {
     // MARK: What may be excused
 
     /// How often each excuse has applied.
-    package var excuses: [Excuse: Int] { excuseCounts.withLock { $0 } }
+    package var excuses: [Excuse: Int] { uses.mapValues(\.count) }
+
+    var uses: [Excuse: Excuse.Use] { account.withLock { $0.uses } }
+
+    /// Call this where a run leaves the default settings, or destroys records. Until then none may be lost or wrong.
+    func take(_ risk: Risk) {
+        account.withLock { _ = $0.risks.insert(risk) }
+        if risk == .destroyedCopies { note(.loss) }
+    }
+
+    func note(_ occasion: Occasion, times: Int = 1) {
+        account.withLock { account in
+            account.occasions[occasion, default: 0] += times
+            if occasion.isDisruption { account.occasions[.disruption, default: 0] += times }
+            if occasion == .election, account.risks.contains(.uncleanElection) {
+                account.occasions[.loss, default: 0] += times
+            }
+        }
+    }
+
+    func count(of occasion: Occasion) -> Int {
+        if occasion == .second { return Int(clock.monotonic().milliseconds(since: start)) / 1000 }
+        return account.withLock { $0.occasions[occasion] ?? 0 }
+    }
 
     /// Counts the excuse if it applies, and returns whether it does. Ask only once the check itself has failed.
     @discardableResult func excuse(_ excuse: Excuse, if applies: Bool = true) -> Bool {
-        if applies { excuseCounts.withLock { $0[excuse, default: 0] += 1 } }
-        return applies
+        guard applies else { return false }
+        let terms: [(occasion: Occasion, each: Int, times: Int)] = excuse.allowance.map {
+            (occasion: $0.key, each: $0.value, times: count(of: $0.key))
+        }
+        let ceiling = terms.reduce(0) { $0 + $1.each * $1.times }
+        let (applied, risks) = account.withLock { (account) -> (Int, Set<Risk>) in
+            let before = account.uses[excuse]
+            let use = Excuse.Use(count: 1, peak: (before?.count ?? 0) + 1, ceiling: ceiling)
+            account.uses[excuse] = before?.merging(use) ?? use
+            return (use.peak, account.risks)
+        }
+        var needed: String { excuse.risks.map { "\($0)" }.sorted().joined(separator: " or ") }
+        var sum: String {
+            terms.map { "\($0.each) for each of \($0.times) \($0.occasion)" }.joined(
+                separator: ", ")
+        }
+        require(
+            excuse.risks.isEmpty || !excuse.risks.isDisjoint(with: risks),
+            "the excuse \(excuse) needs a run with \(needed): \(excuse.explanation)")
+        require(
+            applied <= ceiling,
+            "the excuse \(excuse) has applied \(applied) times, and its ceiling is \(ceiling) (\(sum)): "
+                + excuse.explanation)
+        return true
     }
 
     /// Until when a wake-up may be late only because a simulated thread runs whole.
@@ -68,6 +119,7 @@ package final class Judge: Sendable {
     var life: Int { circumstances.withLock { $0.life } }
 
     func brokerStarts() {
+        note(.processStart)
         let now = clock.monotonic()
         circumstances.withLock { circumstances in
             circumstances.starts += 1

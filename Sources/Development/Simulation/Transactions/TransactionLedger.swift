@@ -65,6 +65,7 @@ final class TransactionLedger {
     /// - Parameter offsets: by partition, those whose records may be gone.
     func notePowerCut(taking offsets: [Range<Int>]) {
         for (index, taken) in offsets.enumerated() { losses[index].notePowerCut(taking: taken) }
+        judge.note(.exposedRecord, times: offsets.reduce(0) { $0 + $1.count })
         noteLoss()
     }
 
@@ -76,6 +77,7 @@ final class TransactionLedger {
 
     private func noteLoss() {
         mayHaveLost = true
+        judge.note(.loss, times: losses.count)
         for name in Array(entries.keys) { entries[name]?.mayBeTorn = true }
     }
 

@@ -58,6 +58,8 @@ package final class TransactionSeed: NodesSeed {
                 "transaction.partition.verification.enable=\(sabotage != .unverifiedTransactions)",
             ] + durability.brokerSettings, sabotage: sabotage, isInterleaved: isInterleaved,
             trace: trace)
+        if !durability.isSynced { scene.judge.take(.unsyncedTopic) }
+        if durability.isUnclean { scene.judge.take(.uncleanElection) }
         let count = Self.sources + 1 + random.below(3)
         let topic = ReplicatedTopic("topic", partitions: count, judge: scene.judge)
         let ledger = TransactionLedger(partitions: count, judge: scene.judge)

@@ -26,7 +26,7 @@ struct SeedCommand {
             return .passed(
                 milliseconds: runs.reduce(0) { $0 + $1.simulatedMilliseconds },
                 batches: runs[0].batches,
-                excuses: runs.reduce([:]) { $0.merging($1.excuses, uniquingKeysWith: +) },
+                excuses: runs.reduce([:]) { all, run in all.merging(run.uses) { $0.merging($1) } },
                 milestones: runs[0].milestones)
         } catch {
             return .failed(error.description)

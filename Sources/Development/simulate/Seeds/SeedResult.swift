@@ -3,7 +3,7 @@ internal import ApusSimulation
 /// What became of one seed.
 ///
 /// A worker says it in lines: what is wrong, indented, if something is; then `passed SEED
-/// MILLISECONDS BATCHES [EXCUSE=COUNT]... [MILESTONE=COUNT]...` or `failed SEED`.
+/// MILLISECONDS BATCHES [EXCUSE=COUNT/PEAK/CEILING]... [MILESTONE=COUNT]...` or `failed SEED`.
 enum SeedResult {
     /// - Parameters:
     ///   - milliseconds: simulated ones; 0 where no time is simulated.
@@ -11,7 +11,7 @@ enum SeedResult {
     ///   - excuses: how often each one applied.
     ///   - milestones: how often each one was reached.
     case passed(
-        milliseconds: Int64 = 0, batches: Int = 0, excuses: [Excuse: Int] = [:],
+        milliseconds: Int64 = 0, batches: Int = 0, excuses: [Excuse: Excuse.Use] = [:],
         milestones: [Milestone: Int] = [:])
     case failed(String)
 
@@ -20,7 +20,7 @@ enum SeedResult {
         switch self {
         case .passed(let milliseconds, let batches, let excuses, let milestones):
             "passed \(seed) \(milliseconds) \(batches)"
-                + excuses.map { " \($0.rawValue)=\($1)" }.joined()
+                + excuses.map { " \($0.rawValue)=\($1.count)/\($1.peak)/\($1.ceiling)" }.joined()
                 + milestones.map { " \($0.rawValue)=\($1)" }.joined() + "\n"
         case .failed(let text): "\(Self.indented(text))\nfailed \(seed)\n"
         }
@@ -37,13 +37,16 @@ enum SeedResult {
             guard let milliseconds = Int64(words[2]), let batches = Int(words[3]) else {
                 return nil
             }
-            var (excuses, milestones): ([Excuse: Int], [Milestone: Int]) = ([:], [:])
+            var (excuses, milestones): ([Excuse: Excuse.Use], [Milestone: Int]) = ([:], [:])
             for parts in words.dropFirst(4).map({ $0.split(separator: "=") }) {
-                guard parts.count == 2, let count = Int(parts[1]) else { return nil }
-                if let excuse = Excuse(rawValue: String(parts[0])) {
-                    excuses[excuse] = count
-                } else if let milestone = Milestone(rawValue: String(parts[0])) {
-                    milestones[milestone] = count
+                guard parts.count == 2 else { return nil }
+                let numbers = parts[1].split(separator: "/").compactMap { Int($0) }
+                if let excuse = Excuse(rawValue: String(parts[0])), numbers.count == 3 {
+                    excuses[excuse] = Excuse.Use(
+                        count: numbers[0], peak: numbers[1], ceiling: numbers[2])
+                } else if let milestone = Milestone(rawValue: String(parts[0])), numbers.count == 1
+                {
+                    milestones[milestone] = numbers[0]
                 } else {
                     return nil
                 }

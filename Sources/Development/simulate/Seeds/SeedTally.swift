@@ -12,7 +12,7 @@ struct SeedTally {
     private(set) var failures = 0
     private(set) var simulatedMilliseconds: Int64 = 0
     private(set) var batches = 0
-    private var excuses: [Excuse: (count: Int, seeds: Int)] = [:]
+    private var excuses: [Excuse: (use: Excuse.Use, seeds: Int, highest: Int)] = [:]
     private var milestones: [Milestone: (count: Int, seeds: Int)] = [:]
 
     init(command: @escaping (UInt64) -> String) { self.command = command }
@@ -23,23 +23,23 @@ struct SeedTally {
         case .passed(let milliseconds, let batches, let applied, let reached):
             simulatedMilliseconds += milliseconds
             self.batches += batches
-            Self.add(applied, to: &excuses)
-            Self.add(reached, to: &milestones)
+            for (excuse, use) in applied {
+                let before = excuses[excuse]
+                let highest = max(before?.highest ?? 0, use.count)
+                excuses[excuse] = (
+                    before?.use.merging(use) ?? use, (before?.seeds ?? 0) + 1, highest
+                )
+            }
+            for (milestone, count) in reached {
+                let before = milestones[milestone] ?? (0, 0)
+                milestones[milestone] = (before.count + count, before.seeds + 1)
+            }
         case .failed(let text):
             failures += 1
             if failures > Self.toldFailures { return }
             print("\(command(seed))\n\(SeedResult.indented(text))")
             // Whoever reads a pipe sees it now, not when the buffer is full.
             fflush(nil)
-        }
-    }
-
-    private static func add<Key>(
-        _ counts: [Key: Int], to totals: inout [Key: (count: Int, seeds: Int)]
-    ) {
-        for (key, count) in counts {
-            let before = totals[key] ?? (0, 0)
-            totals[key] = (before.count + count, before.seeds + 1)
         }
     }
 
@@ -56,7 +56,9 @@ struct SeedTally {
     var excuseLines: [String] {
         Excuse.allCases.compactMap { excuse in
             excuses[excuse].map {
-                "excused \($0.count) in \($0.seeds) of \(seeds) seeds: \(excuse.explanation)"
+                "excused \($0.use.count) in \($0.seeds) of \(seeds) seeds, at most \($0.highest) in one, "
+                    + "nearest to its ceiling \($0.use.peak) of \($0.use.ceiling): "
+                    + "\(excuse) (\(excuse.origin.rawValue)): \(excuse.explanation)"
             }
         }
     }
