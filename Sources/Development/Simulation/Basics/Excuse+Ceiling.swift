@@ -86,8 +86,9 @@ extension Excuse {
         case .lostShareSession: [.disruption: 12]
         case .clientError: [.disruption: 16]
 
-        // Each connection to the node times out, and a long pause outlasts two timeouts.
-        case .pausedNode: [.pause: 128]
+        // Each connection to the node times out, and a long pause outlasts two timeouts. The end of the faults counts
+        // as the end of a pause, so a request that waits for others then is counted here.
+        case .pausedNode: [.pause: 128, .processStart: 8]
         case .waitingForOthers: [.disruption: 16]
         case .slowHandOver: [.disruption: 16]
         // These need no fault. Some consumers wait for more bytes, and members of share groups are unreliable.
