@@ -89,6 +89,19 @@ extension LogTests {
         #expect(try await rig.log.rows(output) == [Row("a", 50, at: 1), Row("a", 2, at: 200)])
     }
 
+    @Test("so has a result after a re-key step", arguments: [Backend.store, .client])
+    func resultOfRekeyedFutureRecord(backend: Backend) async throws {
+        let rig = try Rig(backend)
+        let (input, output) = (try await rig.topic("in"), try await rig.topic("out"))
+        var job = StreamJob(rig.name("job"))
+        job.eventTime(of: input) { $1 == 50 ? LogStore.now + 365 * 86_400_000 : 100 * $1 }
+        let moved = job.rekey("x", input)
+        job.on(moved) { try $2.append($1, key: $0, to: output) }
+        try await rig.log.append([Row("a", 2, at: 1), Row("a", 50, at: 1)], to: input)
+        try await rig.log.run(job, until: .end)
+        #expect(try await rig.log.rows(output) == [Row("a", 2, at: 200), Row("a", 50, at: 200)])
+    }
+
     @Test("the job warns of such a record, and prefers the dead letters that it was given")
     func futureRecordIsReported() async throws {
         let bench = try JobBench()

@@ -12,6 +12,8 @@ struct JobModel {
         let turn: Int64
         /// If it is set, this is no record: the partition with this name now holds `time`.
         var holder: String?
+        /// Its record's own timestamp. nil after a step.
+        var timestamp: Int64?
     }
 
     /// What happens after the last record.
@@ -150,7 +152,8 @@ struct JobModel {
     /// By the partition that they come from.
     private mutating func events(of input: JobPlan.Input, isAwaited: Bool) -> [[Event]] {
         switch input {
-        case .topic(let topic), .sameKey(_, let topic): return events(in: topic)
+        case .topic(let topic): return events(in: topic, keepingTimestamps: true)
+        case .sameKey(_, let topic): return events(in: topic)
         case .stage(let stage): return run(stage, isAwaited: isAwaited)
         case .newKey(_, let topic):
             return events(in: topic).map { events in
@@ -168,7 +171,9 @@ struct JobModel {
         }
     }
 
-    private mutating func events(in topic: JobPlan.Topic) -> [[Event]] {
+    private mutating func events(in topic: JobPlan.Topic, keepingTimestamps: Bool = false)
+        -> [[Event]]
+    {
         var partitions = [[Event]](repeating: [], count: topic.partitions)
         for record in records where record.topic == topic.name {
             var time = record.timestamp
@@ -184,7 +189,9 @@ struct JobModel {
             let isSetAside = plan.hasFutureTolerance && time >= JobPlan.future
             let turn = max(isSetAside ? 0 : time, partitions[record.partition].last?.turn ?? 0)
             partitions[record.partition].append(
-                Event(key: record.key, value: record.value, time: time, turn: turn))
+                Event(
+                    key: record.key, value: record.value, time: time, turn: turn,
+                    timestamp: keepingTimestamps ? record.timestamp : nil))
         }
         return partitions
     }

@@ -145,6 +145,7 @@ struct ModelPartition {
 
     private mutating func report(_ value: Int64, _ label: String, at time: Int64, _ of: Declaration)
     {
+        let time = isBeyondTolerance && time == event.time ? event.timestamp ?? event.turn : time
         effects.results.append(
             JobResult(
                 topic: .results, key: "\(of.name) \(label)", value: .number(value), time: time))

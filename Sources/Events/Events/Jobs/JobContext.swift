@@ -63,7 +63,8 @@ public final class JobContext {
     /// Appends a record to a topic, which must exist.
     ///
     /// - Parameter timestamp: nil for that of the event. If that is beyond `futureTolerance`, nil means the
-    ///   timestamp of its record, because a broker may refuse the other.
+    ///   timestamp of its record, because a broker may refuse the other. After a re-key step it means the latest
+    ///   time before that record.
     public func append<Key, Value>(
         _ value: Value, key: Key? = nil, to topic: EventTopic<Key, Value>,
         headers: [LogHeader] = [], timestamp: Int64? = nil
@@ -71,7 +72,7 @@ public final class JobContext {
         let isFromFuture = self.timestamp > horizon && !topic.codecs.isOfStep
         let record = try effects.output.encode(
             value, key: key, for: topic, headers: headers,
-            timestamp: timestamp ?? (isFromFuture ? current.timestamp : self.timestamp))
+            timestamp: timestamp ?? (isFromFuture ? plausibleTimestamp : self.timestamp))
         guard topic.codecs.isOfStep else { return try append(record, to: topic.name) }
         guard topic.name == job.name else { throw undeclared("the re-key step \(topic.name)") }
         try rekey(record)
@@ -157,6 +158,13 @@ public final class JobContext {
         begin(record, of: nil, at: time)
         owner = name
         try skippingFailure { try body(record) }
+    }
+
+    /// A step gives a record its event time as its timestamp, so that one is no better.
+    private var plausibleTimestamp: Int64 {
+        guard let input, job.inputs[input].isOfStep else { return current.timestamp }
+        let turn = owned?.turn ?? 0
+        return turn > 0 ? turn : roundStart
     }
 
     /// Passes the record on to this step's topic with another key, and with its own bytes and headers.
