@@ -9,7 +9,13 @@ internal import ApusPrimitives
 ///
 /// Transactions move cursors, too, and their decisions are kept here: `StoreTransactions` says how. A
 /// record without a cursor's name says where the records of the last transaction in a partition end.
-/// One for partition -1 says that the cursor has begun in the topic (`Cursor.begin`).
+/// A negative partition makes a record a *note*:
+///
+/// | partition | it says |
+/// |---|---|
+/// | -1 | the cursor has begun in the topic (`Cursor.begin`) |
+/// | -2 | its positions in the topic were committed with a job's state |
+/// | -3 - n | partition n has lost records below this offset: without a cursor's name any, with one some that it had not read |
 ///
 /// Bound: `limit` positions; beyond it a commit is refused.
 final class CursorTable: Sendable {
@@ -301,6 +307,14 @@ extension CursorTable.Key {
     init(startOf cursor: String, inTopicOf partition: PartitionCore) {
         self.init(
             cursor: cursor, topic: partition.topic, topicID: partition.log.topicID, partition: -1)
+    }
+
+    /// The note that this cursor's positions in the topic were committed with a job's state.
+    var stateNote: Self { Self(cursor: cursor, topic: topic, topicID: topicID, partition: -2) }
+
+    /// The note that this partition has lost records.
+    var lossNote: Self {
+        Self(cursor: cursor, topic: topic, topicID: topicID, partition: -3 - partition)
     }
 
     /// Whether it is of a partition, and not of a cursor.

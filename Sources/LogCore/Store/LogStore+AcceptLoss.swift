@@ -9,8 +9,8 @@ extension LogStore {
     ///     for lost in try LogStore.acceptLoss("/var/lib/shop") { print(lost) }
     ///
     /// Every batch that is intact stays at its offsets. The lost offsets are not used again, and readers and cursors pass
-    /// them. If `__cursors` has lost commits, cursors go back to earlier positions. Calling it again after a failure or a
-    /// crash is safe.
+    /// them. A stream job that has lost state or unread input refuses to go on. If `__cursors` has lost commits, cursors go
+    /// back to earlier positions. Calling it again after a failure or a crash is safe.
     ///
     /// - Returns: what was given up. That includes a transaction's records in a partition that has lost its marker.
     /// - Throws: `locked` while the store is open; `belongsToCluster`; `io`, also if there is no store at `path`; `damaged`
@@ -51,9 +51,12 @@ private struct LossAcceptance {
     private let world: World
     private(set) var losses: [LostRecords] = []
     private var lastCommits: [TopicPartition: Offset] = [:]
+    /// Where the last loss in each partition ends. The keys name no cursor.
+    private var lossEnds: [CursorTable.Key: Int64] = [:]
 
     /// One for the logs and `__cursors`, one for what its positions then show, and one that finds nothing.
     private static let openings = 3
+    private static let committedAtOnce = 1000
 
     init(_ path: String, _ world: World) throws {
         self.path = path
@@ -86,7 +89,8 @@ private struct LossAcceptance {
 
     /// Leaves each log that it changes damaged, so that the next opening recovers it.
     private mutating func salvage(_ directory: LogDirectory, readsAll: Bool) throws {
-        let claims = LossCheck(directory, try TopicCatalog.read(in: path, world.files)).run()
+        let catalog = try TopicCatalog.read(in: path, world.files)
+        let claims = LossCheck(directory, catalog).run()
         let ledger = try ArchiveLedger.read(in: path, world.files)
         for log in directory.logs
         where log.topicPartition.topic != PartitionDirectoryName.metadataTopic {
@@ -108,6 +112,20 @@ private struct LossAcceptance {
             }
             // First, because a write that fails may have filled some of the holes.
             losses += plan.losses
+            if let last = plan.losses.last, id.topic != CursorTable.topicName {
+                let key = CursorTable.Key(
+                    cursor: "", topic: id.topic,
+                    topicID: log.topicID == .zero ? catalog[id.topic]?.id ?? .zero : log.topicID,
+                    partition: last.partition)
+                lossEnds[key] = max(lossEnds[key] ?? 0, last.offsets.upperBound)
+                // A crash after the write must not hide the loss from jobs. If `__cursors` takes no note
+                // yet, it gets it at the end.
+                if let cursors = CursorTable.partition(in: directory),
+                    (try? cursors.stableEnd == cursors.endOffset) == true
+                {
+                    try? commitWithLossNotes([:], to: cursors, in: directory)
+                }
+            }
             try plan.write(to: log)
         }
     }
@@ -120,9 +138,30 @@ private struct LossAcceptance {
             let partition = PartitionCore(log, clock: world.clock, cursors.transactions)
             decisions[CursorTable.Key(endIn: partition)] = lastCommits[log.topicPartition]?.rawValue
         }
+        try commitWithLossNotes(decisions, to: cursors, in: directory)
+    }
+
+    /// Notes each loss for its partition, and for each cursor that had not passed it.
+    private func commitWithLossNotes(
+        _ decisions: [CursorTable.Key: Int64], to cursors: PartitionCore, in directory: LogDirectory
+    ) throws {
         let table = CursorTable(cursors.transactions)
         let listed = try TopicCatalog.read(in: path, world.files).lines.map(\.id)
         try table.load(cursors, live: Set(listed + directory.logs.map(\.topicID)))
-        try table.commit(decisions, movingBack: false)
+        var all = decisions
+        for (key, end) in lossEnds { all[key.lossNote] = end }
+        table.withPositions { positions in
+            for (key, offset) in positions where !key.isEnd {
+                let place = CursorTable.Key(
+                    cursor: "", topic: key.topic, topicID: key.topicID, partition: key.partition)
+                if let end = lossEnds[place], offset < end { all[key.lossNote] = end }
+            }
+        }
+        // In several appends, for one may not have room for all.
+        let sorted = all.sorted { $0.key.text < $1.key.text }
+        for start in stride(from: 0, to: sorted.count, by: Self.committedAtOnce) {
+            let some = sorted[start...].prefix(Self.committedAtOnce).map { ($0.key, $0.value) }
+            try table.commit(Dictionary(some) { $1 }, movingBack: false)
+        }
     }
 }

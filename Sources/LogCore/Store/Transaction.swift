@@ -165,6 +165,14 @@ public struct Transaction: Sendable {
         }
     }
 
+    /// Notes that the cursor's positions in the topic are committed with a job's state.
+    package mutating func noteState(of cursor: Cursor, in topic: Topic) throws {
+        let partition = try topic.partition(0).core
+        moves.append(
+            PendingTransaction.CursorMove(
+                key: cursor.key(partition).stateNote, partition: partition, offset: 0))
+    }
+
     // MARK: Inside
 
     /// Packs the records, and checks what can be checked before anything is written.

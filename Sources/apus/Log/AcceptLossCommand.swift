@@ -33,8 +33,8 @@ enum AcceptLossCommand {
         Gives up the records that a closed embedded store has lost, so that its
         partitions can be used again, and prints their offsets. Intact batches stay,
         and no offset is used again. Exit code 1 if the store is open, belongs to a
-        cluster, or cannot be changed. Reset a stream job whose state has lost
-        records, or its results will be wrong.
+        cluster, or cannot be changed. A stream job that has lost state or
+        unread input then refuses to go on, and names the remedy.
 
           $ apus log accept-loss shop-data
 

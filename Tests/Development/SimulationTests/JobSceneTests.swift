@@ -56,7 +56,40 @@ struct JobSceneTests {
         let excuses = try seed.run().excuses
         #expect(excuses[.repeatedResult] == (name == "job-state" ? 1 : nil))
         #expect(excuses[.lackingResult] == (name == "results" ? 1 : nil))
+        #expect(excuses[.refusedRestore] == (name == "input" ? 1 : nil))
         #expect(seed.milestones[.resetsAfterRestore] == (name == "input" ? 1 : nil))
+    }
+
+    /// Runs a fold whose state goes back to before its first record. Returns the excuses.
+    private func emptyingState(nodes: Int, positions: JobRestore.Positions) throws -> [Excuse: Int]
+    {
+        let plan = plan(.fold(table: nil, timeToLive: nil), of: .topic(topic))
+        let before: [JobScript.Step] = [
+            .start, catchUp, .backUp(stopsJob: true), .backUp(stopsJob: true), write(at: 1),
+            catchUp,
+        ]
+        var restore = JobRestore(topics: ["job-state": 0], positions: positions)
+        restore.resultsBefore = try #require(JobModel.results(of: plan, from: before.writes))
+        let script = try script(
+            plan, before + [.restore, write(at: 2)], nodes: nodes, restore: restore)
+        return try JobSeed(script, random: SeededRandom(seed: 1)).run().excuses
+    }
+
+    @Test("an empty state beside the job's positions is refused", arguments: [0, 1])
+    func emptyState(nodes: Int) throws {
+        #expect(try emptyingState(nodes: nodes, positions: .left) == [.refusedRestore: 1])
+        #expect(
+            try emptyingState(nodes: nodes, positions: .restored(moment: 2)) == [.refusedRestore: 1]
+        )
+    }
+
+    @Test(
+        "a job that has lost its state and its positions warns that it repeats", arguments: [0, 1])
+    func lostStateAndPositions(nodes: Int) throws {
+        let excuses = try emptyingState(nodes: nodes, positions: .lost)
+        withKnownIssue("nothing tells it from a job that is new or has been reset") {
+            #expect(excuses[.repeatedByNewJob] == nil)
+        }
     }
 
     @Test("a restored input that has the last record twice is refused", arguments: [0, 1])
@@ -70,7 +103,7 @@ struct JobSceneTests {
         restore.resultsBefore = try #require(JobModel.results(of: plan, from: before.writes))
         let script = try script(
             plan, before + [.restore, write(at: 2)], nodes: nodes, restore: restore)
-        try #require(!restore.mayBeRefused(plan, script.steps, isOnBroker: nodes > 0))
+        try #require(!restore.mayDiverge(plan, script.steps, isOnBroker: nodes > 0))
         let seed = try JobSeed(script, random: SeededRandom(seed: 1))
         _ = try seed.run()
         #expect(seed.milestones[.resetsAfterRestore] == 1)

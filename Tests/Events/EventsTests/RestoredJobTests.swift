@@ -47,11 +47,13 @@ extension Deployment {
     }
 
     fileprivate func expectRefusal(
-        of job: StreamJob, naming remedy: String, at location: SourceLocation = #_sourceLocation
+        of job: StreamJob, _ refusal: EventLogError.Refusal, naming remedy: String,
+        at location: SourceLocation = #_sourceLocation
     ) async {
         let error = await expect(.offsetOutOfRange, at: location) {
             try await rig.log.run(job, until: .end)
         }
+        #expect(error?.refusal == refusal, sourceLocation: location)
         #expect(error?.message.contains(remedy) == true, sourceLocation: location)
     }
 }
@@ -112,7 +114,7 @@ extension LogTests {
         {
             try await site.rig.log.backend.trim(before: [Place(input.name, number): end])
         }
-        await site.expectRefusal(of: job, naming: "skipDeletedRecords")
+        await site.expectRefusal(of: job, .deletedInput, naming: "skipDeletedRecords")
         try await site.rig.log.skipDeletedRecords(for: site.name, in: input)
         try await site.finish(job, with: "sum 1 3 5")
     }
@@ -127,7 +129,37 @@ extension LogTests {
         try await site.runAndPutBack(names, of: job)
         if names.count == 2 { return try await site.finish(job, with: "x 1 3 3 7") }
         try await site.feed(3)
-        await site.expectRefusal(of: job, naming: "log.reset(job)")
+        await site.expectRefusal(of: job, .lostRekeyedRecords, naming: "log.reset(job)")
+    }
+
+    @Test(
+        "no stage commits anything before another refuses a restore",
+        arguments: [Backend.store, .client])
+    func refusalBeforeAnyCommit(backend: Backend) async throws {
+        let site = try await Deployment(backend)
+        let job = site.job(.step("x", of: "a"), .input("b"))
+        try await site.runAndPutBack(["job-rekey-x-state"], of: job)
+        let before = [try await site.resultCount, job.status.commits]
+        try await site.rig.log.append([Row("k0", 1, at: 9000)], to: site.topic("b"))
+        let run = Task { try await site.rig.log.run(job) }
+        let error = await expect(.offsetOutOfRange) { try await run.value }
+        #expect(error?.refusal == .lostRekeyedRecords)
+        let after = [try await site.resultCount, job.status.commits]
+        #expect(after == before)
+    }
+
+    @Test(
+        "a state that was created again is refused, until the job is moved on purpose",
+        arguments: [Backend.store, .client])
+    func stateCreatedAgain(backend: Backend) async throws {
+        let site = try await Deployment(backend)
+        let job = site.job(.input("a"))
+        try await site.runAndPutBack([], of: job)
+        try await site.rig.restore(site.state, from: [])
+        let error = await expect(.unknownTopic) { try await site.rig.log.run(job, until: .end) }
+        #expect(error?.refusal == .lostState)
+        try await site.rig.log.reset(site.name, in: site.topic("a"), to: .latest)
+        try await site.finish(job, with: "sum 1 3 4")
     }
 
     @Test(
@@ -137,7 +169,8 @@ extension LogTests {
         let site = try await Deployment(backend)
         let job = site.job(.step("x", of: "a"))
         try await site.runAndPutBack(["a"], of: job)
-        await site.expectRefusal(of: job, naming: "log.reset(job, in:, partitions:, to:)")
+        await site.expectRefusal(
+            of: job, .divergedInput, naming: "log.reset(job, in:, partitions:, to:)")
         try await site.rig.log.reset(site.name, in: site.topic("a"), to: .latest)
         try await site.finish(job, with: "x 1 3 7")
     }
@@ -240,6 +273,28 @@ extension LogTests {
         #expect(lacksResults == isLost)
     }
 
+    @Test("it warns of repeats if only its step shows that it has run")
+    func emptyStateBesideStep() async throws {
+        func copying(failsAt wrong: Int64?) -> StreamJob {
+            var job = StreamJob(site.name)
+            job.on(job.rekey("x", site.topic("a"))) { [site] key, value, context in
+                if value == wrong { throw Failure() }
+                try context.append(value, key: key, to: site.output)
+            }
+            return job
+        }
+        try await site.feed(1, 2, keys: ["k"])
+        // A run that fails leaves the parcels in the step's topic.
+        await #expect(throws: Failure.self) {
+            try await bench.log.run(copying(failsAt: 2), until: .end)
+        }
+        try await bench.rig.restore(site.state, from: [])
+        try await #require(bench.rig.store).cursor(named: site.name).delete()
+        try await bench.log.run(copying(failsAt: nil), until: .end)
+        #expect(try await bench.log.rows(site.output).map(\.value) == [1, 1, 2])
+        #expect(bench.warnings(with: "repeats").count == 1)
+    }
+
     @Test("a reset of one partition leaves the job's place in the others")
     func resetOfOnePartition() async throws {
         let input = try await bench.rig.topic("two", partitions: 2)
@@ -260,7 +315,7 @@ extension LogTests {
         try await site.runAndPutBack([], of: job)
         let records = try await bench.log.records(of: site.state.name)
         try await bench.rig.restore(site.state, from: records.dropLast(3))
-        await site.expectRefusal(of: job, naming: "a part of a transaction")
+        await site.expectRefusal(of: job, .tornState, naming: "a part of a transaction")
     }
 
     @Test("a load that has lost its partitions may end within a transaction, and refuses nothing")
@@ -288,7 +343,7 @@ extension LogTests {
         #expect(cuts.contains { own[$0].value == nil })
         for cut in cuts {
             try await bench.rig.restore(site.state, from: own[...cut])
-            await site.expectRefusal(of: job, naming: "a part of a transaction")
+            await site.expectRefusal(of: job, .tornState, naming: "a part of a transaction")
         }
     }
 

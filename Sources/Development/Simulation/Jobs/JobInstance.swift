@@ -81,7 +81,7 @@ final class JobInstance: @unchecked Sendable {
 
     private func excuses(_ error: any Error) -> Bool {
         if error is GeneratedJob.Failure { return true }
-        if let error = error as? EventLogError, ledger.admitsRefusal(error.message) { return true }
+        if let error = error as? EventLogError, ledger.admitsRefusal(error) { return true }
         let isOutage = (error as? EventLogError)?.kind == .unavailable && hasSeenOutage
         return scene.judge.excuse(.clientError, if: isOutage && !Task.isCancelled)
     }

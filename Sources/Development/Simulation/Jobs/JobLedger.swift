@@ -1,3 +1,5 @@
+internal import ApusEvents
+
 /// A record that a job has to commit.
 struct JobResult: Hashable, Sendable, CustomStringConvertible {
     enum Topic: String, CaseIterable {
@@ -25,26 +27,46 @@ extension [JobResult] {
 
 /// Compares what a job commits with the results of its model.
 ///
-/// After a restore the job may still refuse to go on, and its warnings may come late. So from then on a wrong or
-/// repeated result is only noted, and `settle` judges it.
+/// After a restore the job's warnings may come late. So from then on a repeated result is only noted, and judged at the
+/// reset or at the end. A wrong result is never excused, even if the job refuses to go on afterwards.
 ///
 /// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
 final class JobLedger: @unchecked Sendable {
+    /// What a restore has left, as far as it lets the job refuse or repeat.
+    struct Restored {
+        /// Whether an input is older than a state, or the job has passed only aborted records of a restored one.
+        var mayDiverge = false
+        /// Whether the job has steps, and its parts may be from different moments.
+        var mayMixSteps = false
+        /// Whether a restored state is empty.
+        var hasEmptyState = false
+        /// Whether a restored state has only a part of a transaction.
+        var hasTornState = false
+        /// Whether a restored input has the same record twice in a partition.
+        var hasEqualRecords = false
+        /// Whether nothing shows that the job, or one of its steps, has ever run: it has no state and no position.
+        var looksNew = false
+
+        func allows(_ refusal: EventLogError.Refusal) -> Bool {
+            switch refusal {
+            case .lostState: hasEmptyState
+            case .tornState: hasTornState
+            case .lostRekeyedRecords: mayMixSteps
+            case .divergedInput: mayDiverge
+            case .ambiguousInput: hasEqualRecords
+            default: false
+            }
+        }
+    }
+
     /// What is known between a restore and the reset, if there is one.
     private struct Aftermath {
-        let mayBeRefused: Bool
-        /// Whether a restored state is empty, so that it cannot show that the job has ever run.
-        let hasEmptyState: Bool
-        /// Whether a restored state has only a part of a transaction.
-        let hasTornState: Bool
-        /// Whether a restored input has the same record twice in a partition.
-        let hasEqualRecords: Bool
+        let restored: Restored
         /// The results that the restored outputs have. Each may come once more.
         var repeatable: [JobResult: Int]
         /// The results that the restore has taken from the outputs.
         let lost: [JobResult: Int]
         var repeats: [JobResult] = []
-        var firstMistake: String?
         var hasWarnedOfRepeats = false
         var lackingTopics: Set<JobResult.Topic> = []
     }
@@ -63,8 +85,6 @@ final class JobLedger: @unchecked Sendable {
     var activity = 0
     /// Whether the next handler that gives a result is to throw.
     var failsOnce = false
-
-    private static let remedy = "log.reset(job)"
 
     init(expecting expected: [JobResult], judge: Judge) {
         self.judge = judge
@@ -98,7 +118,6 @@ final class JobLedger: @unchecked Sendable {
         let lost = missing.keys.count { aftermath?.lost[$0] != nil }
         return "\(missing.values.reduce(0, +)) of \(expected.count) are missing: \(Array(first))"
             + (lost > 0 ? "; the restore has taken \(lost) of them" : "")
-            + (aftermath?.firstMistake.map { "; \($0)" } ?? "")
     }
 
     func observed(_ result: JobResult, at offset: Int64) {
@@ -110,11 +129,8 @@ final class JobLedger: @unchecked Sendable {
         } else if aftermath?.repeatable[result] ?? 0 > 0, expected.contains(result) {
             aftermath?.repeatable[result]? -= 1
             aftermath?.repeats.append(result)
-        } else if aftermath == nil {
-            judge.accuse(mistake(result))
-        } else if aftermath?.firstMistake == nil {
-            let mistake = mistake(result)
-            aftermath?.firstMistake = "after the restore \(mistake)"
+        } else {
+            judge.accuse((aftermath == nil ? "" : "after the restore ") + mistake(result))
         }
     }
 
@@ -130,12 +146,11 @@ final class JobLedger: @unchecked Sendable {
     /// - Parameter outputs: all that the outputs have now, in the order of their offsets.
     func didRestore(
         outputs: [(result: JobResult, offset: Int64)], expecting results: [JobResult],
-        mayBeRefused: Bool, hasEmptyState: Bool, hasTornState: Bool, hasEqualRecords: Bool
+        _ restored: Restored
     ) {
         let present = outputs.map(\.result).counts
         aftermath = Aftermath(
-            mayBeRefused: mayBeRefused, hasEmptyState: hasEmptyState, hasTornState: hasTornState,
-            hasEqualRecords: hasEqualRecords, repeatable: present,
+            restored: restored, repeatable: present,
             lost: Self.subtracting(present, from: committed))
         committed = present
         positions = Dictionary(outputs.map { ($0.result.topic, $0.offset + 1) }) { $1 }
@@ -143,38 +158,30 @@ final class JobLedger: @unchecked Sendable {
     }
 
     /// Returns whether a run may end with this error.
-    func admitsRefusal(_ message: String) -> Bool {
-        guard let aftermath, message.contains(Self.remedy) else { return false }
-        let isAllowed =
-            if message.contains("a part of a transaction") {
-                aftermath.hasTornState
-            } else if message.contains("several records that equal") {
-                aftermath.hasEqualRecords
-            } else {
-                aftermath.mayBeRefused || aftermath.hasEmptyState
-            }
-        guard isAllowed else { return false }
-        refusal = refusal ?? message
+    func admitsRefusal(_ error: EventLogError) -> Bool {
+        guard let reason = error.refusal, aftermath?.restored.allows(reason) == true else {
+            return false
+        }
+        // The instances try again and again until the reset.
+        judge.excuse(.refusedRestore, if: refusal == nil)
+        refusal = refusal ?? error.message
         return true
     }
 
-    func warned(_ message: String, onStore: Bool) {
-        if message.contains("repeats the output") || message.contains("repeats any results") {
-            aftermath?.hasWarnedOfRepeats = true
-        }
-        for topic in JobResult.Topic.allCases where message.contains("\(topic) lacks results") {
-            aftermath?.lackingTopics.insert(topic)
-        }
-        if onStore, refusal == nil, aftermath?.hasEmptyState == true,
-            message.contains("its state is empty")
-        {
-            judge.excuse(.emptyStateOnStore, if: admitsRefusal(message))
+    func warned(_ warning: ProgressWarning) {
+        switch warning {
+        case .repeatsResults: aftermath?.hasWarnedOfRepeats = true
+        case .lacksResults(let name):
+            if let topic = JobResult.Topic(rawValue: name) {
+                aftermath?.lackingTopics.insert(topic)
+            }
+        case .differsFromInput: break
         }
     }
 
     /// The job has been reset, so it has to commit all results again, and nothing else.
     func didReset() {
-        judge.excuse(.resultBeforeRefusal, if: aftermath?.firstMistake != nil)
+        judgeRepeats()
         aftermath = nil
         refusal = nil
         committed = [:]
@@ -183,14 +190,17 @@ final class JobLedger: @unchecked Sendable {
 
     /// Judges a job that has gone on after a restore. Returns false if there was none, or the job was reset.
     func settle() -> Bool {
-        guard let aftermath else { return false }
-        if let mistake = aftermath.firstMistake { judge.accuse(mistake) }
+        guard aftermath != nil else { return false }
         judge.excuse(.lackingResult, if: !missing.isEmpty)
-        guard let first = aftermath.repeats.first else { return true }
+        judgeRepeats()
+        return true
+    }
+
+    private func judgeRepeats() {
+        guard let aftermath, let first = aftermath.repeats.first else { return }
         judge.require(
             judge.excuse(.repeatedResult, if: aftermath.hasWarnedOfRepeats)
-                || judge.excuse(.repeatedByNewJob, if: aftermath.hasEmptyState),
+                || judge.excuse(.repeatedByNewJob, if: aftermath.restored.looksNew),
             "after the restore the job has repeated \(first) without a warning")
-        return true
     }
 }

@@ -63,17 +63,21 @@ struct JobRestore: CustomStringConvertible {
         return periods.map { Array($0).writes }
     }
 
-    /// Whether the manual allows a refusal: the job has steps whose parts may not fit each other, an input
-    /// is older than a state, or the state may have passed only aborted records of a restored partition.
-    func mayBeRefused(_ plan: JobPlan, _ steps: [JobScript.Step], isOnBroker: Bool) -> Bool {
+    /// Whether the job's topics and positions may be from different moments. Those of a backup of the running job are.
+    func isMixed(_ plan: JobPlan, _ steps: [JobScript.Step]) -> Bool {
         if topics.isEmpty, case .left = positions { return false }
         let stops = steps.compactMap { if case .backUp(let stops) = $0 { stops } else { nil } }
         let moments = Set((plan.topics.map(\.name) + plan.ownTopics).map(moment))
-        if let only = moments.first, moments.count == 1, (stops + [true])[only],
+        guard let only = moments.first, moments.count == 1, (stops + [true])[only],
             case .restored(only) = positions
-        {
-            return false
-        }
+        else { return true }
+        return false
+    }
+
+    /// Whether the manual lets the job lose its place in an input: that is older than a state, or the state may have
+    /// passed only aborted records of a restored partition.
+    func mayDiverge(_ plan: JobPlan, _ steps: [JobScript.Step], isOnBroker: Bool) -> Bool {
+        guard isMixed(plan, steps) else { return false }
         var begun: Set<Place> = []
         for write in steps.writes {
             for record in write.records where topics[record.topic] != nil {
@@ -81,8 +85,8 @@ struct JobRestore: CustomStringConvertible {
                 if isFirst, write.isAborted, isOnBroker { return true }
             }
         }
-        let state = moment(of: JobPlan.state(of: JobPlan.name))
-        return plan.stageNames.count > 1 || plan.topics.contains { moment(of: $0.name) < state }
+        let newest = plan.stageNames.map { moment(of: JobPlan.state(of: $0)) }.max() ?? 0
+        return plan.topics.contains { moment(of: $0.name) < newest }
     }
 }
 

@@ -44,25 +44,41 @@ extension JobSeed {
                 try writer.replace(topic, with: backups[moment].topics[topic])
             }
             for stage in script.plan.stageNames { try putBackPositions(of: stage, restore) }
-            let states = script.plan.stageNames.map(JobPlan.state)
-            let hasEmptyState = states.contains { topic in
-                if let moment = restore.topics[topic] {
-                    return (backups[moment].topics[topic] ?? []).joined().isEmpty
-                }
-                // A disk that goes back as a whole has the positions of its states.
-                if case .left = restore.positions { return false }
-                return restore.disk.map { backups[$0].emptyStates.contains(topic) } == true
-            }
             ledger.didRestore(
-                outputs: try writer.outputs(), expecting: script.results,
-                mayBeRefused: restore.mayBeRefused(
-                    script.plan, script.steps, isOnBroker: script.nodes > 0),
-                hasEmptyState: hasEmptyState,
-                hasTornState: states.contains { topic in
-                    restore.topics[topic].map { backups[$0].isTorn(topic) } == true
-                }, hasEqualRecords: restore.hasEqualRecords(script.steps))
+                outputs: try writer.outputs(), expecting: script.results, try outcome(of: restore))
             writer.observe()
         }
+    }
+
+    private func outcome(of restore: JobRestore) throws(Violation) -> JobLedger.Restored {
+        let (plan, steps) = (script.plan, script.steps)
+        let states = plan.stageNames.map(JobPlan.state)
+        var restored = JobLedger.Restored()
+        restored.mayDiverge = restore.mayDiverge(plan, steps, isOnBroker: script.nodes > 0)
+        restored.mayMixSteps = states.count > 1 && restore.isMixed(plan, steps)
+        restored.hasEqualRecords = restore.hasEqualRecords(steps)
+        restored.hasTornState = states.contains { topic in
+            restore.topics[topic].map { backups[$0].isTorn(topic) } == true
+        }
+        restored.hasEmptyState = states.contains { topic in
+            if let moment = restore.topics[topic] {
+                return (backups[moment].topics[topic] ?? []).joined().isEmpty
+            }
+            // A disk that goes back as a whole has the positions of its states.
+            if case .left = restore.positions { return false }
+            return restore.disk.map { backups[$0].emptyStates.contains(topic) } == true
+        }
+        guard restored.hasEmptyState else { return restored }
+        let records = try writer.records(of: states)
+        let positions = try writer.positions(of: plan.stageNames)
+        let blank = plan.stageNames.filter { stage in
+            (records[JobPlan.state(of: stage)] ?? []).joined().isEmpty
+                && (positions[stage] ?? [:]).values.allSatisfy { $0.offset == 0 }
+        }
+        // A step may have been added, but it cannot have run before the job itself.
+        restored.looksNew =
+            blank.contains(JobPlan.name) ? blank.count == states.count : !blank.isEmpty
+        return restored
     }
 
     /// Does what the job's refusal has asked for.

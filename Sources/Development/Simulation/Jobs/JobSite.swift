@@ -34,27 +34,32 @@ struct JobPosition: Sendable {
     var offset: Int64
     /// A cursor has none.
     var metadata = ""
+    /// Whether a cursor has the note that it was committed with a state.
+    var hasState = false
 }
 
-/// Gives the warnings of a store to the ledger.
+/// Gives the warnings of a store to the trace.
 private struct StoreWarnings: LogSink {
-    let ledger: JobLedger
     let trace: (any LogSink)?
     let minimum = LogLevel.warn
 
-    func write(_ level: LogLevel, _ line: String) {
-        trace?(level, "store: \(line)")
-        ledger.warned(line, onStore: true)
-    }
+    func write(_ level: LogLevel, _ line: String) { trace?(level, "store: \(line)") }
 }
 
 extension EventRuntime {
     /// One in which all tasks and all time are those of a simulated process.
-    fileprivate init(_ process: ClientProcess, _ settings: JobInstance.Settings? = nil) {
+    fileprivate init(_ process: ClientProcess) {
         self.init(world: process.world, executor: process) {
             try await process.sleep(milliseconds: $0)
         }
-        guard let settings else { return }
+    }
+
+    /// One for an instance of the job.
+    fileprivate init(
+        _ process: ClientProcess, _ settings: JobInstance.Settings, _ ledger: JobLedger
+    ) {
+        self.init(process)
+        onProgressWarning = { ledger.warned($0) }
         limits = settings.limits
         #if APUS_SABOTAGE || DEBUG
         ignoresProgress = settings.sabotage == .ignoredProgress
@@ -68,6 +73,7 @@ extension EventRuntime {
 final class StoreSite: JobSite, @unchecked Sendable {
     private let clock: SimulatedClock
     private let warnings: StoreWarnings
+    private let ledger: JobLedger
     private var disk: SimulatedDisk
     private var store: LogStore
 
@@ -75,7 +81,8 @@ final class StoreSite: JobSite, @unchecked Sendable {
         throws(Violation)
     {
         (self.clock, disk) = (clock, SimulatedDisk(clock: clock))
-        warnings = StoreWarnings(ledger: ledger, trace: trace)
+        self.ledger = ledger
+        warnings = StoreWarnings(trace: trace)
         store = try Self.open(on: disk, clock, warnings, seed: seed)
     }
 
@@ -108,7 +115,7 @@ final class StoreSite: JobSite, @unchecked Sendable {
         to process: ClientProcess, _ settings: JobInstance.Settings,
         _ body: @escaping @Sendable (EventLog) async throws -> Void
     ) async throws {
-        try await body(store.log(in: EventRuntime(process, settings)))
+        try await body(store.log(in: EventRuntime(process, settings, ledger)))
     }
 
     func operatorLog(in process: ClientProcess) -> EventLog { store.log(in: EventRuntime(process)) }
@@ -116,8 +123,11 @@ final class StoreSite: JobSite, @unchecked Sendable {
     func positions(of stage: String, in process: ClientProcess) throws -> [Place: JobPosition] {
         let cursor = try store.cursor(named: stage)
         return try store.topics().flatMap(\.partitions).reduce(into: [:]) { positions, partition in
+            let hasState = try cursor.hasState(in: partition.topic)
             positions[Place(partition.topic.name, partition.index)] =
-                try cursor.position(of: partition).map { JobPosition(offset: $0) }
+                try cursor.position(of: partition).map {
+                    JobPosition(offset: $0, hasState: hasState)
+                }
         }
     }
 
@@ -131,6 +141,8 @@ final class StoreSite: JobSite, @unchecked Sendable {
             // A cursor cannot be set before the records that a step's topic still has.
             let offset = max(position.offset, try partition.startOffset)
             try cursor.reset(to: .offset(offset), in: partition)
+            guard position.hasState else { continue }
+            try store.transaction { try $0.noteState(of: cursor, in: partition.topic) }
         }
     }
 
@@ -208,11 +220,7 @@ final class ClusterSite: JobSite, @unchecked Sendable {
         settings.consumer.heartbeatInterval = .milliseconds(300)
         settings.consumer.maxPollInterval = .seconds(5)
         try await process.run(settings) { [ledger] process, kafka in
-            let events = kafka.events
-            process.spawn {
-                for await event in events { ledger.warned(event.message, onStore: false) }
-            }
-            try await body(kafka.log(in: EventRuntime(process, instance)))
+            try await body(kafka.log(in: EventRuntime(process, instance, ledger)))
         }
     }
 

@@ -39,7 +39,8 @@ extension EventLogError {
         self.init(
             .offsetOutOfRange,
             "records that \(owner) has yet to read have been deleted from \(places.listed); to go on without "
-                + "them, call log.skipDeletedRecords(for: \"\(owner)\", in: topic)", cause: cause)
+                + "them, call log.skipDeletedRecords(for: \"\(owner)\", in: topic)", cause: cause,
+            refusal: .deletedInput)
         overtaken = (reader, places)
     }
 }

@@ -109,7 +109,7 @@ package struct CommittedPosition: Sendable {
         case job(stamp: String?)
         /// It has been reset, or was committed without state.
         case other
-        /// A cursor keeps nothing beside its offsets.
+        /// A cursor does not keep who has moved it.
         case unknown
     }
 
@@ -117,6 +117,8 @@ package struct CommittedPosition: Sendable {
     let author: Author
     /// What a group keeps beside the offset; nil on a store.
     package let metadata: String?
+    /// On a store: whether the cursor's positions in this topic were committed with a job's state.
+    var hasState = false
 
     package init(_ offset: Int64, by author: Author, metadata: String? = nil) {
         self.metadata = metadata

@@ -30,6 +30,8 @@ package struct EventRuntime: Sendable {
     /// Runs all tasks, and blocking work too. nil for Swift's own executor, with threads for that work.
     package let executor: (any TaskExecutor)?
     package var limits = JobLimits()
+    /// Gets the meaning of each warning about a job's progress, so that a checker need not read its words.
+    package var onProgressWarning: @Sendable (ProgressWarning) -> Void = { _ in }
     #if APUS_SABOTAGE || DEBUG
     /// Makes jobs trust their positions at a load, so that the simulator can show that it notices.
     package var ignoresProgress = false

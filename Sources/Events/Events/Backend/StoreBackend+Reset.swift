@@ -16,7 +16,11 @@ extension StoreBackend {
             }
             let own = read.filter { stage.topics.contains($0.name) }
             if own.count == read.count { return try cursor.delete() }
-            for topic in own { try cursor.reset(to: .earliest, in: topic) }
+            for topic in own {
+                try cursor.reset(to: .earliest, in: topic)
+                try cursor.forgetState(in: topic)
+                try cursor.passLostRecords(in: topic)
+            }
         }
     }
 

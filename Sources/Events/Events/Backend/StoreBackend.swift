@@ -95,7 +95,7 @@ struct StoreBackend: EventBackend {
         key.bytes.partition(among: count)
     }
 
-    /// A cursor keeps nothing beside its offsets.
+    /// A cursor does not keep that for each partition.
     func placesWithState(of name: String) async throws -> [Place] { [] }
 
     func deletesRecords(_ name: String) async throws -> Bool {
@@ -148,11 +148,16 @@ struct StoreBackend: EventBackend {
     {
         let stored = try await positions(of: name, in: topic)
         // These are past a marker that has been deleted.
-        let offsets = try await base.perform {
-            try base.cursor(named: name).begin(in: try base.programTopic(topic), at: .earliest)
+        let (offsets, hasState) = try await base.perform {
+            let (cursor, topic) = (try base.cursor(named: name), try base.programTopic(topic))
+            return (try cursor.begin(in: topic, at: .earliest), try cursor.hasState(in: topic))
         }
-        let known = zip(0..., offsets).filter { stored[$0.0] != nil }
-        return Dictionary(known.map { ($0, CommittedPosition($1, by: .unknown)) }) { $1 }
+        var found: [Int: CommittedPosition] = [:]
+        for (number, offset) in offsets.enumerated() where stored[number] != nil {
+            found[number] = CommittedPosition(offset, by: .unknown)
+            found[number]?.hasState = hasState
+        }
+        return found
     }
 
     func setPositions(of name: String, in topic: String, to offsets: [Int: Int64]) async throws {
@@ -166,6 +171,7 @@ struct StoreBackend: EventBackend {
             for (index, offset) in offsets.sorted(by: { $0.key < $1.key }) {
                 try cursor.reset(to: .offset(offset), in: try topic.partition(index))
             }
+            try cursor.forgetState(in: topic)
         }
     }
 

@@ -107,9 +107,11 @@ struct StoreWorkFeed: WorkFeed {
     private let cursor: Cursor
     private let runtime: EventRuntime
     private let hasBegun: Watched<Bool>
+    private let hasState: Bool
 
     init(_ store: LogStore, _ request: WorkRequest, _ runtime: EventRuntime) async throws {
         hasBegun = Watched(request.claim == nil)
+        hasState = request.claim != nil
         self.runtime = runtime
         (reader, cursor) = try await store.perform {
             let cursor = try store.cursor(named: request.name)
@@ -118,6 +120,9 @@ struct StoreWorkFeed: WorkFeed {
                 try cursor.begin(in: topic, at: .earliest).enumerated().map {
                     max($1, request.firstOffsets[Place(topic.name, $0)] ?? 0)
                 }
+            }
+            for topic in reader.topics where request.claim == nil {
+                try cursor.forgetState(in: topic)
             }
             return (reader, cursor)
         }
@@ -196,6 +201,9 @@ struct StoreWorkFeed: WorkFeed {
                 let own = positions.filter { $0.key.topic == topic.name }
                 try transaction.commit(
                     cursor, Dictionary(own.map { ($0.partition, $1) }) { $1 }, in: topic)
+                if hasState, own.values.contains(where: { $0 > 0 }) {
+                    try transaction.noteState(of: cursor, in: topic)
+                }
             }
         }
         await runtime.letOthersRun()

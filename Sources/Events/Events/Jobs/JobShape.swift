@@ -94,7 +94,8 @@ struct JobShape: Sendable, Equatable {
     init(stored: Bytes) throws {
         guard UnfinishedReset.steps(in: stored) == nil else {
             throw EventLogError(
-                .invalidArgument, "a reset of this job has not finished; call log.reset(job) again")
+                .invalidArgument, "a reset of this job has not finished; call log.reset(job) again",
+                refusal: .unfinishedReset)
         }
         var reader = ByteReader(stored)
         let later = EventLogError(.invalidArgument, "a later release of Apus has run this job")
@@ -166,7 +167,7 @@ struct JobShape: Sendable, Equatable {
         EventLogError(
             .invalidArgument,
             "\(old) has read \(topic), and \(new) would read the same records and count them twice; "
-                + "go back, or \(startAgain)")
+                + "go back, or \(startAgain)", refusal: .changedShape)
     }
 
     private static func check(_ one: Declaration, after former: Declaration) throws {
@@ -175,12 +176,14 @@ struct JobShape: Sendable, Equatable {
             throw EventLogError(
                 .invalidArgument,
                 "\(one.stage) has read \(one.name) without a table, so the table would lack those "
-                    + "records; read it through a new re-key step, or \(startAgain)")
+                    + "records; read it through a new re-key step, or \(startAgain)",
+                refusal: .changedShape)
         }
         guard (one.kind, one.rules) != (former.kind.successor, former.rules) else { return }
         throw EventLogError(
             .invalidArgument,
             "the state of \(one.name.printable) in \(one.stage) was made as \(former.description), "
-                + "and is now \(one.description); go back, or give it or the job a new name")
+                + "and is now \(one.description); go back, or give it or the job a new name",
+            refusal: .changedShape)
     }
 }

@@ -173,7 +173,7 @@ final class PlacementCheck {
         if mayRefuse, sample.strays.count >= Self.straysToRefuse,
             sample.reached < 3 * sample.strays.count
         {
-            return EventLogError(.partitionsDiffer, message)
+            return EventLogError(.partitionsDiffer, message, refusal: .misplacedKeys)
         }
         warnings.warn(.strayKey, message)
         return nil

@@ -1,6 +1,8 @@
 // Whatever follows the first semicolon is advice, which SQL replaces with its own.
 
 extension InputEvidence.Warning {
+    var effect: ProgressWarning { self == .repeats ? .repeatsResults : .differsFromInput }
+
     func message(job: String, topic: String) -> String {
         switch self {
         case .repeats:
@@ -33,33 +35,37 @@ extension InputEvidence.Refusal {
             EventLogError(
                 .unknownTopic,
                 "the job \(job) has positions, but its state \(StateLogs.topic(of: stage)) has been created again; start again "
-                    + "with log.reset(job), or to go on with an empty state, reset the job's name in each input"
+                    + "with log.reset(job), or to go on with an empty state, reset the job's name in each input",
+                refusal: .lostState
             )
         case _ where isOfStep:
             EventLogError(
                 .offsetOutOfRange,
-                "the job \(job) has lost re-keyed records in \(places.listed); start again with log.reset(job)"
+                "the job \(job) has lost re-keyed records in \(places.listed); start again with log.reset(job)",
+                refusal: .lostRekeyedRecords
             )
         case .deleted: EventLogError(deletedUnreadIn: places, by: stage, of: job)
         case .diverged:
             Self.lostPlace(
-                of: job, in: places,
+                of: job, in: places, .divergedInput,
                 "has lost records or was restored from another moment than the job's state")
         case .ambiguous:
             Self.lostPlace(
-                of: job, in: places,
+                of: job, in: places, .ambiguousInput,
                 "was restored, and has several records that equal the one that the job has handled last"
             )
         }
     }
 
-    private static func lostPlace(of job: String, in places: [Place], _ reason: String)
+    private static func lostPlace(
+        of job: String, in places: [Place], _ refusal: EventLogError.Refusal, _ reason: String
+    )
         -> EventLogError
     {
         EventLogError(
             .offsetOutOfRange,
             "the job \(job) cannot find its place in \(places.listed), which \(reason); start again "
                 + "with log.reset(job), or keep the state and name the first new record of each of those "
-                + "partitions with log.reset(job, in:, partitions:, to:)")
+                + "partitions with log.reset(job, in:, partitions:, to:)", refusal: refusal)
     }
 }

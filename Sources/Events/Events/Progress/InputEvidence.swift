@@ -48,6 +48,8 @@ struct InputEvidence {
     var stored: InputProgress?
     var reset: InputReset?
     var isStateEmpty = false
+    /// Whether all partitions of the state that were loaded are empty.
+    var isWholeStateEmpty = false
     /// Whether the state was written to a topic with another id.
     var isStateRestored = false
     var committed: CommittedPosition?
@@ -113,6 +115,9 @@ struct InputEvidence {
     /// Without topic ids, a position that the job has committed shows that the topic was not deleted.
     var isSameTopic: Bool { stored?.topicID == topicID && (!topicID.isEmpty || isMarked) }
 
+    /// Whether a `truncation` could turn the verdict `diverged` into a warning.
+    var mayBeTruncated: Bool { !isOfStep && !isStateRestored && (isSameTopic || stored == nil) }
+
     /// Whether the position was committed together with this very state.
     var isCommittedWithState: Bool {
         committed?.author == .job(stamp: InputProgress.stamp(of: stored))
@@ -159,7 +164,8 @@ struct InputEvidence {
 
     private var verdictWithoutState: Verdict {
         guard let offset = committed?.offset else { return resume(fresh, at: start) }
-        if offset > 0, isMarked || isOfStep { return .refuse(.lostState) }
+        let hadState = isMarked || isOfStep || (isWholeStateEmpty && committed?.hasState == true)
+        if offset > 0, hadState { return .refuse(.lostState) }
         return resume(fresh, at: offset, offset > start && resetOffset == nil ? .emptyState : nil)
     }
 

@@ -11,12 +11,10 @@ struct StoredProgress: Sendable {
     /// Whether the partition has only a part of a commit.
     let isTorn: Bool
 
-    /// Blocks.
-    init(in log: LogPartition, inputs: [String]) throws {
+    /// - Parameter newest: gives the newest value of a key in the partition.
+    init(inputs: [String], newest: (RecordBytes) throws -> Bytes?) throws {
         func value(_ kind: StateKey.Kind, _ topic: String = "") throws -> Bytes? {
-            do { return try log.newestValue(forKey: Self.key(kind, topic))?.bytes } catch {
-                throw EventLogError.wrapping(error)
-            }
+            try newest(Self.key(kind, topic))
         }
         if let stored = try value(.progress) { progress = try StageProgress(stored: stored) }
         isTorn = try value(.commitStart) ?? Bytes(numbers: 0) != Bytes(numbers: progress.commit)
@@ -55,5 +53,14 @@ struct StoredProgress: Sendable {
         last.append(
             NewRecord(RecordBytes(progress.stored), key: Self.key(.progress), timestamp: time))
         return (NewRecord(RecordBytes(Bytes(numbers: commit)), key: Self.key(.commitStart)), last)
+    }
+}
+
+extension InputEvidence {
+    /// Takes what a partition of the state says about this input.
+    mutating func add(_ state: StoredProgress, for topic: String) {
+        stored = state.progress.inputs[topic]
+        reset = state.resets[topic]
+        isStateEmpty = state.isEmpty
     }
 }

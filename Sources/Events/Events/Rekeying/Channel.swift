@@ -48,7 +48,21 @@ final class Channel {
     var isEmpty: Bool { first >= next }
     var finishedCount: Int64 { first }
 
-    private var key: Bytes { StateKey.job(.channel, Int64(upstream), Bytes(step)) }
+    /// The number of the parcel that a channel expects next, in a state with these values.
+    static func nextNumber(of step: String, upstream: Int, in value: (Bytes) -> Bytes?) throws
+        -> Int64
+    {
+        guard let saved = value(key(of: step, upstream: upstream)) else { return 0 }
+        var reader = ByteReader(saved)
+        try reader.skip(8)
+        return try reader.readInt64().asEventTime
+    }
+
+    private static func key(of step: String, upstream: Int) -> Bytes {
+        StateKey.job(.channel, Int64(upstream), Bytes(step))
+    }
+
+    private var key: Bytes { Self.key(of: step, upstream: upstream) }
 
     private var holdKey: Bytes { StateKey.job(.upstreamHold, Int64(upstream), Bytes(step)) }
 
@@ -63,7 +77,8 @@ final class Channel {
                 .offsetOutOfRange,
                 "offset \(parcel.offset) of \(step)-\(partition) has parcel \(parcel.number) of the "
                     + "step's partition \(upstream), and the job expects \(next): one of the job's own "
-                    + "topics has lost records; reset the job with log.reset(job), or give it a new name"
+                    + "topics has lost records; reset the job with log.reset(job), or give it a new name",
+                refusal: .lostRekeyedRecords
             )
         }
         unsaved.append(parcel)

@@ -17,19 +17,24 @@ final class Outbox {
     /// - Parameter partitions: those of the step's topic.
     init(of step: String, upstream: Int, partitions: Int, in state: PartitionState) throws {
         (self.upstream, self.state) = (upstream, state)
-        guard let stored = try state.get(StateKey.job(.outbox)) else {
-            (storedTurn, numbers) = (0, Array(repeating: 0, count: partitions))
-            return
-        }
-        var reader = ByteReader(stored)
-        storedTurn = try reader.readInt64().asEventTime
+        (storedTurn, numbers) = try Self.stored(
+            try state.get(StateKey.job(.outbox)), of: step, partitions: partitions)
+    }
+
+    /// Reads the value under `StateKey.Kind.outbox`.
+    static func stored(_ value: Bytes?, of step: String, partitions: Int) throws -> (
+        turn: Int64, numbers: [Int64]
+    ) {
+        guard let value else { return (0, Array(repeating: 0, count: partitions)) }
+        var reader = ByteReader(value)
+        let turn = try reader.readInt64().asEventTime
         guard reader.remaining == 8 * partitions else {
             throw EventLogError(
                 .partitionsDiffer,
                 "the topic \(step) has got another number of partitions; reset the job with "
-                    + "log.reset(job), or give it a new name")
+                    + "log.reset(job), or give it a new name", refusal: .changedPartitions)
         }
-        numbers = try (0..<partitions).map { _ in try reader.readInt64().asEventTime }
+        return (turn, try (0..<partitions).map { _ in try reader.readInt64().asEventTime })
     }
 
     /// The parcels for each partition downstream; none if there is nothing new.

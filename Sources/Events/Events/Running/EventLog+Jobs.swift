@@ -116,6 +116,12 @@ final class JobRun: Sendable {
         }
     }
 
+    /// Reports a finding about the job's progress.
+    func warn(_ warning: ProgressWarning, _ message: String) {
+        runtime.onProgressWarning(warning)
+        warnings.warn(.progress(message), log.rewording(message))
+    }
+
     /// The inputs of all stages, except those that steps write.
     private var ordinaryInputs: [String] {
         job.stages.flatMap(\.inputs).filter { !$0.isOfStep }.map(\.topic)
@@ -152,6 +158,7 @@ final class JobRun: Sendable {
                 runners.append(JobRunner(stage, of: self, logs, start: start))
                 try await findRecordLimits(of: stage)
             }
+            try await StartCheck(self, runners).perform()
             try await run(runners, start)
         } catch {
             let cause = (error as? CallFailure)?.error ?? error

@@ -62,7 +62,7 @@ extension EventLog {
     }
 
     /// Lets a consumer, a transform or a job go on without the records that were deleted before it had
-    /// read them, as by retention. It keeps its position in all other partitions, so it repeats nothing.
+    /// read them, as by retention or `LogStore.acceptLoss`. It keeps its position in all other partitions, so it repeats nothing.
     ///
     /// - Throws: `invalidArgument` if it has to be moved and is running.
     public func skipDeletedRecords<Key, Value>(for name: String, in topic: EventTopic<Key, Value>)
@@ -73,6 +73,7 @@ extension EventLog {
             if !overtaken.isEmpty {
                 try await backend.setPositions(of: reader.name, in: topic.name, to: overtaken)
             }
+            try await backend.skipAcceptedLosses(in: topic.name, for: reader.name)
             // The state may be older than the positions, or the positions may have expired.
             let starts = try await backend.offsets(of: topic.name, at: .earliest)
             try await noteReset(

@@ -88,6 +88,10 @@ struct JobBelongings: Sendable {
             return isOwn || isExpected || record.key?.bytes.array.contains(0) == true
         }
         if isOwn { return contents }
+        // A loss may have taken all the records that show whose it is.
+        if isExpected, try await !backend.placesWithAcceptedLoss(in: topic).isEmpty {
+            return contents
+        }
         guard isExpected, isEmpty else { return nil }
         return try await backend.deletesRecords(topic) ? nil : contents
     }

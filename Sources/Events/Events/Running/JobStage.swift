@@ -54,6 +54,7 @@ struct JobStage: Sendable {
     var upstreamInputs: [String] { steps.flatMap { $0.ordinaryInputs + $0.upstreamInputs } }
     var isStaged: Bool { isStep || !job.steps.isEmpty }
     var hasState: Bool { isStaged || job.storesPositions || !job.states.isEmpty }
+    var stateTopic: String { StateLogs.topic(of: job.name) }
     /// Itself, and then all stages upstream.
     var all: [JobStage] { [self] + steps.flatMap(\.all) }
 
@@ -88,6 +89,24 @@ struct JobStage: Sendable {
         return start.offsets.dropFirst(place.partition).first ?? 0
     }
 
+    /// What the logs' starts and then the positions say about these partitions of its inputs.
+    func evidence(in places: [Place], _ backend: any EventBackend) async throws -> [Place:
+        InputEvidence]
+    {
+        var evidence: [Place: InputEvidence] = [:]
+        for input in job.inputs where !places.isEmpty {
+            let starts = try await backend.offsets(of: input.topic, at: .earliest)
+            let positions = try await backend.committedPositions(of: job.name, in: input.topic)
+            for place in places where place.topic == input.topic {
+                evidence[place] = InputEvidence(
+                    committed: positions[place.partition], topicID: facts[input.topic]?.id ?? "",
+                    start: starts.dropFirst(place.partition).first ?? 0, end: .max,
+                    firstWanted: firstOffset(in: place), isOfStep: input.isOfStep)
+            }
+        }
+        return evidence
+    }
+
     // MARK: Starting
 
     /// The partitions of its state topic; nil if there is none yet. Throws if the stage is past the
@@ -115,7 +134,8 @@ struct JobStage: Sendable {
         throw EventLogError(
             .unknownTopic,
             "the job \(job.name) has positions, but its state \(state) is missing; start again with "
-                + "log.reset(job), or if it never had a state, ensure that topic with .newestPerKey"
+                + "log.reset(job), or if it never had a state, ensure that topic with .newestPerKey",
+            refusal: .lostState
         )
     }
 
@@ -168,7 +188,8 @@ struct JobStage: Sendable {
                 throw EventLogError(
                     .partitionsDiffer,
                     "the inputs of the job \(job.name) have \(partitions) partitions, and its topic "
-                        + "\(name) has \(found.partitions); \(StateLogs.afterGrowth)")
+                        + "\(name) has \(found.partitions); \(StateLogs.afterGrowth)",
+                    refusal: .changedPartitions)
             }
             (facts[name], steps[index].facts[name]) = (found, found)
             steps[index].outputPartitions = partitions
@@ -213,7 +234,7 @@ struct JobStage: Sendable {
         EventLogError(
             .partitionsDiffer,
             "\(topic) has got more partitions than the state of the job \(job.name) has; "
-                + StateLogs.afterGrowth)
+                + StateLogs.afterGrowth, refusal: .changedPartitions)
     }
 }
 

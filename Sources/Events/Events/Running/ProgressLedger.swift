@@ -5,6 +5,8 @@ internal import LogCore
 /// Keeps the `StageProgress` of the partitions of one assignment. It checks them at the load, and adds
 /// them to each commit. After a commit that has failed it is dropped, with the assignment.
 final class ProgressLedger {
+    private typealias Warning = (effect: ProgressWarning, message: String)
+
     private let stage: JobStage
     private let run: JobRun
     private let logs: StateLogs
@@ -31,18 +33,7 @@ final class ProgressLedger {
         self.logs = logs
         self.inbox = inbox
         watch = OutputWatch(run.log.backend, run.firstEnds)
-        for input in stage.job.inputs where !inbox.queues.isEmpty {
-            let starts = try await backend.offsets(of: input.topic, at: .earliest)
-            let positions = try await backend.committedPositions(
-                of: stage.job.name, in: input.topic)
-            for place in places(of: input.topic) {
-                evidence[place] = InputEvidence(
-                    committed: positions[place.partition],
-                    topicID: stage.facts[input.topic]?.id ?? "",
-                    start: starts.dropFirst(place.partition).first ?? 0, end: .max,
-                    firstWanted: stage.firstOffset(in: place), isOfStep: input.isOfStep)
-            }
-        }
+        evidence = try await stage.evidence(in: inbox.queues.map(\.place), backend)
     }
 
     private func places(of topic: String) -> [Place] {
@@ -61,13 +52,12 @@ final class ProgressLedger {
         if run.runtime.ignoresProgress { return trustPositions() }
         #endif
         let isRestored = stored.values.contains { $0.progress.isFromOtherTopic(than: logs.topicID) }
+        let isWholeStateEmpty = stored.values.allSatisfy(\.isEmpty)
         let ends = try await feed.ends(of: inbox.queues.map(\.place), includingOpen: true)
         for place in inbox.queues.map(\.place) {
             guard var one = evidence[place], let state = stored[place.partition] else { continue }
-            one.stored = state.progress.inputs[place.topic]
-            one.reset = state.resets[place.topic]
-            one.isStateEmpty = state.isEmpty
-            one.isStateRestored = isRestored
+            one.add(state, for: place.topic)
+            (one.isStateRestored, one.isWholeStateEmpty) = (isRestored, isWholeStateEmpty)
             one.end = ends[place] ?? .max
             if one.verdict == .refuse(.lostState), try await isRestoredInAnyPartition() {
                 one.isStateRestored = true
@@ -78,8 +68,8 @@ final class ProgressLedger {
         try await findTruncations(feed)
         let mayRepeat = evidence.values.contains(where: \.isStateRestored)
         let warnings = try stage.job.inputs.flatMap { try judge($0.topic, isOfStep: $0.isOfStep) }
-        for message in warnings + (await checkOutputs(isStateRestored: mayRepeat)) {
-            run.warnings.warn(.progress(message), run.log.rewording(message))
+        for (warning, message) in warnings + (await checkOutputs(isStateRestored: mayRepeat)) {
+            run.warn(warning, message)
         }
         return resumed.mapValues(\.next)
     }
@@ -121,13 +111,16 @@ final class ProgressLedger {
     }
 
     /// Returns the warnings.
-    private func judge(_ topic: String, isOfStep: Bool) throws -> [String] {
-        var warnings: [String] = []
+    private func judge(_ topic: String, isOfStep: Bool) throws -> [Warning] {
+        var warnings: [Warning] = []
         for place in places(of: topic) {
             switch evidence[place]?.verdict {
             case .resume(let progress, let warning):
                 resumed[place] = progress
-                if let warning { warnings.append(warning.message(job: run.job.name, topic: topic)) }
+                if let warning {
+                    warnings.append(
+                        (warning.effect, warning.message(job: run.job.name, topic: topic)))
+                }
             case .refuse(let refusal):
                 let all = places(of: topic).filter { evidence[$0]?.verdict == .refuse(refusal) }
                 throw refusal.error(
@@ -139,26 +132,28 @@ final class ProgressLedger {
     }
 
     /// Returns the warnings.
-    private nonisolated(nonsending) func checkOutputs(isStateRestored: Bool) async -> [String] {
+    private nonisolated(nonsending) func checkOutputs(isStateRestored: Bool) async -> [Warning] {
         let all = stored.sorted { $0.key < $1.key }.flatMap {
             $0.value.progress.outputs.map { ($0.key, $0.value) }
         }
         let newest = Dictionary(all) { $0.size < $1.size ? $1 : $0 }
-        var warnings: [String] = []
+        var warnings: [Warning] = []
         for (topic, output) in newest.sorted(by: { $0.key < $1.key }) {
             let isOlder = await watch.check(topic, against: output)
             if watch.outputs[topic] != output { rewritesAll = true }
             guard isOlder else { continue }
-            warnings.append(
+            let message =
                 "\(topic) lacks results that the job \(run.job.name) has written, because it has lost "
-                    + "records, or was restored or created again; if the inputs still have all their "
-                    + "records, log.reset(job) makes it write all results again")
+                + "records, or was restored or created again; if the inputs still have all their "
+                + "records, log.reset(job) makes it write all results again"
+            warnings.append((.lacksResults(topic: topic), message))
         }
         // The state cannot know which topics the job has written to since.
         if isStateRestored {
-            warnings.append(
+            let message =
                 "the state of the job \(run.job.name) has been restored, so the job repeats any "
-                    + "results that it has written since that backup")
+                + "results that it has written since that backup"
+            warnings.append((.repeatsResults, message))
         }
         return warnings
     }

@@ -30,7 +30,7 @@ struct StageLoader: Sendable {
             throw EventLogError(
                 .partitionsDiffer,
                 "the state of the job \(stage.job.name) was made for \(former) partitions, and now has "
-                    + "\(stage.partitions); \(StateLogs.afterGrowth)")
+                    + "\(stage.partitions); \(StateLogs.afterGrowth)", refusal: .changedPartitions)
         }
         try context.placement?.load(owned)
         if stage.isStep {
@@ -58,15 +58,28 @@ struct StageLoader: Sendable {
     ///
     /// Call it before `partition`. The keys of such a state do not fit each other, so it would look damaged.
     func progress(in logs: [(number: Int, log: LogPartition)]) throws -> [Int: StoredProgress] {
+        let byNumber = Dictionary(logs.map { ($0.number, $0.log) }) { $1 }
+        return try progress(in: logs.map(\.number)) { number, key in
+            do { return try byNumber[number]?.newestValue(forKey: key)?.bytes } catch {
+                throw EventLogError.wrapping(error)
+            }
+        }
+    }
+
+    /// Likewise, with a function that gives the newest value of a key in a partition.
+    func progress(in numbers: [Int], value: (Int, RecordBytes) throws -> Bytes?) throws -> [Int:
+        StoredProgress]
+    {
         let inputs = stage.job.inputs.map(\.topic)
-        let stored = Dictionary(
-            try logs.map { ($0.number, try StoredProgress(in: $0.log, inputs: inputs)) }
-        ) { $1 }
+        var stored: [Int: StoredProgress] = [:]
+        for number in numbers {
+            stored[number] = try StoredProgress(inputs: inputs) { try value(number, $0) }
+        }
         guard let number = stored.filter(\.value.isTorn).keys.min() else { return stored }
         throw EventLogError(
             .offsetOutOfRange,
             "partition \(number) of \(StateLogs.topic(of: stage.job.name)), the state of the job "
                 + "\(run.job.name), has only a part of a transaction; restore another backup, or start "
-                + "again with log.reset(job)")
+                + "again with log.reset(job)", refusal: .tornState)
     }
 }

@@ -31,7 +31,7 @@ struct StateLogs: Sendable {
             throw EventLogError(
                 .partitionsDiffer,
                 "the inputs of the job \(job) have \(partitions) partitions, and its state \(topic) "
-                    + "has \(facts.partitions); \(Self.afterGrowth)")
+                    + "has \(facts.partitions); \(Self.afterGrowth)", refusal: .changedPartitions)
         }
         guard try await !backend.deletesRecords(topic) else {
             throw EventLogError(

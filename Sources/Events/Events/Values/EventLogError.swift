@@ -35,8 +35,41 @@ public struct EventLogError: Error, CustomStringConvertible {
         public static let failed = Kind(description: "failed")
     }
 
+    /// Why a job will not go on until you act. Running it again does not help. Later releases add reasons, so a
+    /// `switch` needs a `default`.
+    ///
+    ///     catch let error as EventLogError where error.refusal == .lostState { try await log.reset(job) }
+    public struct Refusal: Sendable, Hashable, CustomStringConvertible {
+        /// The name of the reason, such as `lostState`.
+        public let description: String
+
+        /// Its state is missing, was created again, or has lost records. Call `log.reset(job)`.
+        public static let lostState = Refusal(description: "lostState")
+        /// Its state has only a part of a transaction. Restore another backup, or call `log.reset(job)`.
+        public static let tornState = Refusal(description: "tornState")
+        /// A re-key step's topic and the states before and after it do not fit each other. Call `log.reset(job)`.
+        public static let lostRekeyedRecords = Refusal(description: "lostRekeyedRecords")
+        /// Input was deleted or lost before it was read. Call `skipDeletedRecords`. A consumer or a transform
+        /// that retention has overtaken gives this reason too.
+        public static let deletedInput = Refusal(description: "deletedInput")
+        /// An input lacks records that the state has handled. Reset the job, or move it in that input.
+        public static let divergedInput = Refusal(description: "divergedInput")
+        /// A restored input has the record that was handled last more than once. Reset the job, or move it in that input.
+        public static let ambiguousInput = Refusal(description: "ambiguousInput")
+        /// Its declarations have changed in a way that would give wrong results. Go back, or call `log.reset(job)`.
+        public static let changedShape = Refusal(description: "changedShape")
+        /// A topic has another number of partitions than its state was made for. Call `log.reset(job)`.
+        public static let changedPartitions = Refusal(description: "changedPartitions")
+        /// Its inputs have different partitioners. Read them through `rekey`, and call `log.reset(job)`.
+        public static let misplacedKeys = Refusal(description: "misplacedKeys")
+        /// A call of `log.reset(job)` has not finished. Call it again.
+        public static let unfinishedReset = Refusal(description: "unfinishedReset")
+    }
+
     /// The sort of the error.
     public let kind: Kind
+    /// Why a job has refused to go on; nil for any other error.
+    public let refusal: Refusal?
     /// What went wrong and where.
     public let message: String
     /// Whether records may have been written. If this is false, none was.
@@ -49,9 +82,10 @@ public struct EventLogError: Error, CustomStringConvertible {
     package var overtaken: (reader: String, places: [Place])?
 
     package init(
-        _ kind: Kind, _ message: String, isOutcomeUnknown: Bool = false, cause: (any Error)? = nil
+        _ kind: Kind, _ message: String, isOutcomeUnknown: Bool = false, cause: (any Error)? = nil,
+        refusal: Refusal? = nil
     ) {
-        (self.kind, self.message) = (kind, message)
+        (self.kind, self.message, self.refusal) = (kind, message, refusal)
         (self.isOutcomeUnknown, self.cause) = (isOutcomeUnknown, cause)
     }
 

@@ -156,7 +156,7 @@ package final class QueryRunner: Sendable {
                 (slot.past.state, slot.past.reason) = (.failed, reason)
             }
             guard let own = error as? EventLogError, !own.isOutcomeUnknown else { throw error }
-            throw EventLogError(own.kind, reason, cause: own.cause)
+            throw EventLogError(own.kind, reason, cause: own.cause, refusal: own.refusal)
         }
     }
 
