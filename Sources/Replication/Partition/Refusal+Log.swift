@@ -11,6 +11,7 @@ extension Refusal {
             case .recordBatchTooLarge: .messageTooLarge
             case .appendTooLarge: .recordListTooLarge
             case .outOfOrderSequence: .outOfOrderSequenceNumber
+            case .duplicateSequence: .duplicateSequenceNumber
             case .invalidProducerEpoch: .invalidProducerEpoch
             case .notInTransaction: .invalidTxnState
             case .transactionCoordinatorFenced: .transactionCoordinatorFenced

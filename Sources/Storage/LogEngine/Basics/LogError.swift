@@ -31,6 +31,8 @@ package enum LogError: Error, Sendable, CustomStringConvertible {
     case outOfOrderSequence(ProducerID, expected: Int32, found: Int32)
     /// The batch may be a duplicate. The search for it goes on when it is sent again.
     case retryUndecided(ProducerID)
+    /// A duplicate of a batch that has been deleted, and whose offsets are no longer known.
+    case duplicateSequence(ProducerID)
     case invalidProducerEpoch(ProducerID, current: ProducerEpoch, found: ProducerEpoch)
     /// A batch outside a transaction, from a producer whose transaction is open.
     case notInTransaction(ProducerID)
@@ -85,6 +87,8 @@ package enum LogError: Error, Sendable, CustomStringConvertible {
             "producer \(producer) sent sequence number \(found), \(expected) expected"
         case .retryUndecided(let producer):
             "the log is still being searched for this batch of producer \(producer): send it again"
+        case .duplicateSequence(let producer):
+            "this batch of producer \(producer) was written before, and has been deleted since"
         case .invalidProducerEpoch(let producer, let current, let found):
             "producer \(producer) has epoch \(found), the log has seen \(current)"
         case .notInTransaction(let producer):

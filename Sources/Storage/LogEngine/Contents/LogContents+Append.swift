@@ -169,7 +169,7 @@ extension LogContents {
             where staged[id] == nil && known.mayHaveLost(before: header, gapEnd: gapEnd): break
             case .refuse(let error):
                 guard case .outOfOrderSequence = error, header.producerEpoch == known.epoch,
-                    try recoverEarlierBatches(of: id, backTo: header.baseSequence),
+                    try recoverEarlierBatches(backTo: header),
                     case .duplicate(let batch)? = producers.entries[id]?.validate(header)
                 else { throw error }
                 return batch

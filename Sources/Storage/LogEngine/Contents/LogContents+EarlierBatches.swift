@@ -20,15 +20,18 @@ private struct BackwardSearch {
 
 /// A snapshot holds only a producer's last batch, but the producer may retry any of its last five. The earlier ones
 /// are looked up in the log when a retry asks for them, so that opening a log does not pay for it.
+///
+/// Of those in deleted segments, the first segment's snapshot has the last one. The others are known by their
+/// sequence numbers alone.
 extension LogContents {
-    /// Adds the batches that a producer's snapshot left out, back to the one that starts at `sequence`.
+    /// Adds the batches that a producer's snapshot left out, back to the one that `retry` repeats.
     /// Returns whether it has found that one. After a failed search, there are no more searches for
     /// this producer.
     ///
     /// - Throws: `retryUndecided` if the budget is used up. The next call goes on from there.
-    mutating func recoverEarlierBatches(
-        of id: ProducerID, backTo sequence: Int32
-    ) throws(LogError) -> Bool {
+    ///   `duplicateSequence` if the batch comes before one that has been deleted.
+    mutating func recoverEarlierBatches(backTo retry: RecordBatchHeader) throws(LogError) -> Bool {
+        let (id, sequence) = (retry.producerID, retry.baseSequence)
         guard var entry = producers.entries[id], entry.mayLackBatch(at: sequence),
             let oldest = entry.batches.first
         else { return false }
@@ -37,13 +40,29 @@ extension LogContents {
             for header in window.reversed() { entry.noteEarlier(header) }
             entry.searchedFrom = search.end
         }
+        if entry.mayLackBatch(at: sequence) { try addLastDeletedBatch(of: id, to: &entry) }
         // A producer that is told of a wrong sequence would write the batch again, under a new epoch.
         let isUndecided = search.budget <= 0 && entry.mayLackBatch(at: sequence)
         let isFound = entry.batches.contains { $0.firstSequence == sequence }
-        if !isFound, !isUndecided { entry.isFromSnapshot = false }
+        let isDeleted = entry.hasDeleted(retry, below: min(segments[0].baseOffset, earliestOffset))
+        if !isFound, !isUndecided, !isDeleted { entry.isFromSnapshot = false }
         producers.replaceBatches(of: id, with: entry)
+        if isDeleted { throw .duplicateSequence(id) }
         if isUndecided { throw .retryUndecided(id) }
         return isFound
+    }
+
+    /// Adds the producer's last batch before the first segment, once the search has covered all segments.
+    private func addLastDeletedBatch(of id: ProducerID, to entry: inout ProducerEntry)
+        throws(LogError)
+    {
+        let base = segments[0].baseOffset
+        guard let oldest = entry.batches.first, oldest.firstOffset >= base,
+            min(oldest.firstOffset, entry.searchedFrom) <= base, snapshots.contains(base),
+            let earlier = try readSnapshot(base)?.first(where: { $0.0 == id })?.1,
+            earlier.epoch == entry.epoch, let batch = earlier.batches.last
+        else { return }
+        entry.batches.insert(batch, at: 0)
     }
 
     /// A producer's data batches in the next window. Returns nil at the start of the log, where it is damaged, and

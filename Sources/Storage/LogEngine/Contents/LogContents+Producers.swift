@@ -46,9 +46,8 @@ extension LogContents {
         return segments[0].baseOffset
     }
 
-    private func readSnapshot(
-        _ offset: Offset
-    ) throws(LogError) -> [(ProducerID, ProducerEntry)]? {
+    /// nil if the file is damaged.
+    func readSnapshot(_ offset: Offset) throws(LogError) -> [(ProducerID, ProducerEntry)]? {
         let path = path(LogFileName.name(offset, .snapshot))
         let bytes = try context.reading { () throws(FileError) in
             try files.readAll(path, limit: ProducerSnapshot.sizeLimit)

@@ -150,6 +150,12 @@ package struct ProducerEntry: Sendable, Equatable {
         return behind > 0 && behind <= .max / 2
     }
 
+    /// Whether a retried batch that `batches` lacks comes before one whose records are below `start`.
+    func hasDeleted(_ retry: RecordBatchHeader, below start: Offset) -> Bool {
+        mayLackBatch(at: retry.baseSequence) && mayLackBatch(at: retry.lastSequence)
+            && batches[0].lastOffset < start
+    }
+
     /// Adds the producer's batch that comes just before `batches` in the log.
     mutating func noteEarlier(_ header: RecordBatchHeader) {
         if header.producerEpoch != epoch { isFromSnapshot = false }
