@@ -140,18 +140,23 @@ final class ClusterProducer: @unchecked Sendable {
     /// A batch was acknowledged that was sent when the partition stood so.
     ///
     /// The leader may not have heard yet that others have left the in-sync set. Then it acknowledges what all of them
-    /// have.
+    /// have. Whatever has changed since, there must be enough copies.
     func requireMinimum(_ before: PartitionImage?, at offset: Int64, _ found: BatchHolders) {
         guard let before, before.isr.count < link.topic.minimumInSync else { return }
         let able = before.isr + before.eligibleLeaderReplicas
         let holders = found.find(at: offset, of: history.name)
         let confirmed = holders.union(found.findIncludingFormer(at: offset, of: history.name))
-        if confirmed.count >= link.topic.minimumInSync, holders.isSuperset(of: able) {
+        guard confirmed.count >= link.topic.minimumInSync else {
+            return scene.judge.accuse(
+                "producer \(number): \(history.name) acknowledges for all while in sync are only "
+                    + "\(before.isr), and only \(confirmed.sorted()) have offset \(offset)")
+        }
+        if holders.isSuperset(of: able) {
             let areEnough = holders.count >= link.topic.minimumInSync
             scene.judge.excuse(areEnough ? .belowMinimumWithCopies : .belowMinimumWithFormerCopies)
             return
         }
-        // Should others have joined, the metadata says so soon. A node that knows it now may have stopped by then.
+        // Should others have taken the place of one that lacks it, the metadata says so soon. A node that knows it now may have stopped by then.
         let wasOutdated = isOutdated(before)
         link.later(Self.settling...Self.settling) { [weak self] in
             guard let self else { return }

@@ -8,7 +8,7 @@ import Testing
 struct MinimumCheckTests {
     private let field: ClusterField
     private let producer: ClusterProducer
-    /// The partition's present epoch, with only the leader in sync.
+    /// The partition's present epoch, with only the leader in sync, and an eligible replica that has no records.
     private let lonely: PartitionImage
 
     init() throws {
@@ -16,16 +16,18 @@ struct MinimumCheckTests {
         let topic = ReplicatedTopic(ClusterField.topicName, partitions: 1, judge: field.scene.judge)
         producer = ClusterProducer(
             0, of: topic, partition: 0, isIdempotent: true, in: field.scene, seed: 1)
+        try field.insist(field.records(0..<1))
         var partition = try field.partition()
-        partition.isr = [partition.leader]
+        (partition.isr, partition.eligibleLeaderReplicas) = ([partition.leader], [BrokerID(9)])
         lonely = partition
     }
 
-    /// Reports the acknowledgement of a batch that no node has.
-    private func acknowledge() throws {
+    /// Reports the acknowledgement of a batch, and lets the check look at these nodes' disks.
+    private func acknowledge(among nodes: [SimulatedNode]) throws {
         let isReported = Flag()
+        let holders = BatchHolders(among: nodes, leader: lonely.leader.rawValue)
         field.scene.onLoop { [producer, lonely] in
-            producer.requireMinimum(lonely, at: 0, BatchHolders(among: [], leader: -1))
+            producer.requireMinimum(lonely, at: 0, holders)
             isReported.set()
         }
         try field.scene.within(100, "the check begins") { isReported.isSet }
@@ -38,11 +40,23 @@ struct MinimumCheckTests {
 
     @Test("fails if the partition has not changed")
     func unchanged() throws {
-        try acknowledge()
+        try acknowledge(among: field.scene.nodes)
         let violation = try #require(throws: Violation.self) {
             try field.scene.pass(milliseconds: 2000)
         }
         #expect("\(violation)".contains("while in sync are only"))
+    }
+
+    @Test("fails if only the leader has the batch, although the partition has changed")
+    func tooFewCopies() throws {
+        let leader = field.node(lonely.leader.rawValue)
+        field.scene.nodes.first { $0 !== leader }?.kill()
+        try field.until("the partition changes") { isNewer(field.scene.nodes.image) }
+        let violation = try #require(throws: Violation.self) {
+            try acknowledge(among: [leader])
+            try field.scene.pass(milliseconds: 2000)
+        }
+        #expect("\(violation)".contains("have offset 0"))
     }
 
     @Test("accepts a change that only a stopping node has seen")
@@ -52,7 +66,7 @@ struct MinimumCheckTests {
         try field.scene.within(ClusterField.patience, "a stopping node sees the partition change") {
             nodes.contains { isNewer($0.stoppingImage) }
         }
-        try acknowledge()
+        try acknowledge(among: nodes)
         for node in nodes { node.kill() }
         try #require(!nodes.contains { isNewer($0.servedImage) })
 
