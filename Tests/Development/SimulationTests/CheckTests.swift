@@ -81,24 +81,21 @@ struct CheckTests {
         (history ?? kept).audit(PartitionHistory.Log(start: start, records: records))
     }
 
-    @Test("records of which less is expected may be there again, and no others")
+    @Test("no record of an idempotent producer is there twice")
     func repeats() {
         kept.expect(.exactlyOnce, of: 1)
-        kept.expect(.atLeastOnce, of: 1, numbers: 1..<3)
         audit([0, 1, 2, 1, 2, 3])
-        #expect(judge.violation == nil)
-        audit([0, 1, 2, 1, 2, 3, 3])
-        #expect(isAccused(of: "1#3 is there twice"))
+        #expect(isAccused(of: "1#1 is there twice"))
     }
 
-    @Test("records of which less is expected may be in any order, and no others")
+    @Test("records that their producer has given up may be missing, and no others")
     func order() {
         kept.expect(.exactlyOnce, of: 1)
-        kept.expect(.inAnyOrder, of: 1, numbers: 1..<4)
-        audit([0, 2, 3, 1, 4])
+        kept.noteFailure(of: 1, numbers: 1..<3)
+        audit([0, 3, 4])
         #expect(judge.violation == nil)
-        audit([0, 2, 3, 1, 5, 4])
-        #expect(isAccused(of: "1#5 out of order, before it 3"))
+        audit([0, 4])
+        #expect(isAccused(of: "1#4 out of order, before it 0"))
     }
 
     // MARK: Losses
@@ -216,9 +213,8 @@ struct CheckTests {
     func deletedBetween() {
         let history = PartitionHistory(
             "trimmed", survivesPowerLoss: true, trimming: .onRequest, judge: judge)
-        history.expect(.exactlyOnce, of: 1)
-        history.expect(.atLeastOnce, of: 1, numbers: 0..<4)
-        // The broker knew the last batch, and took the one before it again.
+        history.expect(.atLeastOnce, of: 1)
+        // An abandoned connection has brought the first batch again, after the second.
         history.acknowledge(
             RecordMark(producer: 1, number: 2), count: 2, at: 2, era: 0, now: clock.monotonic())
         history.start.willBeAsked(for: 4)

@@ -37,8 +37,6 @@ enum DeliveryPromise: Sendable {
     case atLeastOnce
     /// Each once, in order.
     case exactlyOnce
-    /// Each is there.
-    case inAnyOrder
 }
 
 /// What clients were promised of one partition, and what they saw of it.
@@ -69,8 +67,8 @@ final class PartitionHistory {
     private var growth: [(end: Int, time: MonotonicTime)] = []
     private(set) var losses = LogLosses()
     private var promises: [Int32: DeliveryPromise] = [:]
-    /// What is expected of single records, where it is less than of their producer's others.
-    private var lowered: [RecordMark: DeliveryPromise] = [:]
+    /// Records that their producers have given up.
+    private var failed: Set<RecordMark> = []
     /// After the last record that was acknowledged and has to be there.
     private(set) var requiredEnd: Int64 = 0
     /// It was seen to be served: a new partition that finds no room on the disk is not, until the
@@ -100,12 +98,9 @@ final class PartitionHistory {
 
     func expect(_ promise: DeliveryPromise, of producer: Int32) { promises[producer] = promise }
 
-    /// Lowers what is expected of some of a producer's records.
-    func expect(_ promise: DeliveryPromise, of producer: Int32, numbers: Range<Int32>) {
-        for number in numbers {
-            let mark = RecordMark(producer: producer, number: number)
-            if lowered[mark] != .inAnyOrder { lowered[mark] = promise }
-        }
+    /// A producer has given up some records, so they need not be there.
+    func noteFailure(of producer: Int32, numbers: Range<Int32>) {
+        failed.formUnion(numbers.map { RecordMark(producer: producer, number: $0) })
     }
 
     var moment: Moment { Moment(era: era, start: start.moment(in: judge.life)) }
@@ -262,15 +257,11 @@ final class PartitionHistory {
             let last = highest[mark.producer] ?? before
             if first[mark.producer] == nil { first[mark.producer] = mark.number }
             let isRepeat = !once.insert(mark).inserted
-            if lowered[mark] != nil, isRepeat || mark.number != last + 1 {
-                judge.excuse(.duplicateOrReordered)
-            }
-            switch lowered[mark] ?? promises[mark.producer] {
+            switch promises[mark.producer] {
             case nil:
                 judge.accuse("\(place): \(mark) is of a producer that does not write here")
             case .atMostOnce:
                 judge.require(!isRepeat, "\(place): \(mark) is there twice")
-            case .inAnyOrder: break
             case .atLeastOnce:
                 // Its first appearance may have been deleted.
                 let mayBeRepeat = log.start > 0 && mark.number < first[mark.producer] ?? 0
@@ -292,11 +283,11 @@ final class PartitionHistory {
     private func follows(_ mark: RecordMark, on last: Int32, in log: Log) -> Bool {
         if mark.number == last + 1 { return true }
         if mark.number <= last { return false }
-        if judge.excuse(.gapInRecords, if: mayHaveLost) { return true }
+        let missing = (last + 1..<mark.number)
+            .map { RecordMark(producer: mark.producer, number: $0) }.filter { !failed.contains($0) }
+        if missing.isEmpty || judge.excuse(.gapInRecords, if: mayHaveLost) { return true }
         // Where earlier ones were written once more, those between may be the first ones, deleted.
         let deleted = Set(acknowledged.filter { $0.offset < log.start }.map(\.mark))
-        return (last + 1..<mark.number).allSatisfy {
-            deleted.contains(RecordMark(producer: mark.producer, number: $0))
-        }
+        return deleted.isSuperset(of: missing)
     }
 }

@@ -8,7 +8,8 @@ internal import ApusWireProtocol
 /// States: *without an id* (idempotent ones only), asking for one; *producing*: batches in order,
 /// each waiting, under way, or settled and gone. Inputs: its own pace, answers, the loss of the
 /// connection. After a loss all that is not settled is sent again, in order; after a refusal too,
-/// once everything under way is answered. A batch is never given up.
+/// once everything under way is answered. It gives up only a batch whose time was
+/// refused, and only if it has no place in the sequence any more.
 ///
 /// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
 final class SimulatedProducer: LinkOwner, @unchecked Sendable {
@@ -42,8 +43,6 @@ final class SimulatedProducer: LinkOwner, @unchecked Sendable {
     private var identity: RecordBatchBuilder.Producer?
     /// The era in which the identity was got.
     private var identityEra = 0
-    /// The era in which something of the identity was acknowledged last.
-    private var knownEra: Int?
     private var nextSequence: Int32 = 0
     private var nextNumber: Int32 = 0
     private var unsettled: [ProducerBatch] = []
@@ -152,9 +151,9 @@ final class SimulatedProducer: LinkOwner, @unchecked Sendable {
 
     private func send(_ index: Int) {
         unsettled[index].isUnderWay = true
+        unsettled[index].timestamp = unsettled[index].timestamp ?? clock.wall()
         if settings.isIdempotent, unsettled[index].baseSequence == nil {
             unsettled[index].baseSequence = nextSequence
-            unsettled[index].sentAtStart = judge.starts
             nextSequence += Int32(unsettled[index].count)
         }
         let (batch, era) = (unsettled[index], history.era)
@@ -171,7 +170,8 @@ final class SimulatedProducer: LinkOwner, @unchecked Sendable {
         var data = ProduceRequest.PartitionProduceData()
         data.index = partition
         do throws(CompressionError) {
-            data.records = .bytes(try batch.encoded(as: producer, at: clock.wall()))
+            data.records = .bytes(
+                try batch.encoded(as: producer, at: batch.timestamp ?? clock.wall()))
         } catch {
             preconditionFailure("an uncompressed batch cannot be built: \(error)")
         }
@@ -197,19 +197,19 @@ final class SimulatedProducer: LinkOwner, @unchecked Sendable {
             judge.require(
                 answer.baseOffset >= 0, "producer \(number): acknowledged without an offset")
             history.served()
-            checkOrder(index, era)
             history.acknowledge(
                 batch.first, count: batch.count, at: answer.baseOffset, era: era, now: loop.now)
             settle(index)
         case .duplicateSequenceNumber:
             judge.require(
-                unsettled[index].isRepeated,
-                "producer \(number): a batch that was sent once is taken for a repeat")
+                unsettled[index].isRepeated && history.start.limit > 0,
+                "producer \(number): \(batch.first) is taken for a repeat of a deleted batch")
             settle(index)
         case .outOfOrderSequenceNumber, .unknownProducerId, .invalidProducerEpoch:
             refusedSequence(index, answer.errorCode)
         case .invalidTimestamp:
             // The broker's clock was set back while the batch was on its way.
+            (unsettled[index].timestamp, unsettled[index].hasFailed) = (nil, true)
             repeatLater(index)
         case let code?:
             history.requireRetriable(
@@ -222,30 +222,6 @@ final class SimulatedProducer: LinkOwner, @unchecked Sendable {
         }
     }
 
-    /// A log that does not know the producer takes any sequence, as with Kafka: so a batch may get in
-    /// before an earlier one that was refused, where that found no room, or where a loss of power
-    /// took all that the log had of the producer.
-    private func checkOrder(_ index: Int, _ era: Int) {
-        defer { if era == history.era { knownEra = era } }
-        if unsettled[..<index].allSatisfy(\.isUnderWay) { return }
-        if isKnown { return }
-        expectOfUnsettled(.inAnyOrder)
-        for earlier in unsettled[..<index].indices { unsettled[earlier].isOvertaken = true }
-    }
-
-    /// The log knows what this identity has sent last.
-    private var isKnown: Bool {
-        knownEra.map { $0 == history.era || history.survivesPowerLoss } ?? false
-    }
-
-    /// Lowers what is expected of the records that were sent and are not settled, of no others.
-    private func expectOfUnsettled(_ promise: DeliveryPromise) {
-        for batch in unsettled where batch.baseSequence != nil {
-            history.expect(
-                promise, of: number, numbers: batch.first.number..<batch.nextNumber)
-        }
-    }
-
     private func settle(_ index: Int) {
         unsettled.remove(at: index)
         settledCount += 1
@@ -253,25 +229,20 @@ final class SimulatedProducer: LinkOwner, @unchecked Sendable {
         sendOn()
     }
 
-    /// The broker does not know what came before. That is so after a batch that was refused; after a
-    /// loss of power that took what the broker knew of this producer; after a restart with several
-    /// batches unanswered, if the earlier ones have been deleted: a snapshot holds only the last
-    /// one; and where a later batch got in first, see `checkOrder`, and its answer was lost. Whoever
-    /// goes on then, with a new identity, repeats records.
+    /// The broker does not know what came before. That is so after a batch that was refused, and after a
+    /// loss of power that took what the broker knew of this producer.
     private func refusedSequence(_ index: Int, _ code: Int16) {
         if index > 0 || mustRepeat { return repeatLater(index) }
-        let wasForgotten = history.mayHaveLost && identityEra < history.era
         let batch = unsettled[index]
-        let mayBeOvertaken = batch.isOvertaken || !isKnown
-        let mayBeRepeat =
-            settings.depth > 1 && batch.isRepeated
-            && (mayBeOvertaken || judge.starts > batch.sentAtStart && history.start.limit > 0)
+        // A log that does not know the producer takes any sequence, so it may have taken the next batch.
+        if batch.hasFailed, settings.depth > 1 {
+            history.noteFailure(of: number, numbers: batch.first.number..<batch.nextNumber)
+            return settle(index)
+        }
         judge.require(
-            judge.excuse(.forgottenProducer, if: wasForgotten)
-                || judge.excuse(.forgottenBatches, if: mayBeRepeat),
+            judge.excuse(.forgottenProducer, if: history.mayHaveLost && identityEra < history.era),
             "producer \(number): error \(code) for sequence "
                 + "\(batch.baseSequence ?? -1), though nothing was lost")
-        if mayBeRepeat { expectOfUnsettled(mayBeOvertaken ? .inAnyOrder : .atLeastOnce) }
         identity = nil
         repeatLater(index)
     }
@@ -305,9 +276,9 @@ final class SimulatedProducer: LinkOwner, @unchecked Sendable {
             identity = RecordBatchBuilder.Producer(
                 id: ProducerID(response.producerId), epoch: ProducerEpoch(response.producerEpoch),
                 baseSequence: -1)
-            (identityEra, knownEra) = (era, nil)
+            identityEra = era
             nextSequence = 0
-            for index in unsettled.indices { unsettled[index].forgetIdentity() }
+            for index in unsettled.indices { unsettled[index].baseSequence = nil }
             sendOn()
         }
     }
