@@ -126,7 +126,7 @@ package final class BrokerSeed: TroubledSeed {
         }
         for consumer in population.consumers {
             try scene.within(
-                Self.healing, "\(consumer.name) reaches the end, is at \(consumer.standing)"
+                Self.healing, "\(consumer.name) reaches the end: \(consumer.standing)"
             ) { consumer.isAtEnd }
         }
         for group in population.groups { try settle(group) }

@@ -14,21 +14,18 @@ struct ProducerBatch {
     var hasFailed = false
     /// On its way on the present connection.
     var isUnderWay = false
-    /// It was under way on a connection that is gone.
+    /// An earlier attempt has failed.
     var isRepeated = false
 
     /// Of the record after its last.
     var nextNumber: Int32 { first.number + Int32(count) }
 
-    /// The batch's bytes. Throws nothing in practice: it is not compressed.
-    func encoded(
-        as producer: RecordBatchBuilder.Producer, at timestamp: Timestamp
-    ) throws(CompressionError) -> Bytes {
+    func encoded(as producer: RecordBatchBuilder.Producer, at timestamp: Timestamp) -> Bytes {
         var builder = RecordBatchBuilder(producer: producer)
         for index in 0..<count {
             let mark = RecordMark(producer: first.producer, number: first.number + Int32(index))
             builder.append(timestamp: timestamp, key: nil, value: mark.encoded(padding: padding))
         }
-        return try builder.build()
+        return builder.buildUncompressed()
     }
 }

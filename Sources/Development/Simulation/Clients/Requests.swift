@@ -74,8 +74,13 @@ extension RecordBatchBuilder {
         for record in records {
             builder.append(timestamp: time, key: record.key, value: record.value)
         }
+        return builder.buildUncompressed()
+    }
+
+    /// Without compression nothing can fail.
+    consuming func buildUncompressed() -> Bytes {
         do throws(CompressionError) {
-            return try builder.build()
+            return try build()
         } catch {
             preconditionFailure("an uncompressed batch cannot be built: \(error)")
         }

@@ -2,313 +2,319 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
-/// A consumer of all partitions of a topic, without a group.
+/// A consumer without a group, from offset 0 on: of one partition whose leader it follows, or of all that a single
+/// broker has of a topic.
 ///
-/// States: *without a connection*; *fetching*, one request under way. Inputs: answers, the loss of
-/// the connection. It reads each partition from the offset it has reached. If that is out of range,
-/// because of a deletion or a loss, it asks where the log begins and goes on there.
-/// Fetches wait at the broker, within a session where the
-/// settings say so.
+/// It has one request under way. It knows no leader epoch of its position, so it cannot notice that records were lost.
+/// If it is out of range, it asks a single broker where the log begins and goes on there. In a cluster it mostly waits
+/// for the log to reach its position.
 ///
 /// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
-final class SimulatedConsumer: LinkOwner, @unchecked Sendable {
+final class SimulatedConsumer: @unchecked Sendable {
     struct Settings: Sendable {
+        /// nil for all.
+        var partition: Int?
         var version: Int16 = 12
         var usesSession = true
         var maxWaitMilliseconds: Int32 = 500
         var minBytes: Int32 = 1
-        var maxBytes: Int32 = 1 << 20
-        var partitionMaxBytes: Int32 = 100_000
+        /// Each request has one of these.
+        var partitionMaxBytes: [Int32] = [100_000]
         /// Milliseconds between an answer and the next fetch.
         var thinkTime: ClosedRange<Int64> = 0...50
+        /// What it reads must be on the leader's disk.
+        var checksDisks = false
     }
 
     /// A partition as it is read.
     struct Reading {
-        var position: Int64 = 0
-        /// In which the position was reached.
+        /// What it has read since it last started over.
+        var log = PartitionHistory.Log()
+        /// The last one in which its position was in range.
         var era = 0
-        /// As the last answer gave it; nil before the first.
-        var highWatermark: Int64?
+        /// As the last answer gave it; -1 before the first.
+        var highWatermark: Int64 = -1
         /// What the session knows the position to be; nil when it knows nothing.
         var told: Int64?
         /// Set while it does not know where to go on.
         var astray: Astray?
-        /// All there is, where that is kept.
-        var log = PartitionHistory.Log()
+
+        var position: Int64 { Int64(log.end) }
     }
 
     let name: String
-    private let topic: SimulatedTopic
-    private let settings: Settings
-    private let keepsRecords: Bool
-    private let link: ClientLink
-    private let loop: any EventLoop
-    private let judge: Judge
-    private var random: SeededRandom
+    let settings: Settings
+    let link: ClusterLink
+    var random: SeededRandom
+    /// By partition.
     private(set) var readings: [Reading]
-    private var session: (id: Int32, epoch: Int32) = (0, 0)
+    private var session: (id: Int32, epoch: Int32) = (0, -1)
+    /// The link's count of connections when the session began.
+    private var sessionConnection = 0
+    /// Where it goes on with its next request.
+    private var target: Int?
+    /// The highest high watermark that a leader told which knew its epoch to be this or an earlier one.
+    private var committed: (epoch: Int32, end: Int64, era: Int) = (-1, 0, 0)
+    /// Every record that it has ever read.
+    private(set) var delivered: Set<RecordMark> = []
+    /// Of answers without an error.
     private(set) var answerCount = 0
-    private var isHurried = false
-    /// How often it had to begin a partition again, as its position was out of range.
+    /// How often it has asked where to go on, as its position was out of range.
     private(set) var resetCount = 0
-    /// Connections so far: what was put off on an earlier one is not done.
-    private var linkCount = 0
+    private var isHurried = false
 
-    private static let retryMilliseconds: Int64 = 100
-    private static let startPatience: Int64 = 20_000
-    /// More than an answer is under way.
-    private static let wakingMilliseconds: Int64 = 4000
-
-    /// - Parameter keepsRecords: for an audit.
-    init(
-        _ name: String, of topic: SimulatedTopic, settings: Settings, keepsRecords: Bool = false,
-        network: SimulatedNetwork, judge: Judge, seed: UInt64
-    ) {
+    init(_ name: String, on link: ClusterLink, settings: Settings, random: SeededRandom) {
         self.name = name
-        self.topic = topic
+        self.link = link
         self.settings = settings
-        self.keepsRecords = keepsRecords
-        self.judge = judge
-        random = SeededRandom(seed: seed)
-        readings = topic.histories.map { _ in Reading() }
-        loop = network.loops[0]
-        link = ClientLink(name, network: network, judge: judge)
+        self.random = random
+        readings = link.topic.histories.map { _ in Reading() }
     }
 
-    func start() { link.start(for: self) }
+    /// For a single broker.
+    convenience init(
+        _ name: String, of topic: SimulatedTopic, settings: Settings, network: SimulatedNetwork,
+        judge: Judge, seed: UInt64
+    ) {
+        var random = SeededRandom(seed: seed)
+        let link = ClusterLink(name, of: topic, network: network, judge: judge, seed: random.next())
+        self.init(name, on: link, settings: settings, random: random)
+    }
+
+    var judge: Judge { link.judge }
+    var histories: [PartitionHistory] { link.topic.histories }
+    var partitions: Range<Int> { settings.partition.map { $0..<$0 + 1 } ?? 0..<link.topic.count }
+    /// The first of its partitions, which `history`, `log` and `seek` are about.
+    var partition: Int { partitions.lowerBound }
+    var history: PartitionHistory { histories[partition] }
+    var log: PartitionHistory.Log { readings[partition].log }
+
+    func start() {
+        link.start()
+        tryAgain()
+    }
 
     func stop() { link.stop() }
 
     /// It has an end to reach: goes on at once while there are records.
     func hurry() { isHurried = true }
 
+    /// Starts over at an offset, as the next member of a group does.
+    func seek(to offset: Int64) { target = Int(offset) }
+
     /// Where it stands, for whoever wonders why it does not get on.
     var standing: String {
-        readings.prefix(topic.count).map { "\($0.position) of \($0.highWatermark ?? -1)" }.joined(
-            separator: ", ")
-            + (link.isOpen ? "" : ", no connection")
+        partitions.map {
+            "\(name) is at \(readings[$0].position) of \(readings[$0].highWatermark) in "
+                + "\(histories[$0].name), \(histories[$0].requiredEnd) are acknowledged"
+        }.joined(separator: "; ")
     }
 
-    /// It has read everything that the broker told it is there.
+    /// It has read all that is known to be there. Only a single broker's high watermark is never late.
     var isAtEnd: Bool {
-        zip(readings, topic.histories).prefix(topic.count).allSatisfy { reading, history in
-            reading.astray == nil && reading.era == history.era
-                && reading.position == reading.highWatermark
+        partitions.allSatisfy { index in
+            let (reading, history) = (readings[index], histories[index])
+            return reading.astray == nil && reading.position == reading.highWatermark
+                && (link.isSingle
+                    ? reading.era == history.era : reading.position >= history.requiredEnd)
         }
     }
 
     // MARK: Fetching
 
-    func linkOpened() {
-        linkCount += 1
-        beginSession()
+    private func tryAgain() { link.tryAgain { [weak self] in self?.goOn() } }
+
+    private func goOn(after pause: ClosedRange<Int64>) {
+        link.later(pause) { [weak self] in self?.goOn() }
+    }
+
+    private func goOn() {
+        committed.end = min(committed.end, Int64(history.losses.keptEnd(since: committed.era)))
+        committed.era = history.era
+        if let start = target.take() {
+            // A group's offset may be from any era.
+            readings[partition].era = 0
+            readings[partition].log = .init(start: start)
+        }
+        if readings.contains(where: { $0.astray != nil }) { return askForStarts() }
+        if random.chance(4), let epoch = link.known[partition]?.epoch { return askForEnd(epoch) }
         fetch()
     }
 
-    func linkLost() {}
-
     private func beginSession() {
-        session = settings.usesSession ? (0, 0) : (0, -1)
+        (session, sessionConnection) = ((0, 0), link.connectionCount)
         for index in readings.indices { readings[index].told = nil }
     }
 
-    private func fetchLater(_ milliseconds: Int64) {
-        let link = linkCount
-        _ = loop.schedule(at: loop.now.adding(milliseconds: milliseconds)) { [weak self] in
-            if let self, link == linkCount { fetch() }
-        }
-    }
-
     private func fetch() {
-        guard link.isOpen else { return }
-        if readings.contains(where: { $0.astray != nil }) { return askStarts() }
-        let moments = topic.histories.map(\.moment)
-        let asked = readings.prefix(topic.count).map(\.position)
-        let sent = loop.now
-        link.call(
-            request(), version: settings.version,
-            patience: Int64(settings.maxWaitMilliseconds) + 20_000
-        ) { [weak self] result in
-            guard let self, case .success(let response) = result else { return }
-            checkWait(since: sent, asked, moments)
-            answered(response, asked, moments)
+        if settings.usesSession, sessionConnection != link.connectionCount { beginSession() }
+        let limit = settings.partitionMaxBytes[random.below(settings.partitionMaxBytes.count)]
+        let epoch = random.chance(2) ? -1 : link.known[partition]?.epoch ?? -1
+        let (asked, moments, sent) = (partitions, histories.map(\.moment), link.loop.now)
+        let leader = link.nodes.first { Int32($0.id) == link.leader(of: partition) }
+        link.askLeader(
+            of: partition, request(limit: limit, epoch: epoch), version: settings.version,
+            wait: Int64(settings.maxWaitMilliseconds)
+        ) { [weak self, run = leader?.runs] result in
+            guard let self else { return }
+            guard case .success(let response) = result else { return tryAgain() }
+            if link.isSingle { checkWait(since: sent, asked, moments) }
+            if let leader, leader.isUp, leader.runs == run { checkDisk(of: leader, response) }
+            answered(response, asked, moments, epoch: epoch)
         }
     }
 
-    private func request() -> FetchRequest {
+    private func request(limit: Int32, epoch: Int32) -> FetchRequest {
         var request = FetchRequest()
-        request.maxWaitMs = settings.maxWaitMilliseconds
-        request.minBytes = settings.minBytes
-        request.maxBytes = settings.maxBytes
-        request.sessionId = session.id
-        request.sessionEpoch = session.epoch
+        (request.maxWaitMs, request.minBytes) = (settings.maxWaitMilliseconds, settings.minBytes)
+        request.maxBytes = 1 << 20
+        (request.sessionId, request.sessionEpoch) = session
         var entry = FetchRequest.FetchTopic()
-        entry.topic = topic.name
-        entry.topicId = topic.id
-        for index in 0..<topic.count where readings[index].told != readings[index].position {
-            var partition = FetchRequest.FetchPartition()
-            partition.partition = Int32(index)
-            partition.fetchOffset = readings[index].position
-            partition.partitionMaxBytes = settings.partitionMaxBytes
-            entry.partitions.append(partition)
-            if settings.usesSession { readings[index].told = readings[index].position }
+        (entry.topic, entry.topicId) = (link.topic.name, link.topic.id)
+        for index in partitions where readings[index].told != readings[index].position {
+            var part = FetchRequest.FetchPartition()
+            (part.partition, part.fetchOffset) = (Int32(index), readings[index].position)
+            (part.partitionMaxBytes, part.currentLeaderEpoch) = (limit, epoch)
+            entry.partitions.append(part)
+            if settings.usesSession { readings[index].told = part.fetchOffset }
         }
         if !entry.partitions.isEmpty { request.topics = [entry] }
         return request
     }
 
+    /// - Parameter epoch: the leader's; -1 where it was not asked for.
     private func answered(
-        _ response: FetchResponse, _ asked: [Int64], _ moments: [PartitionHistory.Moment]
+        _ response: FetchResponse, _ asked: Range<Int>, _ moments: [PartitionHistory.Moment],
+        epoch: Int32
     ) {
-        answerCount += 1
-        switch ErrorCode(rawValue: response.errorCode) {
-        case .noError: break
-        case .fetchSessionIdNotFound, .invalidFetchSessionEpoch, .fetchSessionTopicIdError:
+        let parts = response.responses.flatMap(\.partitions)
+        switch (ErrorCode(rawValue: response.errorCode), settings.usesSession) {
+        case (.noError, true):
+            session = (response.sessionId, session.epoch + 1)
+            if response.sessionId == 0 { beginSession() }
+        case (.noError, false) where !parts.isEmpty: break
+        case (.fetchSessionIdNotFound, true), (.invalidFetchSessionEpoch, true),
+            (.fetchSessionTopicIdError, true):
             beginSession()
-            return fetchLater(Self.retryMilliseconds)
+            return tryAgain()
         default:
             return judge.accuse("\(name): a fetch ends with error \(response.errorCode)")
         }
-        if settings.usesSession {
-            session = (response.sessionId, response.sessionId == 0 ? 0 : session.epoch + 1)
-            if response.sessionId == 0 { beginSession() }
-        }
-        var delay = settings.thinkTime.lowerBound
-        delay += Int64(random.below(settings.thinkTime.count))
-        if isHurried, response.responses.contains(where: \.hasRecords) { delay = 0 }
-        for data in response.responses.flatMap(\.partitions) {
+        var isWell = true
+        for data in parts {
             let index = Int(data.partitionIndex)
-            guard asked.indices.contains(index) else {
+            guard asked.contains(index) else {
                 return judge.accuse("\(name): an answer for partition \(index)")
             }
             // What a broker sent before it lost its power says nothing about the one after.
-            if topic.histories[index].era != moments[index].era { continue }
-            if !take(data, from: asked[index], at: moments[index], into: index) {
-                delay = Self.retryMilliseconds
+            if link.isSingle, histories[index].era != moments[index].era { continue }
+            if data.errorCode == 0 {
+                take(data, into: index, at: moments[index], epoch: epoch)
+            } else {
+                refused(index, data.errorCode)
+                isWell = false
             }
         }
-        fetchLater(delay)
+        guard isWell else { return tryAgain() }
+        answerCount += 1
+        let hasRecords = parts.contains { ($0.records?.count ?? 0) > 0 }
+        goOn(after: isHurried && hasRecords ? 0...0 : settings.thinkTime)
     }
 
-    /// Returns whether the partition is well.
     private func take(
-        _ data: FetchResponse.PartitionData, from asked: Int64, at moment: PartitionHistory.Moment,
-        into index: Int
-    ) -> Bool {
-        let history = topic.histories[index]
-        switch ErrorCode(rawValue: data.errorCode) {
-        case .noError: break
-        case .offsetOutOfRange:
-            readings[index].astray = history.strays(
-                name, from: asked, reachedIn: readings[index].era)
-            return false
-        case let code?:
-            history.requireRetriable(code, "\(name): \(history.name) is refused with \(code)")
-            // The next answer has to tell again, whatever the session thinks it told.
-            readings[index].told = nil
-            return false
-        case nil:
-            judge.accuse("\(name): error \(data.errorCode)")
-            return false
+        _ data: FetchResponse.PartitionData, into index: Int, at moment: PartitionHistory.Moment,
+        epoch: Int32
+    ) {
+        let (history, mark) = (histories[index], data.highWatermark)
+        checkBounds(data, of: index, at: moment)
+        readings[index].highWatermark = mark
+        if epoch >= 0 {
+            committed.epoch = max(committed.epoch, epoch)
+            committed.end = max(committed.end, mark)
         }
-        checkWatermark(data, from: asked, index)
-        checkStart(data, from: asked, at: moment, index)
-        readings[index].era = history.era
-        readings[index].highWatermark = data.highWatermark
         let reading = RecordReading(
-            name: name, history: history, judge: judge, highWatermark: data.highWatermark)
+            name: name, history: history, judge: judge, highWatermark: mark, era: moment.era)
         let found = reading.read(data.records, from: readings[index].position)
-        readings[index].position = Int64(found.end)
-        if keepsRecords { readings[index].log.append(found) }
-        return true
+        readings[index].log.append(found)
+        if link.isSingle || readings[index].position <= mark { readings[index].era = moment.era }
+        if link.isSingle { return }
+        delivered.formUnion(found.records)
+        if moment.era == history.era, case .bytes(let bytes)? = data.records {
+            link.noteRead(StoredLog.Batch.all(in: bytes), of: index)
+        }
     }
 
-    /// Asks where to go on, and goes on.
-    private func askStarts() {
-        let astray = readings.indices.filter { readings[$0].astray != nil }
-        let moments = topic.histories.map(\.moment)
-        let partitions = astray.map {
-            TopicPartition(topic: topic.name, partition: PartitionIndex(Int32($0)))
+    private func refused(_ index: Int, _ code: Int16) {
+        let (history, offset, era) = (
+            histories[index], readings[index].position, readings[index].era
+        )
+        // The next answer has to tell again, whatever the session thinks it told.
+        readings[index].told = nil
+        if code != ErrorCode.offsetOutOfRange.rawValue {
+            link.requireRetriable(code, of: index, "\(name): offset \(offset) of \(history.name)")
+        } else if link.isSingle {
+            readings[index].astray = history.strays(name, from: offset, reachedIn: era)
+        } else if link.isDeposed(link.leader(of: index), asLeaderOf: index) {
+            judge.excuse(.deposedLeaderOutOfRange)
+        } else if !judge.excuse(
+            .beyondEnd, if: history.losses.mayEnd(before: Int(offset), since: era))
+        {
+            judge.accuse("\(name): offsetOutOfRange at offset \(offset) of \(history.name)")
+        } else if random.chance(8) {
+            readings[index].log = .init(start: history.losses.keptEnd(since: era))
         }
-        link.call(
-            OffsetQuestion.start.request(partitions), version: OffsetQuestion.version,
-            patience: Self.startPatience
+    }
+
+    // MARK: Offsets
+
+    /// Calls `body` with each offset that is told in the era of the question, and goes on.
+    private func ask(
+        _ question: OffsetQuestion, of indexes: [Int], epoch: Int32 = -1,
+        _ body: @escaping (SimulatedConsumer, Int, Int64, PartitionHistory.Moment) -> Void
+    ) {
+        let moments = histories.map(\.moment)
+        let asked = indexes.map {
+            TopicPartition(topic: link.topic.name, partition: PartitionIndex(Int32($0)))
+        }
+        link.askLeader(
+            of: partition, question.request(asked, epoch: epoch), version: OffsetQuestion.version
         ) { [weak self] result in
-            guard let self, case .success(let response) = result else { return }
-            for answer in response.answers {
-                let index = Int(answer.partition.partition.rawValue)
-                guard answer.code == .noError else {
-                    topic.histories[index].requireRetriable(
-                        answer.code, "\(name): no start of \(answer.partition) is told")
-                    continue
+            guard let self else { return }
+            guard history.era == moments[partition].era, case .success(let response) = result,
+                !response.answers.isEmpty
+            else { return tryAgain() }
+            for part in response.topics.flatMap(\.partitions) {
+                let index = Int(part.partitionIndex)
+                if part.errorCode == 0 {
+                    body(self, index, part.offset, moments[index])
+                } else {
+                    link.requireRetriable(
+                        part.errorCode, of: index,
+                        "\(name): no \(question) of \(histories[index].name) is told")
                 }
-                goOn(index, from: answer.offset, moments[index])
             }
-            fetchLater(Self.retryMilliseconds)
+            goOn(after: ClusterLink.pause)
         }
     }
 
-    private func goOn(_ index: Int, from start: Int64, _ moment: PartitionHistory.Moment) {
-        let history = topic.histories[index]
-        guard let astray = readings[index].astray, history.era == moment.era else { return }
-        history.returns(name, astray: astray, at: start, asked: moment)
-        resetCount += 1
-        readings[index] = Reading(
-            position: start, era: history.era, log: PartitionHistory.Log(start: Int(start)))
-    }
-
-    /// A fetch that waits is answered soon after there is something to read.
-    private func checkWait(
-        since sent: MonotonicTime, _ asked: [Int64], _ moments: [PartitionHistory.Moment]
-    ) {
-        let mayBeLate = settings.minBytes > 1 || link.isSlow || judge.hasBrokerGone(since: sent)
-        for (index, history) in topic.histories.prefix(asked.count).enumerated()
-        where history.era == moments[index].era {
-            guard let known = history.knownSince(asked[index]) else { continue }
-            let waited = loop.now.milliseconds(since: max(known, sent))
-            let sinceHandOver = loop.now.milliseconds(since: max(known, judge.endOfLateWakeups))
-            judge.require(
-                waited <= Self.wakingMilliseconds || judge.excuse(.lateWakeUp, if: mayBeLate)
-                    || judge.excuse(.slowHandOver, if: sinceHandOver <= Self.wakingMilliseconds),
-                "\(name): a long poll sleeps on for \(waited) ms, though \(history.name) has "
-                    + "records at \(asked[index])")
+    private func askForStarts() {
+        ask(.start, of: partitions.filter { readings[$0].astray != nil }) {
+            consumer, index, start, moment in
+            guard let astray = consumer.readings[index].astray else { return }
+            consumer.histories[index].returns(
+                consumer.name, astray: astray, at: start, asked: moment)
+            consumer.resetCount += 1
+            consumer.readings[index] = Reading(log: .init(start: Int(start)), era: moment.era)
         }
     }
 
-    private func checkStart(
-        _ data: FetchResponse.PartitionData, from asked: Int64,
-        at moment: PartitionHistory.Moment, _ index: Int
-    ) {
-        // Older versions do not tell it.
-        if settings.version < 5 { return }
-        let (history, start) = (topic.histories[index], data.logStartOffset)
-        history.told(name, start: start, asked: moment)
-        judge.require(
-            start <= asked && start <= data.highWatermark,
-            "\(name): \(history.name) begins at \(start), though offset \(asked) is in range and "
-                + "the high watermark is \(data.highWatermark)")
-    }
-
-    private func checkWatermark(
-        _ data: FetchResponse.PartitionData, from asked: Int64, _ index: Int
-    ) {
-        let (reading, place) = (readings[index], "\(name): \(topic.histories[index].name)")
-        let mark = data.highWatermark
-        if reading.era == topic.histories[index].era, let before = reading.highWatermark {
-            judge.require(
-                mark >= before, "\(place): the high watermark goes back from \(before) to \(mark)")
+    /// No leader says that the partition ends before what was committed under it or an earlier one.
+    private func askForEnd(_ epoch: Int32) {
+        ask(.end, of: [partition], epoch: epoch) { [least = committed] consumer, _, end, _ in
+            consumer.judge.require(
+                epoch < least.epoch || end >= least.end,
+                "\(consumer.name): \(consumer.history.name) ends at \(end) in leader epoch \(epoch), "
+                    + "committed up to \(least.end) was epoch \(least.epoch)")
         }
-        let isEmpty = (data.records?.count ?? 0) == 0
-        judge.require(
-            !isEmpty || asked >= mark,
-            "\(place): the high watermark is \(mark), but nothing is to be read at \(asked)")
-        judge.require(
-            data.lastStableOffset <= mark,
-            "\(place): last stable offset \(data.lastStableOffset), high watermark \(mark)")
     }
-}
-
-extension FetchResponse.FetchableTopicResponse {
-    fileprivate var hasRecords: Bool { partitions.contains { ($0.records?.count ?? 0) > 0 } }
 }

@@ -5,39 +5,50 @@ internal import ApusWireProtocol
 
 /// A producer of one partition, as client libraries have them.
 ///
-/// States: *without an id* (idempotent ones only), asking for one; *producing*: batches in order,
-/// each waiting, under way, or settled and gone. Inputs: its own pace, answers, the loss of the
-/// connection. After a loss all that is not settled is sent again, in order; after a refusal too,
-/// once everything under way is answered. It gives up only a batch whose time was
-/// refused, and only if it has no place in the sequence any more.
+/// States: *resting*, after a failure or while it asks for an id; *sending*: batches in order, each waiting or under
+/// way. Inputs: its own pace, responses, the loss of the connection. After a failure it waits for all that is under
+/// way, finds the leader, and sends again what is not settled, in order.
 ///
 /// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
-final class SimulatedProducer: LinkOwner, @unchecked Sendable {
+final class SimulatedProducer: @unchecked Sendable {
+    private typealias Response = ProduceResponse.PartitionProduceResponse
+
+    enum Retries {
+        case always
+        /// Only a batch that a former leader has refused.
+        case atNextLeader
+        /// And it does not expect an acknowledged batch to stay.
+        case never
+    }
+
     struct Settings: Sendable {
         var acks: Int16 = -1
         var isIdempotent = false
+        var retries = Retries.always
         /// Batches under way at once; one where order would suffer.
         var depth = 1
+        /// It makes a batch only once the last one is settled. Otherwise batches queue up.
+        var waitsForEach = false
         var version: Int16 = 9
         /// Milliseconds between batches.
         var pace: ClosedRange<Int64> = 20...400
         var recordsPerBatch = 1...6
         var padding = 0...200
+        /// Each request has one of these, in milliseconds.
+        var timeouts: [Int32] = [10_000]
 
         var promise: DeliveryPromise {
-            if acks == 0 { return .atMostOnce }
+            if acks == 0 || retries != .always { return .atMostOnce }
             return isIdempotent ? .exactlyOnce : .atLeastOnce
         }
     }
 
     let number: Int32
-    private let target: SimulatedTopic
-    private let partition: Int32
+    private let partition: Int
     private let settings: Settings
-    private let link: ClientLink
-    private let loop: any EventLoop
-    private let judge: Judge
+    private let link: ClusterLink
     private let clock: any Clock
+    private let trace: (any LogSink)?
     private var random: SeededRandom
 
     private var identity: RecordBatchBuilder.Producer?
@@ -46,38 +57,47 @@ final class SimulatedProducer: LinkOwner, @unchecked Sendable {
     private var nextSequence: Int32 = 0
     private var nextNumber: Int32 = 0
     private var unsettled: [ProducerBatch] = []
-    private var mustRepeat = false
-    /// An identity is on its way: a second one would begin the numbers again under way.
-    private var isAsking = false
+    private var isResting = true
     private var isProducing = true
     private var isPausing = false
     private(set) var settledCount = 0
 
     private static let waitingLimit = 40
-    private static let patience: Int64 = 20_000
-    private static let retryMilliseconds: Int64 = 100
 
     init(
-        _ number: Int32, of target: SimulatedTopic, partition: Int32, settings: Settings,
-        network: SimulatedNetwork, judge: Judge, clock: any Clock, seed: UInt64
+        _ number: Int32, on link: ClusterLink, partition: Int, settings: Settings,
+        clock: any Clock, trace: (any LogSink)? = nil, random: SeededRandom
     ) {
         self.number = number
-        self.target = target
+        self.link = link
         self.partition = partition
         self.settings = settings
-        self.judge = judge
         self.clock = clock
-        random = SeededRandom(seed: seed)
-        loop = network.loops[0]
-        link = ClientLink("producer-\(number)", network: network, judge: judge)
+        self.trace = trace
+        self.random = random
         history.expect(settings.promise, of: number)
     }
 
-    private var history: PartitionHistory { target.histories[Int(partition)] }
+    /// For a single broker.
+    convenience init(
+        _ number: Int32, of topic: SimulatedTopic, partition: Int32, settings: Settings,
+        network: SimulatedNetwork, judge: Judge, clock: any Clock, seed: UInt64
+    ) {
+        var random = SeededRandom(seed: seed)
+        let link = ClusterLink(
+            "producer-\(number)", of: topic, network: network, judge: judge, seed: random.next())
+        self.init(
+            number, on: link, partition: Int(partition), settings: settings, clock: clock,
+            random: random)
+    }
+
+    private var history: PartitionHistory { link.topic.histories[partition] }
+    private var judge: Judge { link.judge }
 
     func start() {
-        link.start(for: self)
-        produceLater()
+        link.start()
+        rest()
+        if !settings.waitsForEach { produceLater() }
     }
 
     /// Makes no more batches; what there is goes on.
@@ -87,213 +107,199 @@ final class SimulatedProducer: LinkOwner, @unchecked Sendable {
     func pause() { isPausing = true }
     func goOn() { isPausing = false }
 
-    /// Everything that was produced is settled.
-    var isSettled: Bool { unsettled.isEmpty }
+    /// It makes no batches, and all that it has made are settled.
+    var isSettled: Bool { unsettled.isEmpty && (isPausing || !isProducing) }
 
     func stop() { link.stop() }
 
     // MARK: Producing
 
     private func produceLater() {
-        let range = settings.pace
-        let delay = range.lowerBound + Int64(random.below(Int(range.upperBound - range.lowerBound)))
-        _ = loop.schedule(at: loop.now.adding(milliseconds: delay)) { [weak self] in
-            self?.produce()
-        }
-    }
-
-    private func produce() {
         guard isProducing else { return }
-        let isThere = partition < target.count
-        if isThere, !isPausing, unsettled.count < Self.waitingLimit {
-            let records = settings.recordsPerBatch
-            let count = records.lowerBound + random.below(records.count)
-            unsettled.append(
-                ProducerBatch(
-                    first: RecordMark(producer: number, number: nextNumber), count: count,
-                    padding: settings.padding.lowerBound + random.below(settings.padding.count)))
-            nextNumber += Int32(count)
+        link.later(settings.pace) { [weak self] in
+            guard let self else { return }
+            if settings.waitsForEach { return sendOn() }
+            if unsettled.count < Self.waitingLimit { makeBatch() }
+            sendOn()
+            produceLater()
         }
-        sendOn()
-        produceLater()
     }
 
-    func linkOpened() { sendOn() }
+    private func makeBatch() {
+        guard isProducing, !isPausing, partition < link.topic.count else { return }
+        let (records, padding) = (settings.recordsPerBatch, settings.padding)
+        let batch = ProducerBatch(
+            first: RecordMark(producer: number, number: nextNumber),
+            count: records.lowerBound + random.below(records.count),
+            padding: padding.lowerBound + random.below(padding.count))
+        unsettled.append(batch)
+        nextNumber = batch.nextNumber
+    }
 
-    func linkLost() {
-        for index in unsettled.indices where unsettled[index].isUnderWay {
-            unsettled[index].isUnderWay = false
-            unsettled[index].isRepeated = true
+    /// Sends nothing until all that is under way has ended, and another attempt may succeed.
+    private func rest() {
+        isResting = true
+        if unsettled.contains(where: \.isUnderWay) { return }
+        link.tryAgain { [weak self] in
+            self?.isResting = false
+            self?.sendOn()
         }
-        (isAsking, mustRepeat) = (false, false)
     }
 
     private func sendOn() {
-        guard link.isOpen, !mustRepeat else { return }
+        if isResting { return }
         if settings.isIdempotent, identity == nil { return askForIdentity() }
-        var underWay = unsettled.count { $0.isUnderWay }
-        for index in unsettled.indices where !unsettled[index].isUnderWay {
-            if underWay >= settings.depth { break }
-            if settings.acks == 0 { continue }
-            send(index)
-            underWay += 1
+        if settings.waitsForEach, unsettled.isEmpty { makeBatch() }
+        while !isResting,
+            let index = unsettled.prefix(settings.depth).firstIndex(where: { !$0.isUnderWay })
+        {
+            if settings.acks != 0 {
+                send(index)
+            } else if link.tellLeader(of: partition, request(index), version: settings.version) {
+                unsettled.remove(at: index)
+                settledCount += 1
+            } else {
+                rest()
+            }
         }
-        if settings.acks == 0 { sendAndForget() }
-    }
-
-    private func sendAndForget() {
-        for batch in unsettled {
-            guard link.tell(request(batch), version: settings.version) else { return }
-            settledCount += 1
-        }
-        unsettled = []
     }
 
     private func send(_ index: Int) {
+        let request = request(index)
         unsettled[index].isUnderWay = true
-        unsettled[index].timestamp = unsettled[index].timestamp ?? clock.wall()
+        let (batch, era, leader) = (unsettled[index], history.era, link.leader(of: partition))
+        let minimum = link.topic.partition(partition, in: link.nodes.image).map {
+            MinimumCheck(
+                link: link, before: $0, holders: BatchHolders(among: link.nodes, leader: leader))
+        }
+        link.askLeader(of: partition, request, version: settings.version) { [weak self] result in
+            guard let self, let index = unsettled.firstIndex(where: { $0.first == batch.first })
+            else { return }
+            let response = try? result.get().responses.first?.partitionResponses.first
+            note(batch, sentTo: leader, response)
+            unsettled[index].isUnderWay = false
+            if let response { return answered(index, response, era, minimum) }
+            if case .success = result {
+                judge.accuse("producer \(number): an answer without its partition")
+            }
+            fail(index, nil)
+        }
+    }
+
+    /// Gives the batch its sequence and its time, unless it has them.
+    private func request(_ index: Int) -> ProduceRequest {
         if settings.isIdempotent, unsettled[index].baseSequence == nil {
             unsettled[index].baseSequence = nextSequence
             nextSequence += Int32(unsettled[index].count)
         }
-        let (batch, era) = (unsettled[index], history.era)
-        link.call(
-            request(batch), version: settings.version, patience: Self.patience
-        ) { [weak self] result in
-            if case .success(let response) = result { self?.answered(batch, response, era) }
-        }
-    }
-
-    private func request(_ batch: ProducerBatch) -> ProduceRequest {
+        // A batch that others may overtake keeps its time, so that it hears of a refusal even if a response is lost.
+        let timestamp = unsettled[index].timestamp ?? clock.wall()
+        if settings.depth > 1 { unsettled[index].timestamp = timestamp }
         var producer = identity ?? .none
-        producer.baseSequence = batch.baseSequence ?? -1
-        var data = ProduceRequest.PartitionProduceData()
-        data.index = partition
-        do throws(CompressionError) {
-            data.records = .bytes(
-                try batch.encoded(as: producer, at: batch.timestamp ?? clock.wall()))
-        } catch {
-            preconditionFailure("an uncompressed batch cannot be built: \(error)")
-        }
-        var topic = ProduceRequest.TopicProduceData()
-        topic.name = target.name
-        topic.topicId = target.id
-        topic.partitionData = [data]
-        var request = ProduceRequest()
+        producer.baseSequence = unsettled[index].baseSequence ?? -1
+        var request = ProduceRequest(
+            unsettled[index].encoded(as: producer, at: timestamp), to: link.topic.name,
+            partitions: Int32(partition)..<Int32(partition) + 1)
+        request.topicData[0].topicId = link.topic.id
         request.acks = settings.acks
-        request.timeoutMs = 10_000
-        request.topicData = [topic]
+        request.timeoutMs = settings.timeouts[random.below(settings.timeouts.count)]
         return request
     }
 
-    // MARK: Answers
+    private func askForIdentity() {
+        isResting = true
+        var request = InitProducerIdRequest()
+        request.transactionalId = nil
+        request.transactionTimeoutMs = 60_000
+        link.askAnyone(request, version: 4) { [weak self, era = history.era] result in
+            guard let self else { return }
+            if case .success(let response) = result, response.errorCode == 0 {
+                identity = RecordBatchBuilder.Producer(
+                    id: ProducerID(response.producerId),
+                    epoch: ProducerEpoch(response.producerEpoch), baseSequence: -1)
+                (identityEra, nextSequence) = (era, 0)
+                for index in unsettled.indices { unsettled[index].baseSequence = nil }
+            }
+            rest()
+        }
+    }
 
-    private func answered(_ batch: ProducerBatch, _ response: ProduceResponse, _ era: Int) {
-        guard let index = unsettled.firstIndex(where: { $0.first == batch.first }),
-            let answer = response.responses.first?.partitionResponses.first
-        else { return judge.accuse("producer \(number): an answer without its partition") }
-        switch ErrorCode(rawValue: answer.errorCode) {
+    // MARK: Responses
+
+    private func note(_ sent: ProducerBatch, sentTo leader: Int32, _ response: Response?) {
+        guard let trace, let identity else { return }
+        let result = response.map {
+            $0.errorCode == 0 ? "offset \($0.baseOffset)" : "error \($0.errorCode)"
+        }
+        trace(
+            .debug,
+            "\(sent.first) to \(history.name) at node \(leader), with producer id \(identity.id) and "
+                + "sequence \(sent.baseSequence ?? -1): \(result ?? "no response")")
+    }
+
+    private func answered(_ index: Int, _ response: Response, _ era: Int, _ minimum: MinimumCheck?)
+    {
+        let (batch, offset) = (unsettled[index], response.baseOffset)
+        let code = ErrorCode(rawValue: response.errorCode)
+        switch code {
         case .noError:
-            judge.require(
-                answer.baseOffset >= 0, "producer \(number): acknowledged without an offset")
+            judge.require(offset >= 0, "producer \(number): acknowledged without an offset")
             history.served()
-            history.acknowledge(
-                batch.first, count: batch.count, at: answer.baseOffset, era: era, now: loop.now)
-            settle(index)
+            if settings.acks == -1 { minimum?.acknowledged(at: offset) }
+            if settings.retries != .never {
+                history.acknowledge(
+                    batch.first, count: batch.count, at: offset, era: era, now: link.loop.now)
+            }
+            return settle(index)
         case .duplicateSequenceNumber:
             judge.require(
-                unsettled[index].isRepeated && history.start.limit > 0,
-                "producer \(number): \(batch.first) is taken for a repeat of a deleted batch")
-            settle(index)
-        case .outOfOrderSequenceNumber, .unknownProducerId, .invalidProducerEpoch:
-            refusedSequence(index, answer.errorCode)
+                batch.isRepeated && history.start.limit > 0,
+                "\(describe(batch)) is taken for a repeat of a deleted batch")
+            return settle(index)
+        case .outOfOrderSequenceNumber where settings.isIdempotent,
+            .unknownProducerId where settings.isIdempotent:
+            // An earlier batch has failed. This one is judged when it is the first.
+            if index > 0 || isResting { break }
+            // A log that does not know the producer takes any sequence, so it may have taken the next batch.
+            if batch.hasFailed, settings.depth > 1 {
+                history.noteFailure(of: number, numbers: batch.first.number..<batch.nextNumber)
+                return settle(index)
+            }
+            let mayBeForgotten = history.mayHaveLost && identityEra < history.era
+            judge.require(
+                judge.excuse(.forgottenProducer, if: mayBeForgotten),
+                "\(describe(batch)): \(code ?? .noError), though nothing was lost")
+            identity = nil
         case .invalidTimestamp:
-            // The broker's clock was set back while the batch was on its way.
+            // The leader's clock says another time.
             (unsettled[index].timestamp, unsettled[index].hasFailed) = (nil, true)
-            repeatLater(index)
-        case let code?:
-            history.requireRetriable(
-                code, "producer \(number): \(code), \(answer.errorMessage ?? "")")
-            // It may be in the log all the same, where a disk failed after the append.
-            unsettled[index].isRepeated = true
-            repeatLater(index)
-        case nil:
-            judge.accuse("producer \(number): error \(answer.errorCode)")
+        default:
+            link.requireRetriable(
+                response.errorCode, of: partition,
+                "\(describe(batch)), \(response.errorMessage ?? "")")
         }
+        fail(index, code)
+    }
+
+    private func describe(_ batch: ProducerBatch) -> String {
+        "producer \(number): sequence \(batch.baseSequence ?? -1) of \(history.name), "
+            + (batch.isRepeated ? "sent again" : "sent once")
     }
 
     private func settle(_ index: Int) {
         unsettled.remove(at: index)
         settledCount += 1
-        if mustRepeat { return repeatWhenAnswered() }
-        sendOn()
+        if isResting { return rest() }
+        if settings.waitsForEach { produceLater() } else { sendOn() }
     }
 
-    /// The broker does not know what came before. That is so after a batch that was refused, and after a
-    /// loss of power that took what the broker knew of this producer.
-    private func refusedSequence(_ index: Int, _ code: Int16) {
-        if index > 0 || mustRepeat { return repeatLater(index) }
-        let batch = unsettled[index]
-        // A log that does not know the producer takes any sequence, so it may have taken the next batch.
-        if batch.hasFailed, settings.depth > 1 {
-            history.noteFailure(of: number, numbers: batch.first.number..<batch.nextNumber)
-            return settle(index)
-        }
-        judge.require(
-            judge.excuse(.forgottenProducer, if: history.mayHaveLost && identityEra < history.era),
-            "producer \(number): error \(code) for sequence "
-                + "\(batch.baseSequence ?? -1), though nothing was lost")
-        identity = nil
-        repeatLater(index)
-    }
-
-    private func repeatLater(_ index: Int) {
-        unsettled[index].isUnderWay = false
-        mustRepeat = true
-        repeatWhenAnswered()
-    }
-
-    private func repeatWhenAnswered() {
-        if unsettled.contains(where: \.isUnderWay) { return }
-        _ = loop.schedule(at: loop.now.adding(milliseconds: Self.retryMilliseconds)) {
-            [weak self] in
-            self?.mustRepeat = false
-            self?.sendOn()
-        }
-    }
-
-    private func askForIdentity() {
-        if isAsking { return }
-        (isAsking, mustRepeat) = (true, true)
-        var request = InitProducerIdRequest()
-        request.transactionalId = nil
-        request.transactionTimeoutMs = 60_000
-        let era = history.era
-        link.call(request, version: 4, patience: Self.patience) { [weak self] result in
-            guard let self, case .success(let response) = result else { return }
-            (isAsking, mustRepeat) = (false, false)
-            guard response.errorCode == 0 else { return repeatWhenAnswered() }
-            identity = RecordBatchBuilder.Producer(
-                id: ProducerID(response.producerId), epoch: ProducerEpoch(response.producerEpoch),
-                baseSequence: -1)
-            identityEra = era
-            nextSequence = 0
-            for index in unsettled.indices { unsettled[index].baseSequence = nil }
-            sendOn()
-        }
-    }
-}
-
-extension ErrorCode {
-    /// What a client library tries again after.
-    var isRetriable: Bool {
-        switch self {
-        case .unknownTopicOrPartition, .unknownTopicId, .leaderNotAvailable, .notLeaderOrFollower,
-            .requestTimedOut, .notEnoughReplicas, .notEnoughReplicasAfterAppend,
-            .kafkaStorageError, .coordinatorLoadInProgress, .coordinatorNotAvailable,
-            .notCoordinator, .networkException:
-            true
-        default: false
-        }
+    /// - Parameter code: nil without a response.
+    private func fail(_ index: Int, _ code: ErrorCode?) {
+        unsettled[index].isRepeated = true
+        let isRetried =
+            settings.retries == .always
+            || settings.retries == .atNextLeader && code == .notLeaderOrFollower
+        if !isRetried { unsettled.remove(at: index) }
+        rest()
     }
 }

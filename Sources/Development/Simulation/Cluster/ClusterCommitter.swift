@@ -15,7 +15,7 @@ internal import ApusWireProtocol
 /// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
 final class ClusterCommitter: @unchecked Sendable {
     private let group: String
-    private let consumer: ClusterConsumer?
+    private let consumer: SimulatedConsumer?
     private let link: ClusterLink
     private let judge: Judge
     private let nodes: [SimulatedNode]
@@ -35,7 +35,7 @@ final class ClusterCommitter: @unchecked Sendable {
 
     /// - Parameter consumer: of the topic's first partition.
     init(
-        _ group: String, of topic: ReplicatedTopic, for consumer: ClusterConsumer? = nil,
+        _ group: String, of topic: ReplicatedTopic, for consumer: SimulatedConsumer? = nil,
         in scene: ClusterScene, seed: UInt64
     ) {
         self.group = group

@@ -31,9 +31,9 @@ final class HandoverCheck {
     private let scene: ClusterScene
     private let topic: ReplicatedTopic
     private let admin: ClusterLink
-    private let steady: ClusterProducer
-    private let hurried: [ClusterProducer]
-    private let auditor: ClusterConsumer
+    private let steady: SimulatedProducer
+    private let hurried: [SimulatedProducer]
+    private let auditor: SimulatedConsumer
     /// The ids of three nodes. The first one leads before the change.
     private let order: [Int32]
 
@@ -52,14 +52,14 @@ final class HandoverCheck {
         order = [1, 2, 3].shuffled(using: &random)
         topic = ReplicatedTopic("handover", partitions: 1, isFlushed: isFlushed, judge: scene.judge)
         admin = ClusterLink("handover-admin", of: topic, in: scene, seed: random.next())
-        steady = ClusterProducer(
+        steady = SimulatedProducer(
             0, of: topic, partition: 0, isIdempotent: true, in: scene, seed: random.next())
         hurried = [(1, 1), (2, -1)].map { [topic] number, acks in
-            ClusterProducer(
+            SimulatedProducer(
                 number, of: topic, partition: 0, isIdempotent: false, handoverAcks: acks, in: scene,
                 seed: random.next())
         }
-        auditor = ClusterConsumer(
+        auditor = SimulatedConsumer(
             "handover-auditor", of: topic, partition: 0, in: scene, seed: random.next())
         self.handicap = handicap ?? (random.chance(2) ? .slowDisk : .nothing)
     }

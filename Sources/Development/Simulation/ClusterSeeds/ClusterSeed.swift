@@ -15,8 +15,8 @@ internal import Synchronization
 package final class ClusterSeed: NodesSeed {
     let scene: ClusterScene
     let topic: ReplicatedTopic
-    private let producers: [ClusterProducer]
-    private let consumers: [ClusterConsumer]
+    private let producers: [SimulatedProducer]
+    private let consumers: [SimulatedConsumer]
     let committers: [ClusterCommitter]
     let passing: PassingTopic
     let asker: ClusterLink
@@ -103,18 +103,18 @@ package final class ClusterSeed: NodesSeed {
         if !hasDefault { scene.judge.take(.unsyncedTopic) }
         let topic = ReplicatedTopic(
             "topic", partitions: partitions, isFlushed: isFlushed, judge: scene.judge)
-        var producers: [ClusterProducer] = []
-        var consumers: [ClusterConsumer] = []
+        var producers: [SimulatedProducer] = []
+        var consumers: [SimulatedConsumer] = []
         for partition in topic.histories.indices {
             // The last one expects nothing.
             for kind in 0..<2 + random.below(2) {
                 producers.append(
-                    ClusterProducer(
+                    SimulatedProducer(
                         Int32(producers.count), of: topic, partition: partition,
                         isIdempotent: kind != 1, in: scene, seed: random.next()))
             }
             consumers.append(
-                ClusterConsumer(
+                SimulatedConsumer(
                     "consumer-\(partition)", of: topic, partition: partition, in: scene,
                     seed: random.next()))
         }
@@ -323,7 +323,7 @@ package final class ClusterSeed: NodesSeed {
 
     private func audit() throws(Violation) {
         let auditors = topic.histories.indices.map {
-            ClusterConsumer(
+            SimulatedConsumer(
                 "auditor-\($0)", of: topic, partition: $0, in: scene, seed: random.next())
         }
         scene.onLoop { for auditor in auditors { auditor.start() } }

@@ -50,7 +50,7 @@ package final class BrokerScene: ClientScene {
         var settings = SimulatedConsumer.Settings()
         settings.thinkTime = 0...1
         let auditor = SimulatedConsumer(
-            name, of: topic, settings: settings, keepsRecords: true, network: clients,
+            name, of: topic, settings: settings, network: clients,
             judge: judge, seed: 1)
         onLoop { auditor.start() }
         try within(limit, "\(topic.name) is read") { auditor.isAtEnd }

@@ -134,7 +134,7 @@ final class FieldScene {
     /// Reads a batch at a time, and slower than any producer writes.
     func laggard() -> SimulatedConsumer {
         var settings = SimulatedConsumer.Settings()
-        settings.partitionMaxBytes = 1
+        settings.partitionMaxBytes = [1]
         settings.thinkTime = 200...300
         return SimulatedConsumer(
             "laggard", of: topic, settings: settings, network: scene.clients, judge: scene.judge,

@@ -7,15 +7,14 @@ import Testing
 @Suite("The check of acknowledgements below min.insync.replicas")
 struct MinimumCheckTests {
     private let field: ClusterField
-    private let producer: ClusterProducer
+    private let link: ClusterLink
     /// The partition's present epoch, with only the leader in sync, and an eligible replica that has no records.
     private let lonely: PartitionImage
 
     init() throws {
         field = try ClusterField()
-        let topic = ReplicatedTopic(ClusterField.topicName, partitions: 1, judge: field.scene.judge)
-        producer = ClusterProducer(
-            0, of: topic, partition: 0, isIdempotent: true, in: field.scene, seed: 1)
+        let topic = SimulatedTopic(ClusterField.topicName, partitions: 1, judge: field.scene.judge)
+        link = ClusterLink("producer", of: topic, in: field.scene, seed: 1)
         try field.insist(field.records(0..<1))
         var partition = try field.partition()
         (partition.isr, partition.eligibleLeaderReplicas) = ([partition.leader], [BrokerID(9)])
@@ -26,8 +25,9 @@ struct MinimumCheckTests {
     private func acknowledge(among nodes: [SimulatedNode]) throws {
         let isReported = Flag()
         let holders = BatchHolders(among: nodes, leader: lonely.leader.rawValue)
-        field.scene.onLoop { [producer, lonely] in
-            producer.requireMinimum(lonely, at: 0, holders)
+        let check = MinimumCheck(link: link, before: lonely, holders: holders)
+        field.scene.onLoop {
+            check.acknowledged(at: 0)
             isReported.set()
         }
         try field.scene.within(100, "the check begins") { isReported.isSet }

@@ -144,7 +144,7 @@ struct ReplicationFieldTests {
         let field = try ClusterField()
         let topic = ReplicatedTopic(
             ClusterField.topicName, partitions: 1, judge: field.scene.judge)
-        let consumer = ClusterConsumer(
+        let consumer = SimulatedConsumer(
             "consumer", of: topic, partition: 0, in: field.scene, seed: 1)
         field.scene.onLoop { consumer.start() }
         defer { consumer.stop() }

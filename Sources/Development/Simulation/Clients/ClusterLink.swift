@@ -4,7 +4,7 @@ internal import ApusPrimitives
 internal import ApusWireProtocol
 
 /// A client's connections to the nodes of a cluster, and what it was told last of who leads the
-/// partitions of its topic.
+/// partitions of its topic. A single broker leads all partitions, so its clients ask for no metadata.
 ///
 /// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
 final class ClusterLink: LinkOwner, @unchecked Sendable {
@@ -15,38 +15,54 @@ final class ClusterLink: LinkOwner, @unchecked Sendable {
         let inSync: [Int32]
     }
 
-    let topic: ReplicatedTopic
+    let topic: SimulatedTopic
     let loop: any EventLoop
     private let links: [ClientLink]
-    private let nodes: [SimulatedNode]
-    private let judge: Judge
+    /// Empty for a single broker.
+    let nodes: [SimulatedNode]
+    let judge: Judge
     private var random: SeededRandom
     /// By partition; nil where nothing is known.
     private(set) var known: [Leadership?]
     private var isStopped = false
+    private(set) var connectionCount = 0
+    /// What waits for the next connection to a single broker.
+    private var waiting: (() -> Void)?
 
     /// Milliseconds that a request may take. Longer than the server lets any wait.
     static let patience: Int64 = 15_000
 
-    init(_ name: String, of topic: ReplicatedTopic, in scene: ClusterScene, seed: UInt64) {
+    /// For a single broker, in addition to the wait that a request asks for.
+    private static let brokerPatience: Int64 = 20_000
+    /// Milliseconds between a failure and the next attempt.
+    static let pause: ClosedRange<Int64> = 10...150
+
+    init(
+        _ name: String, of topic: SimulatedTopic, nodes: [SimulatedNode] = [],
+        network: SimulatedNetwork, judge: Judge, seed: UInt64
+    ) {
         self.topic = topic
-        judge = scene.judge
-        nodes = scene.nodes
-        loop = scene.clients.loops[0]
+        self.nodes = nodes
+        self.judge = judge
+        loop = network.loops[0]
         random = SeededRandom(seed: seed)
         known = topic.histories.map { _ in nil }
-        links = scene.nodes.map { node in
-            ClientLink(
-                name, to: node.endpoint, network: scene.clients,
-                judge: scene.judge
-            ) { node.hasPaused(since: $0) }
+        let links = nodes.map { node in
+            ClientLink(name, to: node.endpoint, network: network, judge: judge) {
+                node.hasPaused(since: $0)
+            }
         }
+        self.links = nodes.isEmpty ? [ClientLink(name, network: network, judge: judge)] : links
     }
+
+    var isSingle: Bool { nodes.isEmpty }
+    /// Responses may take long to come in.
+    var isSlow: Bool { links.contains(where: \.isSlow) }
 
     func start() { for link in links { link.start(for: self) } }
 
     func stop() {
-        isStopped = true
+        (isStopped, waiting) = (true, nil)
         for link in links { link.stop() }
     }
 
@@ -56,7 +72,11 @@ final class ClusterLink: LinkOwner, @unchecked Sendable {
 
     func isWhole(to node: SimulatedNode) -> Bool { links[node.id - 1].isWhole }
 
-    func linkOpened() {}
+    func linkOpened() {
+        connectionCount += 1
+        waiting.take()?()
+    }
+
     func linkLost() {}
 
     /// Runs `body` after so many milliseconds, unless the client has stopped.
@@ -69,13 +89,34 @@ final class ClusterLink: LinkOwner, @unchecked Sendable {
 
     /// Asks whom it takes for the partition's leader, who answers by itself. Without one the request fails at
     /// once.
+    ///
+    /// - Parameter wait: milliseconds for which the request lets the leader wait.
     func askLeader<Request: RequestMessage>(
-        of partition: Int, _ request: Request, version: Int16,
+        of partition: Int, _ request: Request, version: Int16, wait: Int64 = 0,
         answer: @escaping (Result<Request.Response, LinkLost>) -> Void
     ) {
-        ask(
-            known[partition]?.leader ?? -1, request, version: version, mayAskOthers: false,
-            answer: answer)
+        if isSingle {
+            let patience = Self.brokerPatience + wait
+            return links[0].call(request, version: version, patience: patience, answer: answer)
+        }
+        ask(leader(of: partition), request, version: version, mayAskOthers: false, answer: answer)
+    }
+
+    /// Sends a request that gets no response. Returns whether there was a connection.
+    func tellLeader(of partition: Int, _ request: ProduceRequest, version: Int16) -> Bool {
+        let node = leader(of: partition)
+        return isOpen(to: node) && links[Int(node) - 1].tell(request, version: version)
+    }
+
+    /// -1 if it knows of none.
+    func leader(of partition: Int) -> Int32 { isSingle ? 1 : known[partition]?.leader ?? -1 }
+
+    /// Requires an error after which a client tries again. A single broker has fewer reasons for one.
+    func requireRetriable(_ code: Int16, of partition: Int, _ what: @autoclosure () -> String) {
+        let (history, known) = (topic.histories[partition], ErrorCode(rawValue: code))
+        let text = known.map { "\($0)" } ?? "error \(code)"
+        if isSingle { return history.requireRetriable(known, "\(what()): \(text)") }
+        judge.require(known?.mayHaveMoved == true, "\(what()): \(text)")
     }
 
     /// A leader that was deposed, and has not heard of it, may call an offset out of range that was read
@@ -105,10 +146,17 @@ final class ClusterLink: LinkOwner, @unchecked Sendable {
         _ request: Request, version: Int16,
         answer: @escaping (Result<Request.Response, LinkLost>) -> Void
     ) {
+        if isSingle { return askLeader(of: 0, request, version: version, answer: answer) }
         let open = links.filter(\.isOpen)
         if open.isEmpty { return answer(.failure(LinkLost())) }
         open[random.below(open.count)].call(
             request, version: version, patience: Self.patience, mayAskOthers: true, answer: answer)
+    }
+
+    /// Calls `body` when another attempt may succeed.
+    func tryAgain(_ body: @escaping @Sendable () -> Void) {
+        guard isSingle else { return refresh(after: Self.pause, body) }
+        if links[0].isOpen { later(Self.pause, body) } else { waiting = body }
     }
 
     /// Asks who leads in so many milliseconds, and then calls `done`.
@@ -147,62 +195,19 @@ final class ClusterLink: LinkOwner, @unchecked Sendable {
     }
 }
 
-/// A topic whose partitions have several replicas, and what was promised of them.
-final class ReplicatedTopic {
-    let name: String
-    let histories: [PartitionHistory]
-    /// What is acknowledged is on disk.
-    let isFlushed: Bool
-    /// Replicas that must be in sync for acks=all.
-    let minimumInSync = 2
-    /// By partition, the batches that a consumer has read, and so were committed.
-    var committed: [Set<StoredLog.Batch>]
-    /// By partition, those that were first read at least two leader epochs after they were written, and the ISR then.
-    private(set) var committedLate: [[StoredLog.Batch: [BrokerID]]]
-    private let judge: Judge
-    /// A leader epoch. Another topic of the same name has its own.
-    struct Term: Hashable {
-        let topic: UUID128
-        let epoch: Int32
-    }
-    /// Who leads each partition in a leader epoch, as far as anybody was told.
-    private var leaders: [[Term: Int32]]
-
-    init(_ name: String, partitions: Int, isFlushed: Bool = false, judge: Judge) {
-        self.name = name
-        self.isFlushed = isFlushed
-        self.judge = judge
-        histories = (0..<partitions).map {
-            PartitionHistory("\(name)-\($0)", survivesPowerLoss: isFlushed, judge: judge)
-        }
-        leaders = histories.map { _ in [:] }
-        committed = histories.map { _ in [] }
-        committedLate = histories.map { _ in [:] }
-    }
-
-    func partition(_ index: Int, in image: MetadataImage?) -> PartitionImage? {
-        image?.partition(TopicPartition(topic: name, partition: PartitionIndex(Int32(index))))
-    }
-
-    /// - Parameter image: the partition according to the newest metadata.
-    func noteRead(_ batches: [StoredLog.Batch], of index: Int, under image: PartitionImage?) {
-        for batch in batches where committed[index].insert(batch).inserted {
-            guard let image, image.leaderEpoch.rawValue - 2 >= batch.epoch else { continue }
-            committedLate[index][batch] = image.isr
-        }
-    }
-
-    /// Some node says who leads a partition in an epoch.
-    func note(leader: Int32, of partition: Int, in term: Term) {
-        let before = leaders[partition].updateValue(leader, forKey: term)
-        judge.require(
-            before == nil || before == leader,
-            "\(name)-\(partition) has two leaders in epoch \(term.epoch): \(before ?? -1) and \(leader)"
-        )
-    }
-}
-
 extension ErrorCode {
+    /// What a client library tries again after.
+    var isRetriable: Bool {
+        switch self {
+        case .unknownTopicOrPartition, .unknownTopicId, .leaderNotAvailable, .notLeaderOrFollower,
+            .requestTimedOut, .notEnoughReplicas, .notEnoughReplicasAfterAppend,
+            .kafkaStorageError, .coordinatorLoadInProgress, .coordinatorNotAvailable,
+            .notCoordinator, .networkException:
+            true
+        default: false
+        }
+    }
+
     /// What a client of a cluster asks for the leader after, and tries again.
     var mayHaveMoved: Bool {
         switch self {
