@@ -57,7 +57,7 @@ final class SimulatedConsumer: @unchecked Sendable {
     private var committed: (epoch: Int32, end: Int64, era: Int) = (-1, 0, 0)
     /// Every record that it has ever read.
     private(set) var delivered: Set<RecordMark> = []
-    /// Of answers without an error.
+    /// Of the leader's answers. In a cluster, an error may come from another node.
     private(set) var answerCount = 0
     /// How often it has asked where to go on, as its position was out of range.
     private(set) var resetCount = 0
@@ -215,8 +215,8 @@ final class SimulatedConsumer: @unchecked Sendable {
                 isWell = false
             }
         }
+        if isWell || link.isSingle { answerCount += 1 }
         guard isWell else { return tryAgain() }
-        answerCount += 1
         let hasRecords = parts.contains { ($0.records?.count ?? 0) > 0 }
         goOn(after: isHurried && hasRecords ? 0...0 : settings.thinkTime)
     }
