@@ -21,6 +21,16 @@ def _run(*command: object) -> None:
     subprocess.run([str(word) for word in command], check=True, stdout=subprocess.DEVNULL)
 
 
+def obstacle() -> str | None:
+    """Why this machine cannot have such disks, if it cannot."""
+    if os.geteuid() != 0:
+        return "only root can mount disks that lose power"
+    for command, lack in (("unshare --net --mount true", "root cannot create namespaces"), ("losetup --find", "there is no free loop device")):
+        if subprocess.run(command.split(), capture_output=True, check=False).returncode != 0:
+            return f"{lack} on this machine"
+    return None
+
+
 def _mount(node: Broker) -> None:
     _run("mount", "-o", "loop", node.directory / "disk", node.directory / "data")
 

@@ -10,8 +10,15 @@ import faust
 
 address, group, topic = sys.argv[1:]
 brokers = [f"kafka://{broker}" for broker in address.split(",")]
-app = faust.App(group, broker=brokers, topic_partitions=1, web_enabled=False)
+# Its changelog would otherwise have one replica.
+app = faust.App(group, broker=brokers, topic_partitions=1, topic_replication_factor=len(brokers), web_enabled=False)
 counts = app.Table("counts", default=int)
+
+
+@app.on_rebalance_complete.connect
+async def hold_until_seek(app: faust.App, **_: object) -> None:
+    """After a recovery Faust fetches before it seeks, and can drop those records. It resumes the flow itself."""
+    app.consumer.stop_flow()
 
 
 @app.agent(app.topic(topic, value_serializer="raw"))
