@@ -17,7 +17,6 @@ struct CheckTests {
     init() {
         judge = Judge(clock: clock, trace: nil)
         for risk in Risk.allCases { judge.take(risk) }
-        judge.note(.disruption)
         kept = PartitionHistory("kept", survivesPowerLoss: true, judge: judge)
         losable = PartitionHistory("losable", survivesPowerLoss: false, judge: judge)
     }

@@ -17,7 +17,7 @@ struct ClusterIncidentTests {
     @Test("the availability check passes with one node paused, and fails with two")
     func availability() throws {
         let field = try ClusterField()
-        let topic = ReplicatedTopic(ClusterField.topicName, partitions: 1, judge: field.scene.judge)
+        let topic = SimulatedTopic(ClusterField.topicName, partitions: 1, judge: field.scene.judge)
         let check = AvailabilityCheck(topic, in: field.scene)
         check.start()
         defer { check.stop() }
@@ -43,7 +43,7 @@ struct ClusterIncidentTests {
     func coordinatorAvailability() throws {
         let field = try ClusterField(of: 5, overrides: ["offsets.topic.replication.factor=1"])
         let coordinator = try field.coordinator()
-        let topic = ReplicatedTopic(ClusterField.topicName, partitions: 1, judge: field.scene.judge)
+        let topic = SimulatedTopic(ClusterField.topicName, partitions: 1, judge: field.scene.judge)
         let check = AvailabilityCheck(topic, in: field.scene)
         check.start()
         defer { check.stop() }
@@ -64,7 +64,7 @@ struct ClusterIncidentTests {
             overrides: ["replica.high.watermark.checkpoint.interval.ms=600000"])
         field.scene.judge.take(.unsyncedTopic)
         let (nodes, victim) = (field.scene.nodes, field.node(1))
-        let topic = ReplicatedTopic(ClusterField.topicName, partitions: 1, judge: field.scene.judge)
+        let topic = SimulatedTopic(ClusterField.topicName, partitions: 1, judge: field.scene.judge)
         let check = CommittedBatchCheck(topic, in: field.scene)
         try field.insist(field.records(0..<3))
         try field.requireEqualReplicas()
@@ -96,7 +96,7 @@ struct ClusterIncidentTests {
         arguments: [(2, false, true), (1, false, false), (2, true, false)])
     func overtakenTruncation(elections: Int32, wasInSync: Bool, isExcused: Bool) throws {
         let field = try ClusterField()
-        let topic = ReplicatedTopic(ClusterField.topicName, partitions: 1, judge: field.scene.judge)
+        let topic = SimulatedTopic(ClusterField.topicName, partitions: 1, judge: field.scene.judge)
         let check = CommittedBatchCheck(topic, in: field.scene)
         var image = try field.partition()
         field.isolate(1, milliseconds: 5000)
@@ -125,7 +125,7 @@ struct ClusterIncidentTests {
         arguments: [true, false])
     func damagedLog(losesPower: Bool) throws {
         let field = try ClusterField()
-        let topic = ReplicatedTopic(ClusterField.topicName, partitions: 1, judge: field.scene.judge)
+        let topic = SimulatedTopic(ClusterField.topicName, partitions: 1, judge: field.scene.judge)
         let check = CommittedBatchCheck(topic, in: field.scene)
         let (node, directory) = (field.node(1), "/data/\(ClusterField.partition)")
         let segment = directory + "/00000000000000000000.log"
@@ -148,7 +148,7 @@ struct ClusterIncidentTests {
     func discardedRecords() throws {
         func restartLeaders(_ sabotage: Sabotage) throws {
             let field = try ClusterField(sabotage: sabotage)
-            let topic = ReplicatedTopic(
+            let topic = SimulatedTopic(
                 ClusterField.topicName, partitions: 1, judge: field.scene.judge)
             let check = CommittedBatchCheck(topic, in: field.scene)
             // The check observes a node from its next start on.

@@ -10,7 +10,7 @@ final class ArchiveClients: @unchecked Sendable {
     init(_ ledger: ArchiveLedger, deletes: Bool, in scene: ClusterScene, seed: UInt64) {
         self.ledger = ledger
         var random = SeededRandom(seed: seed)
-        let topic = ReplicatedTopic(
+        let topic = SimulatedTopic(
             ledger.name, partitions: ledger.partitions.count, judge: scene.judge)
         for index in ledger.partitions.indices {
             for kind in 0..<2 + random.below(2) {

@@ -33,7 +33,7 @@ final class ArchiveProbe: @unchecked Sendable {
     private(set) var readCount = 0
 
     init(
-        of topic: ReplicatedTopic, partition: Int, deletes: Bool, _ ledger: ArchiveLedger,
+        of topic: SimulatedTopic, partition: Int, deletes: Bool, _ ledger: ArchiveLedger,
         in scene: ClusterScene, seed: UInt64
     ) {
         (self.partition, self.deletes, self.ledger, self.scene) = (

@@ -103,7 +103,7 @@ package final class ArchiveSeed: NodesSeed {
             }
         }
         formatted = scene.nodes.map(\.content)
-        let nothing = ReplicatedTopic(Self.topic, partitions: 0, judge: scene.judge)
+        let nothing = SimulatedTopic(Self.topic, partitions: 0, judge: scene.judge)
         asker = ClusterLink("asker", of: nothing, in: scene, seed: random.next())
         plan = FaultPlan(
             pace: pick(100...800, 500...2500), duration: Int64(4000 + random.below(5000)), &random)

@@ -31,7 +31,7 @@ final class ArchiveWriter: @unchecked Sendable {
     )
 
     init(
-        _ name: String, of topic: ReplicatedTopic, partition: Int, isTransactional: Bool,
+        _ name: String, of topic: SimulatedTopic, partition: Int, isTransactional: Bool,
         _ ledger: ArchiveLedger, in scene: ClusterScene, seed: UInt64
     ) {
         (self.name, self.partition, self.isTransactional) = (name, partition, isTransactional)

@@ -71,9 +71,6 @@ extension Excuse {
 
         // Twenty clients try ten times a second, and a disk is full for 10 s at most.
         case .retriableError, .unservedPartition: [.diskFault: 2048, .processStart: 256]
-        // Six producers, each with 25 records under way, in three audits.
-        case .forgottenBatches: [.disruption: 6]
-        case .duplicateOrReordered: [.disruption: 450]
 
         // A client asks a deposed node until it learns of the next one, or that node does.
         case .deposedLeaderOutOfRange: [.election: 32]
@@ -98,9 +95,7 @@ extension Excuse {
         case .lateElection: [.election: 1]
 
         // Each is counted once for a restore.
-        case .repeatedResult, .lackingResult, .refusedRestore, .repeatedByNewJob,
-            .resultBeforeRefusal, .emptyStateOnStore:
-            [.loss: 1]
+        case .repeatedResult, .lackingResult, .refusedRestore, .repeatedByNewJob: [.loss: 1]
         }
     }
 

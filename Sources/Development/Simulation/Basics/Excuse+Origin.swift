@@ -36,12 +36,9 @@ extension Excuse {
             .pausedNode, .lateWakeUp, .failedDisk, .lostShareSession, .clientError, .wrongClock:
             .kafka
         case .lostHeartbeat, .waitingForOthers, .slowHandOver, .unseenDeliveries, .lockInDoubt,
-            .lateElection:
+            .lateElection, .belowMinimumWhileChanging:
             .checker
-        case .logStartMovesBack, .forgottenBatches, .duplicateOrReordered,
-            .belowMinimumWhileChanging, .resultBeforeRefusal, .repeatedByNewJob,
-            .emptyStateOnStore:
-            .defect
+        case .logStartMovesBack, .repeatedByNewJob: .defect
         }
     }
 
@@ -52,10 +49,8 @@ extension Excuse {
             .revivedBatches:
             [.unsyncedTopic]
         case .skippedOffsets: [.uncleanElection, .destroyedCopies]
-        case .repeatedResult, .lackingResult, .refusedRestore, .resultBeforeRefusal,
-            .repeatedByNewJob, .emptyStateOnStore:
+        case .repeatedResult, .lackingResult, .refusedRestore, .repeatedByNewJob:
             [.destroyedCopies]
-        case .duplicateOrReordered: Set(Risk.allCases)
         default: origin == .acceptedLoss ? Set(Risk.allCases) : []
         }
     }

@@ -23,8 +23,6 @@ package enum Excuse: String, CaseIterable, Sendable {
     // Producers
     case retriableError
     case unservedPartition
-    case forgottenBatches
-    case duplicateOrReordered
 
     // Leaders and coordinators that were replaced
     case deposedLeaderOutOfRange
@@ -63,8 +61,6 @@ package enum Excuse: String, CaseIterable, Sendable {
     case repeatedResult
     case repeatedByNewJob
     case lackingResult
-    case resultBeforeRefusal
-    case emptyStateOnStore
     case refusedRestore
 
     /// What was accepted, and why.
@@ -89,8 +85,6 @@ package enum Excuse: String, CaseIterable, Sendable {
         case .lostDeadLetter: "a dead letter is gone after a power cut, or has outlived its reason"
         case .retriableError: "a single broker returns a retriable error during or after a fault"
         case .unservedPartition: "a retriable error for a partition that has not been served yet"
-        case .forgottenBatches: "a retry is refused after a restart or after it was overtaken"
-        case .duplicateOrReordered: "the records of such a retry are duplicated or out of order"
         case .deposedLeaderOutOfRange: "a deposed leader says that an offset is out of range"
         case .deposedLeaderRedelivers: "a deposed leader delivers a finished record again"
         case .deposedCoordinatorOffset: "a replaced coordinator returns an older offset"
@@ -102,7 +96,7 @@ package enum Excuse: String, CaseIterable, Sendable {
         case .belowMinimumWithFormerCopies:
             "the same, counting a replica that had the batch when it lost power"
         case .belowMinimumWhileChanging:
-            "acks=all succeeds below the minimum ISR, which changes within a second"
+            "the same, although a former member lacks the batch, and the ISR changes within a second"
         case .reassignedReplica: "a replica is deleted after a reassignment"
         case .revivedBatches: "a restored node discards batches that every replica had lost"
         case .overtakenTruncation:
@@ -123,10 +117,9 @@ package enum Excuse: String, CaseIterable, Sendable {
         case .lostShareSession: "a share session ends with its connection or its broker"
         case .clientError: "a program gets an error that the client's manual allows"
         case .repeatedResult: "a job repeats a result, and has warned of that"
-        case .repeatedByNewJob: "a job repeats a result, because its restored state is empty"
+        case .repeatedByNewJob:
+            "a job repeats a result, because it has lost both its state and its positions"
         case .lackingResult: "a restored output lacks results, and the job has warned of that"
-        case .resultBeforeRefusal: "a job commits a wrong result before it refuses a restore"
-        case .emptyStateOnStore: "a job on a store only warns that its restored state is empty"
         case .refusedRestore: "a job refuses a restore whose topics are of different times"
         }
     }

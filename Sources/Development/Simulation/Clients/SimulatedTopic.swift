@@ -100,5 +100,3 @@ package final class SimulatedTopic {
         )
     }
 }
-
-typealias ReplicatedTopic = SimulatedTopic

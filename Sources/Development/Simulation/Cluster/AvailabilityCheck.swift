@@ -28,7 +28,7 @@ final class AvailabilityCheck: @unchecked Sendable {
     }
 
     private let scene: ClusterScene
-    private let topic: ReplicatedTopic
+    private let topic: SimulatedTopic
     private let producer: Int32
     private var probes: [Probe] = []
 
@@ -37,7 +37,7 @@ final class AvailabilityCheck: @unchecked Sendable {
     /// Coordinators are checked only if their topic exists by now.
     ///
     /// - Parameter producer: no other producer of the run may have this number.
-    init(_ topic: ReplicatedTopic, in scene: ClusterScene, producer: Int32 = 1000) {
+    init(_ topic: SimulatedTopic, in scene: ClusterScene, producer: Int32 = 1000) {
         (self.scene, self.topic, self.producer) = (scene, topic, producer)
         for (index, history) in zip(Int32(0)..., topic.histories) {
             history.expect(.atMostOnce, of: producer)

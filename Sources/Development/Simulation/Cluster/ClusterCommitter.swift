@@ -35,7 +35,7 @@ final class ClusterCommitter: @unchecked Sendable {
 
     /// - Parameter consumer: of the topic's first partition.
     init(
-        _ group: String, of topic: ReplicatedTopic, for consumer: SimulatedConsumer? = nil,
+        _ group: String, of topic: SimulatedTopic, for consumer: SimulatedConsumer? = nil,
         in scene: ClusterScene, seed: UInt64
     ) {
         self.group = group

@@ -14,7 +14,7 @@ internal import ApusPrimitives
 ///
 /// `@unchecked Sendable`: the thread that runs the agenda and those of its processes take turns.
 final class CommittedBatchCheck: @unchecked Sendable {
-    private let topic: ReplicatedTopic
+    private let topic: SimulatedTopic
     private let judge: Judge
     private let nodeIDs: [Int]
     private weak var scene: ClusterScene?
@@ -28,7 +28,7 @@ final class CommittedBatchCheck: @unchecked Sendable {
     private var revived: [Int: [Set<StoredLog.Batch>]] = [:]
 
     /// The nodes must not have started yet.
-    init(_ topic: ReplicatedTopic, in scene: ClusterScene) {
+    init(_ topic: SimulatedTopic, in scene: ClusterScene) {
         (self.topic, judge, nodeIDs) = (topic, scene.judge, scene.nodes.map(\.id))
         unassigned = topic.histories.map { _ in [] }
         self.scene = scene

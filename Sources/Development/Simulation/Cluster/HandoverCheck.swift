@@ -29,7 +29,7 @@ final class HandoverCheck {
     private let change: Change
     private let handicap: Handicap
     private let scene: ClusterScene
-    private let topic: ReplicatedTopic
+    private let topic: SimulatedTopic
     private let admin: ClusterLink
     private let steady: SimulatedProducer
     private let hurried: [SimulatedProducer]
@@ -50,7 +50,7 @@ final class HandoverCheck {
         self.change = change ?? Change.allCases[random.below(Change.allCases.count)]
         self.scene = scene
         order = [1, 2, 3].shuffled(using: &random)
-        topic = ReplicatedTopic("handover", partitions: 1, isFlushed: isFlushed, judge: scene.judge)
+        topic = SimulatedTopic("handover", partitions: 1, isFlushed: isFlushed, judge: scene.judge)
         admin = ClusterLink("handover-admin", of: topic, in: scene, seed: random.next())
         steady = SimulatedProducer(
             0, of: topic, partition: 0, isIdempotent: true, in: scene, seed: random.next())

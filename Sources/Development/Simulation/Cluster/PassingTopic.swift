@@ -45,7 +45,7 @@ final class PassingTopic: @unchecked Sendable {
 
     private static func makeLink(in scene: ClusterScene, seed: UInt64) -> ClusterLink {
         ClusterLink(
-            name, of: ReplicatedTopic(name, partitions: 1, judge: scene.judge), in: scene,
+            name, of: SimulatedTopic(name, partitions: 1, judge: scene.judge), in: scene,
             seed: seed)
     }
 

@@ -14,7 +14,7 @@ internal import Synchronization
 /// An interleaved run also has a `SideLoad`, and the phases in `ClusterSeed+Races.swift`.
 package final class ClusterSeed: NodesSeed {
     let scene: ClusterScene
-    let topic: ReplicatedTopic
+    let topic: SimulatedTopic
     private let producers: [SimulatedProducer]
     private let consumers: [SimulatedConsumer]
     let committers: [ClusterCommitter]
@@ -101,7 +101,7 @@ package final class ClusterSeed: NodesSeed {
             isInterleaved: isInterleaved, trace: trace)
         self.hasDefault = hasDefault
         if !hasDefault { scene.judge.take(.unsyncedTopic) }
-        let topic = ReplicatedTopic(
+        let topic = SimulatedTopic(
             "topic", partitions: partitions, isFlushed: isFlushed, judge: scene.judge)
         var producers: [SimulatedProducer] = []
         var consumers: [SimulatedConsumer] = []

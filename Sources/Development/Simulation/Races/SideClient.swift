@@ -21,7 +21,7 @@ class SideClient: @unchecked Sendable {
     init(_ name: String, pace: ClosedRange<Int64>, in scene: ClusterScene, seed: UInt64) {
         (self.name, self.pace, self.scene) = (name, pace, scene)
         random = SeededRandom(seed: seed)
-        let topic = ReplicatedTopic(name, partitions: 0, judge: scene.judge)
+        let topic = SimulatedTopic(name, partitions: 0, judge: scene.judge)
         link = ClusterLink(name, of: topic, in: scene, seed: random.next())
     }
 

@@ -73,7 +73,7 @@ package final class ShareSeed: NodesSeed {
             rules.hasTransactions
             ? TransactionWorker(
                 role, number: 0,
-                of: ReplicatedTopic(
+                of: SimulatedTopic(
                     ShareRules.topic, partitions: rules.partitions, judge: scene.judge),
                 ledger.transactions, in: scene, seed: random.next()) : nil
         let topics = [

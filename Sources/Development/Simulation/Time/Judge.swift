@@ -7,7 +7,6 @@ internal import Synchronization
 /// It knows what has happened to the broker, as far as that excuses an answer. Every excuse passes through it.
 package final class Judge: Sendable {
     private struct Circumstances {
-        var starts = 0
         var life = 0
         /// It was stopped cleanly, and nothing has happened to its disk since.
         var isPreserved = false
@@ -112,9 +111,6 @@ package final class Judge: Sendable {
         (clock as? SimulatedClock)?.arrivalOfSlowHandOvers ?? start
     }
 
-    /// How often the broker was started.
-    var starts: Int { circumstances.withLock { $0.starts } }
-
     /// Counts the lives of the broker: a clean stop does not end one.
     var life: Int { circumstances.withLock { $0.life } }
 
@@ -122,7 +118,6 @@ package final class Judge: Sendable {
         note(.processStart)
         let now = clock.monotonic()
         circumstances.withLock { circumstances in
-            circumstances.starts += 1
             if !circumstances.isPreserved { circumstances.life += 1 }
             circumstances.isPreserved = false
             circumstances.up = now

@@ -7,7 +7,7 @@ internal import ApusWireProtocol
 /// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
 final class CommittedReader: @unchecked Sendable {
     private let partition: Int
-    private let topic: ReplicatedTopic
+    private let topic: SimulatedTopic
     private let ledger: TransactionLedger
     private let judge: Judge
     private let link: TransactionLink
@@ -22,7 +22,7 @@ final class CommittedReader: @unchecked Sendable {
     private static let mostRefusals = 20
 
     init(
-        _ name: String, of topic: ReplicatedTopic, partition: Int, _ ledger: TransactionLedger,
+        _ name: String, of topic: SimulatedTopic, partition: Int, _ ledger: TransactionLedger,
         in scene: ClusterScene, seed: UInt64
     ) {
         (self.partition, self.topic, self.ledger) = (partition, topic, ledger)

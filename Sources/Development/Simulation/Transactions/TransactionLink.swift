@@ -25,7 +25,7 @@ final class TransactionLink: @unchecked Sendable {
     private static let pause: ClosedRange<Int64> = 10...150
     private static let delay: ClosedRange<Int64> = 1...3000
 
-    init(_ name: String, of topic: ReplicatedTopic, in scene: ClusterScene, seed: UInt64) {
+    init(_ name: String, of topic: SimulatedTopic, in scene: ClusterScene, seed: UInt64) {
         random = SeededRandom(seed: seed)
         link = ClusterLink(name, of: topic, in: scene, seed: random.next())
         late = ClusterLink("\(name)-late", of: topic, in: scene, seed: random.next())

@@ -15,7 +15,7 @@ internal import ApusWireProtocol
 /// A run that opts out of syncs then goes on with power cuts just as a worker abandons a transaction, and has a second audit.
 package final class TransactionSeed: NodesSeed {
     let scene: ClusterScene
-    private let topic: ReplicatedTopic
+    private let topic: SimulatedTopic
     private let ledger: TransactionLedger
     private let asker: ClusterLink
     private let readers: [CommittedReader]
@@ -61,7 +61,7 @@ package final class TransactionSeed: NodesSeed {
         if !durability.isSynced { scene.judge.take(.unsyncedTopic) }
         if durability.isUnclean { scene.judge.take(.uncleanElection) }
         let count = Self.sources + 1 + random.below(3)
-        let topic = ReplicatedTopic("topic", partitions: count, judge: scene.judge)
+        let topic = SimulatedTopic("topic", partitions: count, judge: scene.judge)
         let ledger = TransactionLedger(partitions: count, judge: scene.judge)
         workers = []
         for index in 0..<Self.sources + 1 + random.below(3) {

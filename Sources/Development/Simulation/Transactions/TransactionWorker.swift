@@ -33,7 +33,7 @@ final class TransactionWorker: @unchecked Sendable {
 
     let role: Role
     private let number: Int32
-    let topic: ReplicatedTopic
+    let topic: SimulatedTopic
     let ledger: TransactionLedger
     let scene: (judge: Judge, clock: any Clock)
     let trace: (any LogSink)?
@@ -56,7 +56,7 @@ final class TransactionWorker: @unchecked Sendable {
 
     /// - Parameter number: no other process has it.
     init(
-        _ role: Role, number: Int32, of topic: ReplicatedTopic, _ ledger: TransactionLedger,
+        _ role: Role, number: Int32, of topic: SimulatedTopic, _ ledger: TransactionLedger,
         in scene: ClusterScene, seed: UInt64
     ) {
         (self.role, self.number, self.topic, self.ledger) = (role, number, topic, ledger)

@@ -80,7 +80,7 @@ struct ManyPartitionsTests {
         #expect((40_000...42_000 + 11 * records.count).contains(copied))
 
         try field.scene.pass(milliseconds: Int64(Self.indices.count * records.count / 20))
-        let topic = ReplicatedTopic(Self.topic, partitions: 0, judge: field.scene.judge)
+        let topic = SimulatedTopic(Self.topic, partitions: 0, judge: field.scene.judge)
         let image = field.scene.nodes.image
         #expect(Self.indices.allSatisfy { topic.partition(Int($0), in: image)?.isr.count == 4 })
     }

@@ -142,7 +142,7 @@ struct ReplicationFieldTests {
     @Test("a consumer that waits in a long poll goes on at the next leader")
     func hungConsumer() throws {
         let field = try ClusterField()
-        let topic = ReplicatedTopic(
+        let topic = SimulatedTopic(
             ClusterField.topicName, partitions: 1, judge: field.scene.judge)
         let consumer = SimulatedConsumer(
             "consumer", of: topic, partition: 0, in: field.scene, seed: 1)
