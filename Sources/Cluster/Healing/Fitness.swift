@@ -106,8 +106,12 @@ package struct Fitness: Sendable {
         loops.compare(with: means)
         pauses.compare(with: means)
         // A peer that waits may be what holds up this broker's echo, however quick its own is.
-        let witnesses = peers.filter { $0.waitSeconds < HealingLimits.undecidedSeconds }
-        link.compare(with: witnesses.map { reports.echoes[$0.id] })
+        link.compare(
+            with: peers.map { peer in
+                guard let echo = reports.echoes[peer.id] else { return nil }
+                let isWaiting = peer.waitSeconds >= HealingLimits.undecidedSeconds
+                return isWaiting && echo < HealingLimits.quickEchoMilliseconds ? nil : echo
+            })
         let unable =
             reports.silent + peers.filter { $0.waitSeconds >= HealingLimits.hangTicks }.map(\.id)
         // Only a peer's contact with a controller says anything about voters that are not brokers.
