@@ -80,6 +80,22 @@ struct AcceptedLossTests {
         }
     }
 
+    @Test("a reset spares a program's topic that has the state's name and has lost records")
+    func foreignTopic() async throws {
+        let own = numbers("job-state")
+        var settings = TopicSettings()
+        settings.retention = nil
+        try await createWithSmallSegments("job-state", settings)
+        try await site.open(.store) { rig in
+            for value: Int64 in 0..<50 { try await rig.log.append(values: [value], to: own) }
+        }
+        let lost = try await loseSegment(of: "job-state")
+        try await site.open(.store) { rig in
+            try await rig.log.reset(job())
+            #expect(try await rig.log.rows(own).count == 50 - lost.count)
+        }
+    }
+
     @Test("lost input that was not read is refused until it is skipped", arguments: [false, true])
     func unreadInput(hasState: Bool) async throws {
         let job = job(hasState: hasState)

@@ -81,19 +81,19 @@ struct JobBelongings: Sendable {
         let topic = StateLogs.topic(of: stage)
         guard !foreign.contains(topic), let facts = try await describe(topic) else { return nil }
         var (contents, isOwn, isEmpty) = (StateContents(partitions: facts.partitions), false, true)
+        var isForeign = false
         try await read(topic) { record in
             isEmpty = false
             if try contents.add(record, of: stage) { isOwn = true }
             // Each key of a state has a zero, so a large topic of the program is not read to its end.
-            return isOwn || isExpected || record.key?.bytes.array.contains(0) == true
+            if record.key?.bytes.array.contains(0) != true { isForeign = true }
+            return isOwn || isExpected || !isForeign
         }
         if isOwn { return contents }
         // A loss may have taken all the records that show whose it is.
-        if isExpected, try await !backend.placesWithAcceptedLoss(in: topic).isEmpty {
-            return contents
-        }
-        guard isExpected, isEmpty else { return nil }
-        return try await backend.deletesRecords(topic) ? nil : contents
+        guard isExpected, !isForeign, try await !backend.deletesRecords(topic) else { return nil }
+        if isEmpty { return contents }
+        return try await backend.placesWithAcceptedLoss(in: topic).isEmpty ? nil : contents
     }
 
     /// Whether the topic exists, and is empty or begins with a parcel.

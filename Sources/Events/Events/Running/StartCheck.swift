@@ -50,6 +50,7 @@ struct StartCheck {
         } catch is DecodeError {
             // The load names the state that is damaged.
         } catch let error as EventLogError where error.kind == .unavailable {
+            run.warnings.warn(.waiting, "the job \(run.job.name) waits for its state: \(error)")
             throw JobStage.Outdated()
         }
     }
@@ -257,7 +258,8 @@ struct StartCheck {
     private func requireAllParcels(
         of step: String, sent: [Values], received: [Values], resumingAt resumed: [Place: Int64]
     ) async throws {
-        let ends = try await backend.offsets(of: step, at: .latest)
+        // Committed parcels may lie behind a transaction that is still open.
+        let ends = try await backend.ends(of: step, partitions: received.count, includingOpen: true)
         let counts = try sent.map {
             try Outbox.stored($0[StateKey.job(.outbox)], of: step, partitions: received.count)
                 .numbers

@@ -84,8 +84,10 @@ extension CatalogLog {
             let needsRestart = own?.kind == .offsetOutOfRange || text.contains("log.reset")
             return needsRestart ? query.advisingRestart(after: text) : text
         }
-        // A store has no commands, and only a Swift program runs its queries.
-        guard (try? log)?.backend.store == nil else { return text }
+        // No command moves a store's cursors.
+        guard (try? log)?.backend.store == nil else {
+            return text + query.advisingRestart(after: text).drop { $0 != ";" }
+        }
         let partitions = places.map { "\($0.partition)" }.joined(separator: ",")
         return
             "\(text.prefix { $0 != ";" }); to go on without those records, stop the instances and run "
