@@ -53,7 +53,7 @@ struct AvroConverterSettings {
             "scrub.invalid.names", default: false,
             "Whether names are changed so that Avro allows them.")
         mapping.replacesNullWithDefault = !settings.flag(
-            "ignore.default.for.nullables", default: false,
+            "ignore.default.for.nullables", default: true,
             "Whether null stays null in a field that has a default.")
         mapping.allowsOptionalKeys = settings.flag(
             "allow.optional.map.keys", default: false,

@@ -36,7 +36,7 @@ struct AvroMapping: Sendable {
     /// Whether enums are written as enums, and a union's fields have full names.
     var isEnhanced = false
     var scrubsNames = false
-    var replacesNullWithDefault = true
+    var replacesNullWithDefault = false
     /// Whether a map with optional strings as keys is an Avro map.
     var allowsOptionalKeys = false
 

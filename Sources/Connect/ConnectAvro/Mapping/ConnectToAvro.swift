@@ -35,8 +35,7 @@ struct ConnectToAvro {
         }
         let type = avro[index]
         let null = type.kind == .union ? type.parts.positions["null"] : nil
-        let isReplaced = mapping.replacesNullWithDefault || !schema.isOptional
-        let preset = isReplaced ? schema.parts.defaultValue : nil
+        let preset = mapping.replacesNullWithDefault ? schema.parts.defaultValue : nil
         let present = try present(schema, as: index)
         return { value in
             if !value.isNull { return try present(value) }

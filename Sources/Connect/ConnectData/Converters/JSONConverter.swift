@@ -46,7 +46,7 @@ final class JSONConverter: RecordConverter {
                 "decimal.format", default: DecimalFormat.base64, "How decimals are written.")
             == .numeric
         encoding.replacesNullWithDefault = settings.flag(
-            "replace.null.with.default", default: true, "Whether a null field gets its default.")
+            "replace.null.with.default", default: false, "Whether a null field gets its default.")
         decoding.replacesNullWithDefault = encoding.replacesNullWithDefault
         // Outbox configurations often keep the settings of `BinaryDataConverter`.
         settings.ignore("schemas.cache.size", "delegate.converter.*")

@@ -12,7 +12,7 @@ package struct JSONDecoding: Sendable {
     /// The most that missing fields and defaults may add to one payload.
     private static let mostAddedBytes = 64 << 20
 
-    package var replacesNullWithDefault = true
+    package var replacesNullWithDefault = false
 
     package init() {}
 

@@ -8,7 +8,7 @@ package import ApusPrimitives
 package struct JSONEncoding: Sendable {
     /// Whether a decimal is a number. Otherwise it is Base64 of its unscaled integer.
     package var writesDecimalsAsNumbers = false
-    package var replacesNullWithDefault = true
+    package var replacesNullWithDefault = false
 
     package init() {}
 

@@ -58,7 +58,7 @@ final class EventRouter: RecordTransform {
         guard let row = record.value["after"], let schema = row.schema else {
             throw ConnectError.missingField("after")
         }
-        let values = try row.fieldValues(withDefaults: true)
+        let values = try row.fieldValues(withDefaults: false)
         let columns = try columns.value(for: schema) { try findColumns(in: schema) }
         func column(_ index: Int) -> ConnectDatum {
             ConnectDatum(schema.fields[index].schema, values[index])

@@ -59,7 +59,7 @@ final class LogicalTableRouter: RecordTransform {
         record.topic = route.topic
         if let schema = record.key.schema, !record.key.value.isNull {
             let values =
-                try record.key.fieldValues(withDefaults: true)
+                try record.key.fieldValues(withDefaults: false)
                 + (keyField == nil ? [] : [route.identifier])
             let renamed = try route.schema(of: .key, schema) {
                 try schema.replacingFields(

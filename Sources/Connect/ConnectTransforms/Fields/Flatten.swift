@@ -55,7 +55,7 @@ final class Flatten: DatumChange {
     }
 
     private func addValues(of datum: ConnectDatum, to flat: inout [ConnectValue]) throws {
-        let values = datum.value.isNull ? nil : try datum.fieldValues(withDefaults: true)
+        let values = datum.value.isNull ? nil : try datum.fieldValues(withDefaults: false)
         for (index, field) in (datum.schema?.fields ?? []).enumerated() {
             let value = values?[index] ?? .null
             if field.schema.kind == .structure {

@@ -98,7 +98,7 @@ extension [ConnectEntry] {
 
 extension SettingsReader {
     var replacesNullWithDefault: Bool {
-        flag("replace.null.with.default", default: true, "Whether a null field gets its default.")
+        flag("replace.null.with.default", default: false, "Whether a null field gets its default.")
     }
 
     /// A required list with at least one element.
