@@ -87,7 +87,7 @@ struct SinkValue {
                             ? nil : ConnectDatum(scalarSchema?.element, $0.value).javaText
                     )
                 })
-        case .array, .map, .structure: return try text(ofNested: ConnectDatum(scalarSchema, value))
+        default: return try text(ofNested: ConnectDatum(scalarSchema, value))
         }
     }
 
