@@ -19,7 +19,11 @@ extension ConnectHost {
     nonisolated(nonsending) func withFiles<Success: Sendable>(
         _ body: @escaping @Sendable () throws -> Success
     ) async throws -> Success {
-        do { return try await runtime.offloading(body) } catch let error as FileError {
+        do {
+            return try await ConnectorWaits.during("the file system") {
+                try await runtime.offloading(body)
+            }
+        } catch let error as FileError {
             throw ConnectError(
                 error.isShortage || error.isUnreadable ? .outage : .failure, "\(error)")
         }

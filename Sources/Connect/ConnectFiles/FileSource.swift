@@ -64,13 +64,13 @@ final class FileSource: SourceTask {
                 try await output.send(upTo: offsets)
                 continue
             case .missing:
-                if missingPolls == 0 { context.inform("waiting for \(path), which does not exist") }
+                if missingPolls == 0 { context.warn("waiting for \(path), which does not exist") }
                 missingPolls += 1
             case .waiting(let hasPartialLine):
                 missingPolls = 0
                 partialPolls = hasPartialLine ? partialPolls + 1 : 0
                 if partialPolls == Self.patientPolls {
-                    context.inform("the last line of \(path) is sent once a line break follows it")
+                    context.warn("the last line of \(path) is sent once a line break follows it")
                 }
             }
             try await context.host.runtime.sleep(milliseconds: Self.pollMilliseconds)

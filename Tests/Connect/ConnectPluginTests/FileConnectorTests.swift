@@ -164,6 +164,19 @@ extension FollowedFile {
         #expect(try output.text() == "old\na\nb\n")
     }
 
+    @Test("the status says that a last line has no end, and the line comes whole once it has")
+    func lastLine() async throws {
+        let input = try Scratch(Bytes("a\nb"))
+        let bench = try ConnectBench()
+        try await bench.running(input.settings("Source", "topic=t")) { run in
+            try await bench.messages.wait { $0.contains { $0.contains("line break") } ? () : nil }
+            #expect(run.status.warnings.map { $0.hasPrefix("the last line of") } == [true])
+            try input.append("c\n")
+            let lines = try await bench.records(of: "t", atLeast: 2)
+            #expect(lines.map { $0.value?.count } == [1, 2])
+        }
+    }
+
     @Test(
         "the sink removes only a line that it has torn itself",
         arguments: [

@@ -14,16 +14,25 @@ package protocol SourceTask: AnyObject {
     func check(_ offsets: SourceOffsets) throws
     /// A sentence on what stays outside when the connector is stopped for good, and how to remove it.
     var leftover: String? { get }
+    /// How many bytes of its log a database keeps for the connector; nil if it keeps none. It is called in place of `read`
+    /// while the connector is paused, stopped or failing, and changes nothing.
+    func retainedBytes(_ host: ConnectHost) async throws -> Int64?
 }
 
 extension SourceTask {
     package var leftover: String? { nil }
+    package func retainedBytes(_ host: ConnectHost) async throws -> Int64? { nil }
 }
 
 /// Takes a source's records through its transforms and converters. Used by one task.
 package protocol SourceOutput: AnyObject {
     /// Adds a record, which counts from the next `send` on. A bad one is set aside, or ends the call of `read`.
     nonisolated(nonsending) func add(_ record: ConnectRecord) async throws
+    /// Adds a record that concerns all keys, such as a truncation, to each partition of its topic. A compacted topic takes
+    /// no record without a key, so there it gets an empty one.
+    nonisolated(nonsending) func addToEachPartition(_ record: ConnectRecord) async throws
+    /// Adds a record that nothing depends on, such as a heartbeat. A bad one is left out, and the reason is returned.
+    nonisolated(nonsending) func offer(_ record: ConnectRecord) async throws -> String?
     /// Treats a record that the source could not build as a bad one. It has what could be built.
     nonisolated(nonsending) func reject(_ record: ConnectRecord, because reason: String)
         async throws

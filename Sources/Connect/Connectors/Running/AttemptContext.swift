@@ -24,12 +24,18 @@ struct AttemptContext: ConnectorContext {
     static let advice =
         "; to set such records aside, set errors.tolerance=all and errors.deadletterqueue.topic.name"
 
+    static let commitWait =
+        "a commit; check that its topics have leaders and enough in-sync replicas"
+
     let run: ConnectorRun
     let toleratesErrors: Bool
     /// nil unless bad records become dead letters.
     let letters: DeadLetterTopic?
     let lettersTopic: String?
     private let group: String
+    private let isSource: Bool
+    private let awaitedCommit = Watched<ConnectorWaits.Wait?>(nil)
+    private let waits = ConnectorWaits.current
     private let writesContextHeaders: Bool
 
     /// - Parameter sources: the topics that a sink reads.
@@ -37,6 +43,7 @@ struct AttemptContext: ConnectorContext {
     {
         self.run = run
         self.group = group
+        isSource = plan.isSource
         toleratesErrors = plan.toleratesErrors
         writesContextHeaders = plan.writesContextHeaders
         lettersTopic = plan.toleratesErrors ? plan.deadLetters : nil
@@ -52,24 +59,26 @@ struct AttemptContext: ConnectorContext {
     var hooks: ConnectorHooks {
         var hooks = ConnectorHooks(warn: run.warn)
         hooks.didAssign = { hasWork in
-            if !hasWork {
-                run.enter(.standby)
-            } else if run.status.state == .standby {
-                run.enter(.starting)
-            }
+            if !hasWork { endCommitWait() }
+            run.noteAssigned(hasWork: hasWork)
         }
         hooks.inform = run.inform
-        hooks.didStall = { isStalled in
-            let trace =
-                "its commits keep failing; check that its topics have leaders and enough in-sync replicas"
-            run.enter(isStalled ? .retrying : .running, trace: isStalled ? trace : nil)
-        }
+        // A source says itself when it has something to commit.
+        hooks.didStall = { if $0, !isSource { expectCommit() } }
         hooks.didCommit = { count in
+            endCommitWait()
             run.update { $0.records += count }
             if count > 0 { run.noteRunning(isWorking: true) }
         }
         return hooks
     }
+
+    /// Counts the time until the next commit as a wait.
+    func expectCommit() {
+        awaitedCommit.update { $0 = $0 ?? waits?.begin(Self.commitWait, isOverdue: !isSource) }
+    }
+
+    func endCommitWait() { awaitedCommit.update { $0.take() }?.end() }
 
     func inform(_ sentence: String) { run.inform(sentence) }
     func warn(_ sentence: String) { run.warn(sentence) }

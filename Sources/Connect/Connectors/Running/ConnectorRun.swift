@@ -6,7 +6,8 @@ package import ApusPrimitives
 /// One connector on one instance, through all its attempts. Callable from any task.
 ///
 /// States: those of `ConnectorStatus`. An outage makes it *retrying*, until an attempt has reached the outside or has
-/// committed. Any other error makes it *failed*, and there is no further attempt.
+/// committed. Any other error makes it *failed*, and there is no further attempt. It also shows as *retrying* while one of
+/// its `ConnectorWaits` is overdue.
 package final class ConnectorRun: Sendable {
     package typealias Report = @Sendable (LogLevel, String) -> Void
 
@@ -17,6 +18,8 @@ package final class ConnectorRun: Sendable {
     let host: ConnectHost
     private let report: Report
     private let state: Watched<ConnectorStatus>
+    /// Those of the attempt that is under way.
+    private let waits = Watched<ConnectorWaits?>(nil)
     private let redaction = Watched(Redaction())
     /// A sink's latest bad records. After an outage it reads them again, and they must not be set aside again.
     let setAside = Watched<Set<AttemptContext.RecordID>>([])
@@ -35,7 +38,16 @@ package final class ConnectorRun: Sendable {
         state = Watched(ConnectorStatus(name: name, generation: generation))
     }
 
-    package var status: ConnectorStatus { state.value }
+    package var status: ConnectorStatus {
+        var status = state.value
+        if let stall {
+            status.state = .retrying
+            status.trace = stall
+        }
+        return status
+    }
+
+    private var stall: String? { waits.value?.stall.map(shown) }
 
     /// Makes attempts until the connector ends or fails. Throws its failure, or `CancellationError`.
     package func run(_ settings: ConnectSettings, until stop: StopPoint = .cancelled) async throws {
@@ -57,10 +69,12 @@ package final class ConnectorRun: Sendable {
             if !hasGivenNotices.update({ exchange(&$0, with: true) }) {
                 plan.notices.forEach(inform)
             }
-            if plan.isSource {
-                try await PlannedSource.run(given, plan, self)
-            } else {
-                try await PlannedSink.run(given, self, until: stop)
+            try await watchingWaits {
+                if plan.isSource {
+                    try await PlannedSource.run(given, plan, self)
+                } else {
+                    try await PlannedSink.run(given, self, until: stop)
+                }
             }
             return false
         } catch {
@@ -69,6 +83,28 @@ package final class ConnectorRun: Sendable {
             enter(isOutage ? .retrying : .failed, trace: shown(Self.explanation(of: error)))
             return isOutage
         }
+    }
+
+    /// Shows the stalls of `body` in the status, and logs when they begin and end.
+    private func watchingWaits(_ body: () async throws -> Void) async throws {
+        let own = ConnectorWaits(host.runtime)
+        waits.update { $0 = own }
+        let logging = host.runtime.task { [self] () -> Void in
+            var last: String?
+            while true {
+                try await host.runtime.sleep(milliseconds: 1000)
+                let now = stall
+                if exchange(&last, with: now) == now { continue }
+                say(
+                    now == nil ? .info : .warn,
+                    now.map { "keeps trying: \($0)" } ?? "has stopped waiting")
+            }
+        }
+        defer {
+            logging.cancel()
+            waits.update { $0 = nil }
+        }
+        try await own.collect(body)
     }
 
     private static func isOutage(_ error: any Error) -> Bool {
@@ -97,7 +133,16 @@ package final class ConnectorRun: Sendable {
 
     /// - Parameter isWorking: false if the attempt has only been given its partitions, which does not end an outage.
     func noteRunning(isWorking: Bool) {
-        if isWorking || status.state != .retrying { enter(.running) }
+        if isWorking || state.value.state != .retrying { enter(.running) }
+    }
+
+    /// Is called after each rebalance.
+    func noteAssigned(hasWork: Bool) {
+        if !hasWork {
+            enter(.standby)
+        } else if state.value.state == .standby {
+            enter(.starting)
+        }
     }
 
     func enter(_ new: ConnectorStatus.State, trace: String? = nil) {

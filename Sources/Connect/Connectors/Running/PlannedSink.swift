@@ -50,6 +50,7 @@ final class PlannedSink: ConnectorSink, @unchecked Sendable {
             hooks.startsAtEnd = wanted.startsAtEnd
             hooks.targetKeepsOffsets = task.keepsOffsets
             hooks.willFlushLast = { sink.task.expectLastFlush() }
+            defer { sink.context.endCommitWait() }
             do {
                 hasChanged = try await sink.read(topics, as: group, until: stop, hooks, existing)
             } catch {
@@ -67,7 +68,7 @@ final class PlannedSink: ConnectorSink, @unchecked Sendable {
     ) async throws -> Bool {
         if topics.isEmpty {
             // So that a wrong address or password shows at once.
-            _ = try await task.open([], context)
+            _ = try await open([])
             context.noteConnected()
             if stop == .end { return false }
         }
@@ -95,7 +96,9 @@ final class PlannedSink: ConnectorSink, @unchecked Sendable {
     }
 
     func open(_ partitions: [EventPartition]) async throws -> [EventPartition: Int64] {
-        let kept = try await task.open(partitions, context)
+        let kept = try await ConnectorWaits.during("its target to respond") {
+            try await task.open(partitions, context)
+        }
         hasPartitions = !partitions.isEmpty
         if hasPartitions { context.run.noteRunning(isWorking: false) }
         return kept
@@ -112,8 +115,15 @@ final class PlannedSink: ConnectorSink, @unchecked Sendable {
         for event in batch {
             var stage = "VALUE_CONVERTER"
             do {
-                var record = try await RecordConversion.fulfilling {
-                    try plan.conversion.decode(event.raw, of: partition)
+                var record: ConnectRecord
+                do {
+                    record = try plan.conversion.decode(event.raw, of: partition)
+                } catch is ConverterNeed {
+                    record = try await ConnectorWaits.during("its converter's registry") {
+                        try await RecordConversion.fulfilling {
+                            try plan.conversion.decode(event.raw, of: partition)
+                        }
+                    }
                 }
                 stage = "TRANSFORMATION"
                 if try plan.transforms.apply(to: &record) { records.append(record) }
@@ -129,12 +139,18 @@ final class PlannedSink: ConnectorSink, @unchecked Sendable {
             next = event.offset + 1
         }
         if !bad.isEmpty { try await context.setAside(bad) }
-        if let next { try await task.write(records, of: partition, upTo: next) }
+        if let next {
+            try await ConnectorWaits.during("its target to take records") {
+                try await task.write(records, of: partition, upTo: next)
+            }
+        }
         if let rejection { throw rejection }
     }
 
     func flush() async throws -> [EventPartition: Int64] {
-        let durable = try await task.flush()
+        let durable = try await ConnectorWaits.during("its target to store records") {
+            try await task.flush()
+        }
         // An outage may show only with the next write, so a sink that has records to repeat must get past them.
         idleFlushes = hasRecords ? 0 : idleFlushes + 1
         if hasPartitions, exchange(&hasRecords, with: false) || idleFlushes == 2 {

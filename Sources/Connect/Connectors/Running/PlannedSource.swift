@@ -53,7 +53,6 @@ private final class SourcePipeline: SourceOutput {
     private var pending = EventOutput()
     private var limits: [ExactString: Limits] = [:]
     private var hasSent = false
-    private var nulls: ReplacedNulls
 
     init(
         _ plan: ConnectorPlan, _ creation: TopicCreation, _ feed: ConnectorFeed<SourceOffsets>,
@@ -61,7 +60,6 @@ private final class SourcePipeline: SourceOutput {
     ) {
         self.plan = plan
         self.creation = creation
-        nulls = ReplacedNulls(remedy: plan.nullsRemedy)
         self.feed = feed
         self.context = context
     }
@@ -73,28 +71,55 @@ private final class SourcePipeline: SourceOutput {
     nonisolated(nonsending) func add(_ given: ConnectRecord) async throws {
         // A transform may have masked what no topic should have.
         var record = given
+        if let fault = try await append(&record) { try await setAside(record, because: fault) }
+    }
+
+    nonisolated(nonsending) func addToEachPartition(_ given: ConnectRecord) async throws {
+        var record = given
+        if let fault = try await append(&record, toEachPartition: true) {
+            try await setAside(record, because: fault)
+        }
+    }
+
+    nonisolated(nonsending) func offer(_ given: ConnectRecord) async throws -> String? {
+        var record = given
+        return try await append(&record)
+    }
+
+    /// Transforms and converts the record. Returns why it is a bad one, if it is.
+    private nonisolated(nonsending) func append(
+        _ record: inout ConnectRecord, toEachPartition: Bool = false
+    ) async throws -> String? {
         do {
-            guard try plan.transforms.apply(to: &record) else { return }
+            guard try plan.transforms.apply(to: &record) else { return nil }
+            // Partitions may have been added since the limits were read.
             let limits =
-                if let known = limits[record.topic] { known } else {
+                if !toEachPartition, let known = limits[record.topic] { known } else {
                     try await create(record.topic)
                 }
-            let encoded: NewRecord
+            var encoded: NewRecord
             do { encoded = try plan.conversion.encode(record) } catch is ConverterNeed {
-                encoded = try await RecordConversion.fulfilling {
-                    try plan.conversion.encode(record)
+                encoded = try await ConnectorWaits.during("its converter's registry") {
+                    try await RecordConversion.fulfilling { try plan.conversion.encode(record) }
                 }
             }
-            if Self.misfit(of: encoded, record, limits) != nil {
-                // An operator may have changed the topic meanwhile.
-                if let misfit = Self.misfit(of: encoded, record, try await create(record.topic)) {
-                    throw ConnectError(.record, misfit)
-                }
+            if toEachPartition, limits.needsKeys, encoded.key == nil { encoded.key = RecordBytes() }
+            // An operator may have changed the topic meanwhile.
+            if Self.misfit(of: encoded, record, limits) != nil,
+                let misfit = Self.misfit(of: encoded, record, try await create(record.topic))
+            {
+                return misfit
             }
-            if let warning = nulls.warning(for: record) { context.warn(warning) }
-            pending.append(encoded, to: record.topic, partition: record.partition)
+            if toEachPartition {
+                for number in 0..<limits.partitions {
+                    pending.append(encoded, to: record.topic, partition: number)
+                }
+            } else {
+                pending.append(encoded, to: record.topic, partition: record.partition)
+            }
+            return nil
         } catch let error as ConnectError where error.kind == .record {
-            try await setAside(record, because: error.description)
+            return error.description
         }
     }
 
@@ -138,7 +163,11 @@ private final class SourcePipeline: SourceOutput {
 
     nonisolated(nonsending) func send(upTo offsets: SourceOffsets) async throws {
         if !exchange(&hasSent, with: true) { context.noteConnected() }
-        try await feed.send(exchange(&pending, with: EventOutput()), upTo: offsets)
+        let output = exchange(&pending, with: EventOutput())
+        context.expectCommit()
+        try await ConnectorWaits.during(AttemptContext.commitWait) {
+            try await feed.send(output, upTo: offsets)
+        }
     }
 
     private static func size(of record: NewRecord) -> Int { record.approximateSize + batchBytes }
