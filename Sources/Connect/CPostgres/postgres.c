@@ -4,10 +4,14 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <netdb.h>
 #include <poll.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 // Each entry has the result, libpq's name without PQ, our name, the parameters, and the arguments that pass them on.
@@ -18,6 +22,7 @@
     X(int, connectPoll, connect_poll, (struct apus_pg_connection *connection), (connection)) \
     X(int, status, status, (struct apus_pg_connection *connection), (connection)) \
     X(int, serverVersion, server_version, (struct apus_pg_connection *connection), (connection)) \
+    X(int, backendPID, backend_pid, (struct apus_pg_connection *connection), (connection)) \
     X(int, socket, socket, (struct apus_pg_connection *connection), (connection)) \
     X(int, setnonblocking, set_nonblocking, (struct apus_pg_connection *connection, int is_on), (connection, \
         is_on)) \
@@ -67,6 +72,9 @@ static struct {
     FUNCTIONS(DECLARE)
     PROCEDURES(DECLARE)
     void *(*setNoticeProcessor)(struct apus_pg_connection *, void (*)(void *, const char *), void *);
+    void *(*sslStruct)(struct apus_pg_connection *, const char *);
+    // OpenSSL's SSL_pending, of the copy that libpq links. It is NULL if libpq has none, or hides it.
+    int (*pending)(const void *);
 } loaded;
 
 #define RETURN(result, name, own, parameters, arguments) \
@@ -91,7 +99,11 @@ static void load_once(void) {
     FUNCTIONS(FIND)
     PROCEDURES(FIND)
     FIND(, setNoticeProcessor, , , )
-    if (library) return;
+    FIND(, sslStruct, , , )
+    if (library) {
+        *(void **)&loaded.pending = dlsym(library, "SSL_pending");
+        return;
+    }
     apus_install_advice("libpq5", "libpq", advice, sizeof advice);
     snprintf(problem, sizeof problem, "cannot load libpq (%s); %s", reason, advice);
 }
@@ -135,11 +147,34 @@ void apus_pg_close_interrupter(int reading, int writing) {
     close(writing);
 }
 
-int apus_pg_wait(int socket, _Bool reads, _Bool writes, int interrupter, int milliseconds) {
+int apus_pg_wait(
+    struct apus_pg_connection *connection, _Bool reads, _Bool writes, int interrupter, int milliseconds) {
+    // libpq may take only a part of a TLS record. OpenSSL keeps the rest, and the socket does not show that.
+    const void *tls = reads && loaded.pending ? loaded.sslStruct(connection, "OpenSSL") : NULL;
+    _Bool has_bytes = tls && loaded.pending(tls) > 0;
     struct pollfd watched[2] = {
-        {.fd = socket, .events = (short)((reads ? POLLIN : 0) | (writes ? POLLOUT : 0))},
+        {.fd = loaded.socket(connection), .events = (short)((reads ? POLLIN : 0) | (writes ? POLLOUT : 0))},
         {.fd = interrupter, .events = POLLIN},
     };
-    if (poll(watched, 2, milliseconds) <= 0) return 0;
+    if (poll(watched, 2, has_bytes ? 0 : milliseconds) <= 0) return has_bytes;
     return watched[1].revents ? -1 : 1;
+}
+
+int apus_pg_unsent(struct apus_pg_connection *connection) {
+    int count = 0;
+    return ioctl(loaded.socket(connection), TIOCOUTQ, &count) == 0 ? count : 0;
+}
+
+void apus_pg_addresses(const char *host, char *text, int size) {
+    struct addrinfo *found, hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
+    text[0] = 0;
+    if (getaddrinfo(host, NULL, &hints, &found) != 0) return;
+    for (const struct addrinfo *entry = found; entry; entry = entry->ai_next) {
+        char address[128];
+        if (getnameinfo(entry->ai_addr, entry->ai_addrlen, address, sizeof address, NULL, 0, NI_NUMERICHOST)) continue;
+        size_t used = strlen(text);
+        if (used + strlen(address) + 2 > (size_t)size) break;
+        snprintf(text + used, (size_t)size - used, "%s ", address);
+    }
+    freeaddrinfo(found);
 }

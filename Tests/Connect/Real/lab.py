@@ -269,6 +269,23 @@ class Postgres(Process):
                 "database.password": PASSWORD, "database.dbname": database}
 
 
+class Session:
+    """A psql that stays connected, so that a transaction can stay open."""
+
+    def __init__(self, lab, postgres, database="postgres"):
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+        self.process = subprocess.Popen(postgres.psql(database), encoding="utf-8", **pipes)
+        lab.addCleanup(self.process.communicate)
+
+    def run(self, script):
+        """Returns when the statements have ended."""
+        print(f"{script};\n\\echo ended", file=self.process.stdin, flush=True)
+        lines = []
+        while (line := self.process.stdout.readline()) != "ended\n":
+            assert line, "".join(lines)
+            lines.append(line)
+
+
 class Lab(unittest.TestCase):
     """A test whose files and processes are removed at its end."""
 

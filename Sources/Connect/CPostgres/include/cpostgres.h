@@ -18,8 +18,14 @@ int apus_pg_open_interrupter(int *reading, int *writing);
 void apus_pg_interrupt(int writing);
 void apus_pg_close_interrupter(int reading, int writing);
 
-// Waits until the socket is ready. Returns 1 then, 0 after the time or a signal, and -1 once it has been interrupted.
-int apus_pg_wait(int socket, _Bool reads, _Bool writes, int interrupter, int milliseconds);
+// Waits until libpq can go on. Returns 1 then, 0 after the time or a signal, and -1 once it has been interrupted.
+int apus_pg_wait(struct apus_pg_connection *connection, _Bool reads, _Bool writes, int interrupter, int milliseconds);
+
+// How many bytes the socket has taken that the other side has not acknowledged. It is 0 where the system does not tell.
+int apus_pg_unsent(struct apus_pg_connection *connection);
+
+// Writes the host's numeric addresses, each with a space after it, or nothing if it has none. It blocks.
+void apus_pg_addresses(const char *host, char *text, int size);
 
 int apus_pg_library_version(void);
 struct apus_pg_connection *apus_pg_connect_start(const char *const *keys, const char *const *values, int
@@ -27,6 +33,7 @@ struct apus_pg_connection *apus_pg_connect_start(const char *const *keys, const 
 int apus_pg_connect_poll(struct apus_pg_connection *connection);
 int apus_pg_status(struct apus_pg_connection *connection);
 int apus_pg_server_version(struct apus_pg_connection *connection);
+int apus_pg_backend_pid(struct apus_pg_connection *connection);
 int apus_pg_socket(struct apus_pg_connection *connection);
 int apus_pg_set_nonblocking(struct apus_pg_connection *connection, int is_on);
 const char *apus_pg_error_message(struct apus_pg_connection *connection);

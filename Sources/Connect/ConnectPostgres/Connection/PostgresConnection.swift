@@ -8,7 +8,7 @@ internal import CApusPostgres
 ///
 /// States: *open*; *interrupted*, after a call's task was cancelled, when every wait throws; *closed*.
 ///
-/// It is safe to send: only its one thread touches `session`.
+/// It is safe to send: only its one thread touches `session`, and `login` does not change after `init`.
 final class PostgresConnection: @unchecked Sendable {
     /// Values are read and written as text, so their spelling must not depend on the server's settings.
     private static let settings = """
@@ -19,6 +19,8 @@ final class PostgresConnection: @unchecked Sendable {
     private let thread = BackgroundThreads()
     private let interrupter: (reading: Int32, writing: Int32)
     private var session: PostgresSession?
+    /// It names only the server that was reached, so a further connection with it goes to the same one.
+    private(set) var login: PostgresLogin
 
     /// Throws a `ConnectError`, or `CancellationError`.
     ///
@@ -29,24 +31,61 @@ final class PostgresConnection: @unchecked Sendable {
         if let problem = unsafe apus_pg_load() {
             throw ConnectError(.failure, unsafe String(cString: problem))
         }
-        let parameters = try login.parameters(host, isReplication: isReplication)
+        self.login = login
+        let hosts = try login.hosts()
+        for each in hosts { _ = try each.parameters(host, isReplication: isReplication) }
         var ends: (reading: Int32, writing: Int32) = (-1, -1)
         guard unsafe apus_pg_open_interrupter(&ends.reading, &ends.writing) == 0 else {
             throw ConnectError(
                 .outage, "cannot connect to \(login.address): the process has too many open files")
         }
         interrupter = ends
-        let clock = host.runtime.world.clock
-        do {
+        let stall = ConnectorStall()
+        try await ConnectorWaits.during("a connection to PostgreSQL at \(login.address)") {
             try await onThread(isInterruptible: true) { [self] in
-                let opened = try PostgresSession(
-                    parameters, interrupter: interrupter.reading, clock: clock)
-                try opened.run(Self.settings)
-                session = opened
+                try connect(toFirstOf: hosts, host, isReplication: isReplication, stall)
             }
-        } catch let error as PostgresError {
-            throw ConnectError(.outage, "cannot connect to \(login.address): \(error)")
         }
+    }
+
+    /// Each address has a deadline of its own.
+    private func connect(
+        toFirstOf hosts: [PostgresLogin], _ host: ConnectHost, isReplication: Bool,
+        _ stall: ConnectorStall
+    ) throws {
+        let clock = host.runtime.world.clock
+        func open(_ server: PostgresLogin, isReplication: Bool, _ interrupter: Int32) throws
+            -> PostgresSession
+        {
+            try PostgresSession(
+                server.parameters(host, isReplication: isReplication), interrupter: interrupter,
+                clock: clock)
+        }
+        var problems: [String] = []
+        for name in hosts {
+            for server in name.addresses() {
+                do {
+                    let reading = interrupter.reading
+                    let opened = try open(server, isReplication: isReplication, reading)
+                    try opened.run(Self.settings)
+                    let process = try ServerProcess(of: opened) {
+                        try open(server, isReplication: false, reading)
+                    }
+                    opened.watch = SilenceWatch(
+                        process, address: server.address, clock: clock, stall: stall)
+                    session = opened
+                    login = server
+                    return
+                } catch let error as PostgresError {
+                    // libpq's own messages name the address.
+                    problems.append(
+                        error.isSilence
+                            ? "\(error) from \(server.numericHost ?? server.host)" : "\(error)")
+                }
+            }
+        }
+        throw ConnectError(
+            .outage, "cannot connect to \(login.address): \(problems.joined(separator: "; "))")
     }
 
     deinit { apus_pg_close_interrupter(interrupter.reading, interrupter.writing) }

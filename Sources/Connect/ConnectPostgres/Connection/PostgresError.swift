@@ -7,6 +7,8 @@ struct PostgresError: Error, CustomStringConvertible {
     let message: String
     var detail: String?
     var hint: String?
+    /// Whether the server has not responded in time.
+    var isSilence = false
 
     var description: String {
         ([message] + [detail, hint].compactMap(\.self)).joined(separator: "; ")

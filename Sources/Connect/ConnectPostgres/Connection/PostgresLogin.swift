@@ -25,19 +25,59 @@ struct PostgresLogin: Sendable, CustomReflectable {
     var keyPassword: String?
     /// Whether all requests fit the socket's buffers, so that one that stays unsent for a minute means a lost server.
     var sendsLittle = false
+    /// These two are set in the login for one of several servers.
+    var numericHost: String?
+    var needsPrimary = false
 
     var customMirror: Mirror { Mirror(self, children: [:]) }
 
     /// For messages.
     var address: String { "\(host):\(port)/\(database)" }
 
-    /// libpq's parameters.
+    /// A login for each of its hosts, in order.
+    func hosts() throws -> [PostgresLogin] {
+        func list(_ text: String) -> [String] {
+            text.split(separator: ",", omittingEmptySubsequences: false).map {
+                ConfigurationText.trim(String($0))
+            }
+        }
+        let names = list(host)
+        let ports = list(port)
+        guard ports.count == 1 || ports.count == names.count else {
+            throw ConnectError(.settings, "name one port, or one for each host")
+        }
+        return names.enumerated().map { index, name in
+            var one = self
+            one.host = name
+            one.port = ports[index % ports.count]
+            one.needsPrimary = needsPrimary || names.count > 1
+            return one
+        }
+    }
+
+    /// A login for each address of its one host. It blocks while it looks up the name.
+    func addresses() -> [PostgresLogin] {
+        if numericHost != nil || isSocket { return [self] }
+        var text = [CChar](repeating: 0, count: 1024)
+        // The C function writes no more than it is told.
+        unsafe apus_pg_addresses(host, &text, 1024)
+        let found = text.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }.split(
+            separator: 0x20)
+        // For a name without an address, libpq has the message.
+        guard found.count > 1 else { return [self] }
+        return found.map { address in
+            var one = self
+            one.numericHost = String(decoding: address, as: UTF8.self)
+            return one
+        }
+    }
+
+    private var isSocket: Bool { host.isEmpty || "/@".utf8.contains(host.utf8.first ?? 0) }
+
+    /// libpq's parameters, for a login with one host. It blocks while it checks the files.
     func parameters(_ context: ConnectHost, isReplication: Bool) throws -> [(String, String)] {
         // A socket lets the server take the process's own user for the login.
-        let isSocket = ConfigurationText.list(host).contains {
-            $0.isEmpty || "/@".utf8.contains($0.utf8.first ?? 0)
-        }
-        guard context.lendsCredentials || !isSocket && !host.isEmpty && !user.isEmpty else {
+        guard context.lendsCredentials || !isSocket && !user.isEmpty else {
             throw ConnectError(
                 .settings, "name a user and a host; a Unix socket would use the gateway's own login"
             )
@@ -52,7 +92,8 @@ struct PostgresLogin: Sendable, CustomReflectable {
             try path.map { try context.allowedPath($0) } ?? absent
         }
         let all: [(String, String?)] = [
-            ("host", host), ("port", port), ("dbname", database), ("user", user),
+            ("host", host), ("hostaddr", numericHost), ("port", port), ("dbname", database),
+            ("user", user),
             ("password", password),
             ("passfile", absent), ("sslmode", sslMode.rawValue),
             ("sslrootcert", try file(rootCertificateFile)),
@@ -62,7 +103,7 @@ struct PostgresLogin: Sendable, CustomReflectable {
             ("sslpassword", keyPassword ?? "-"), ("gssencmode", "disable"),
             ("replication", isReplication ? "database" : nil), ("client_encoding", "UTF8"),
             ("application_name", "Apus"),
-            ("target_session_attrs", host.contains(",") ? "primary" : nil),
+            ("target_session_attrs", needsPrimary ? "primary" : nil),
             ("keepalives_idle", "15"), ("keepalives_interval", "5"), ("keepalives_count", "3"),
             // TCP sends no keep-alive while a request is under way, and would repeat that for a quarter of an hour.
             ("tcp_user_timeout", isReplication || sendsLittle ? "60000" : nil),

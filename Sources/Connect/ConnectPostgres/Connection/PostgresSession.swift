@@ -6,6 +6,8 @@ internal import CApusPostgres
 ///
 /// They throw `PostgresError`, and `CancellationError` once the connection has been interrupted.
 ///
+/// Every wait ends: at the deadline while it connects, and afterwards when its `SilenceWatch` gives the server up.
+///
 /// It is safe: the handle lives as long as the object, and libpq keeps none of the pointers that it is given.
 @safe final class PostgresSession {
     /// What a `COPY` or a stream of replication has sent.
@@ -17,11 +19,19 @@ internal import CApusPostgres
     }
 
     private static let connectMilliseconds: Int64 = 15_000
+    /// The longest wait before the time is checked.
+    private static let tickMilliseconds: Int64 = 1000
 
     private let handle: OpaquePointer
     private let interrupter: Int32
     private let clock: any Clock
+    private let deadline: MonotonicTime
+    /// What the socket had not delivered when a wait last timed out.
+    private var unsent: Int32 = 0
+    /// Without it, the deadline for connecting also covers all statements.
+    var watch: SilenceWatch?
 
+    /// - Parameter parameters: they name one address. libpq has no deadline for each of several when it does not block.
     init(_ parameters: [(String, String)], interrupter: Int32, clock: any Clock) throws {
         let started = try unsafe Self.lending(parameters.map(\.0) + [nil]) { keys in
             try unsafe Self.lending(parameters.map(\.1) + [nil]) {
@@ -34,6 +44,7 @@ internal import CApusPostgres
         unsafe handle = started
         self.interrupter = interrupter
         self.clock = clock
+        deadline = clock.monotonic().adding(milliseconds: Self.connectMilliseconds)
         unsafe apus_pg_ignore_notices(handle)
         try finishConnecting()
     }
@@ -43,17 +54,17 @@ internal import CApusPostgres
     /// Such as 150004.
     var serverVersion: Int { Int(unsafe apus_pg_server_version(handle)) }
 
+    /// The number of its process, as the other side has given it at the login. A pooler makes one up.
+    var announcedProcess: Int32 { unsafe apus_pg_backend_pid(handle) }
+
     private func finishConnecting() throws {
-        let deadline = clock.monotonic().adding(milliseconds: Self.connectMilliseconds)
         // libpq's states are 0 for failed, 1 for reading, 2 for writing and 3 for done. Its status 1 is bad.
         var state: Int32 = unsafe apus_pg_status(handle) == 1 ? 0 : 2
         while state != 3 {
             if state == 0 { throw lost }
-            let left = deadline.milliseconds(since: clock.monotonic())
-            if left <= 0 {
-                throw PostgresError(message: "no response in \(Self.connectMilliseconds / 1000) s")
-            }
-            if try wait(reads: state == 1, writes: state == 2, milliseconds: left) {
+            try requireTime()
+            if try wait(reads: state == 1, writes: state == 2, milliseconds: Self.tickMilliseconds)
+            {
                 state = unsafe apus_pg_connect_poll(handle)
             }
         }
@@ -142,9 +153,8 @@ internal import CApusPostgres
     }
 
     private func nextResult() throws -> PostgresResult? {
-        while unsafe apus_pg_is_busy(handle) == 1 {
-            if try wait(milliseconds: -1) { try consumeInput() }
-        }
+        while unsafe apus_pg_is_busy(handle) == 1 { try receive() }
+        watch?.noteResponse()
         guard let result = unsafe apus_pg_next_result(handle) else { return nil }
         defer { unsafe apus_pg_clear(result) }
         return unsafe PostgresResult(copying: result)
@@ -173,10 +183,13 @@ internal import CApusPostgres
             } else {
                 let left =
                     ends.isEmpty ? max(deadline.milliseconds(since: clock.monotonic()), 0) : 0
-                guard try wait(milliseconds: left) else { break }
-                try consumeInput()
+                if !ends.isEmpty { watch?.noteResponse() }
+                guard try receive(withinMilliseconds: left) || left > Self.tickMilliseconds else {
+                    break
+                }
             }
         }
+        if !ends.isEmpty { watch?.noteResponse() }
         let all = writer.finish()
         copied.messages = zip([0] + ends, ends).map { all.slice($0..<$1) }
         return copied
@@ -198,18 +211,45 @@ internal import CApusPostgres
         while case let state = unsafe apus_pg_flush(handle), state != 0 {
             try require(state == 1)
             // The server may not read before its own output has been taken.
-            if try wait(writes: true, milliseconds: -1) { try consumeInput() }
+            try receive(orSend: true)
         }
     }
 
-    private func consumeInput() throws { try require(unsafe apus_pg_consume_input(handle) == 1) }
+    /// Waits for one tick at most, and hands libpq what has arrived. Returns whether the socket was ready.
+    @discardableResult private func receive(
+        orSend sends: Bool = false, withinMilliseconds patience: Int64 = tickMilliseconds
+    ) throws -> Bool {
+        let began = clock.monotonic()
+        let isReady = try wait(writes: sends, milliseconds: min(patience, Self.tickMilliseconds))
+        // After a timeout it still reads, in case libpq's TLS has bytes that the wait cannot see.
+        if isReady || patience > 0 { try require(unsafe apus_pg_consume_input(handle) == 1) }
+        guard watch != nil else {
+            try requireTime()
+            return isReady
+        }
+        let hasMovedBytes = isReady || patience > 0 && hasDelivered()
+        let waited = clock.monotonic().milliseconds(since: began)
+        try watch?.noteWait(milliseconds: waited, hasMovedBytes: hasMovedBytes)
+        return isReady
+    }
+
+    /// Whether a large request is leaving the socket. A proxy also acknowledges small ones for a server that is gone.
+    private func hasDelivered() -> Bool {
+        let before = exchange(&unsent, with: unsafe apus_pg_unsent(handle))
+        return before > 4096 && unsent < before
+    }
+
+    private func requireTime() throws {
+        if clock.monotonic() < deadline { return }
+        throw PostgresError(
+            message: "no response in \(Self.connectMilliseconds / 1000) s", isSilence: true)
+    }
 
     private func wait(reads: Bool = true, writes: Bool = false, milliseconds: Int64) throws -> Bool
     {
-        let socket = unsafe apus_pg_socket(handle)
-        try require(socket >= 0)
-        let outcome = apus_pg_wait(
-            socket, reads, writes, interrupter, Int32(clamping: milliseconds))
+        try require(unsafe apus_pg_socket(handle) >= 0)
+        let outcome = unsafe apus_pg_wait(
+            handle, reads, writes, interrupter, Int32(clamping: milliseconds))
         if outcome < 0 { throw CancellationError() }
         return outcome > 0
     }
