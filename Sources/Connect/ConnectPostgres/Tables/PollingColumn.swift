@@ -2,6 +2,8 @@ internal import ApusConnectData
 internal import ApusPrimitives
 
 /// A column of a polled table or query, with the schema that Confluent's source gives it.
+///
+/// Where that schema would drop a part of a time, it has Debezium's schema for ISO 8601.
 struct PollingColumn {
     /// PostgreSQL's numbers of types.
     private enum Known: UInt32 {
@@ -29,12 +31,20 @@ struct PollingColumn {
     let name: String
     let schema: ConnectSchema
     private let type: Known?
+    /// How many digits a time has after its seconds.
+    private let digits: Int32
+    private let granularity: PollingSettings.Granularity
 
     init(
-        _ column: PostgresResult.Column, isOptional: Bool, _ mapping: PollingSettings.NumericMapping
+        _ column: PostgresResult.Column, isOptional: Bool,
+        _ mapping: PollingSettings.NumericMapping,
+        _ granularity: PollingSettings.Granularity = .exact
     ) {
         name = column.name
         type = Known(rawValue: column.type)
+        digits = column.modifier < 0 ? 6 : column.modifier
+        self.granularity = granularity
+        let isText = granularity == .exact && (digits > 3 || type == .zonedTime)
         let required: ConnectSchema =
             switch type {
             case .boolean?: ConnectSchema(.boolean)
@@ -45,6 +55,10 @@ struct PollingColumn {
             case .float4?: ConnectSchema(.float)
             case .float8?, .money?: ConnectSchema(.double)
             case .date?: ConnectSchema(.date)
+            case .time? where isText: Self.text("IsoTime")
+            case .zonedTime? where isText: Self.text("ZonedTime")
+            case .timestamp? where isText: Self.text("IsoTimestamp")
+            case .zonedTimestamp? where isText: Self.text("ZonedTimestamp")
             case .time?, .zonedTime?: ConnectSchema(.time)
             case .timestamp?, .zonedTimestamp?: ConnectSchema(.timestamp)
             case .numeric?: Self.numeric(modifier: Int(column.modifier), mapping)
@@ -57,6 +71,13 @@ struct PollingColumn {
     /// Whether it can be the incrementing column.
     var isNumber: Bool { [.int2, .int4, .int8, .oid, .numeric].contains(type) }
     var isTime: Bool { [.date, .timestamp, .zonedTimestamp].contains(type) }
+
+    /// The finest unit of `date_trunc` whose times it holds without rounding.
+    var timeUnit: (name: String, microseconds: Int64) {
+        if type == .date { return ("day", 86_400_000_000) }
+        return digits < 3
+            ? ("second", 1_000_000) : digits < 6 ? ("milliseconds", 1000) : ("microseconds", 1)
+    }
 
     /// What a query selects for it. The session's zone turns a timestamp into an instant.
     var selection: String {
@@ -80,18 +101,53 @@ struct PollingColumn {
                         ? $0.milliseconds : $0.milliseconds.floorDivided(by: 86_400_000).remainder)
             }
         case .timestamp?:
-            let infinity = text.hasPrefix("-") ? TableTime.negativeInfinity : TableTime.infinity
-            return .integer(TableTime.read(text)?.milliseconds ?? infinity)
+            if let instant = TableTime.read(text) { return .integer(instant.milliseconds) }
+            if granularity == .exact { return nil }
+            return .integer(text.hasPrefix("-") ? TableTime.negativeInfinity : TableTime.infinity)
         case nil: break
         }
         switch schema.kind {
+        case .string where schema.name != nil: return .string(iso(text))
         case .string: return .string(text)
+        case .double where type == .money:
+            // Beyond 15 digits, a double may be another amount.
+            let amount = ConnectDecimal(text.utf8)
+            return Double(text).flatMap {
+                ConnectDecimal("\($0)".utf8)?.rescaled(to: amount?.scale ?? 0) == amount
+                    ? .double($0) : nil
+            }
         case .boolean: return .boolean(text == "t" || text == "1")
         case .float: return Float(text).map(ConnectValue.float)
         case .double: return Double(text).map(ConnectValue.double)
         case .bytes: return .bytes(Self.bytes(hexadecimal: text))
         default: return Int64(text).map(ConnectValue.integer)
         }
+    }
+
+    private static func text(_ name: String) -> ConnectSchema {
+        ConnectSchema(.string, name: "io.debezium.time." + name, version: 1)
+    }
+
+    /// Respells a time of PostgreSQL's. An infinity stays as it is.
+    private func iso(_ text: String) -> String {
+        if type == .time { return text + "Z" }
+        let words = text.utf8.split(separator: 0x20).map { String(decoding: $0, as: UTF8.self) }
+        guard var time = words.first(where: { $0.utf8.contains(UInt8(ascii: ":")) }) else {
+            return text
+        }
+        // PostgreSQL leaves out an offset's minutes if they are zero.
+        if time.hasSuffix("+00") {
+            time = String(time.dropLast(3)) + "Z"
+        } else if time.utf8.dropLast(2).last != UInt8(ascii: ":") {
+            time += ":00"
+        }
+        guard words.count > 1, let end = words[0].firstIndex(of: "-"),
+            let stated = Int(words[0][..<end])
+        else { return time }
+        if words.count == 2 { return (stated > 9999 ? "+" : "") + words[0] + "T" + time }
+        // The year before 1 is 0.
+        let year = String("000\(stated - 1)".suffix(4))
+        return "\(stated > 1 ? "-" : "")\(year)\(words[0][end...])T\(time)"
     }
 
     /// The text begins with `\x`, and has small letters.

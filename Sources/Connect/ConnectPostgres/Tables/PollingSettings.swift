@@ -18,6 +18,12 @@ struct PollingSettings: Sendable {
         case eagerDouble = "best_fit_eager_double"
     }
 
+    enum Granularity: String, CaseIterable {
+        /// A time that may have more than milliseconds, or a time of day with a zone, is text.
+        case exact
+        case milliseconds = "connect_logical"
+    }
+
     /// The columns for the tables that a pattern matches.
     typealias Mapping = (tables: NamePattern, columns: [String])
 
@@ -44,6 +50,7 @@ struct PollingSettings: Sendable {
     let initialTime: Int?
     let requiresValues: Bool
     let numericMapping: NumericMapping
+    let granularity: Granularity
     private(set) var query: String?
     private(set) var whitelist: [String] = []
     private(set) var schemaPattern: String?
@@ -74,8 +81,9 @@ struct PollingSettings: Sendable {
         fetchRows = settings.integer(
             "batch.max.rows", default: 100, in: 1...Int(Int32.max), "Rows fetched at a time.")
         delayMilliseconds = settings.integer(
-            "timestamp.delay.interval.ms", default: 0, in: 0...Int(Int32.max),
-            "How old a row must be before it is read. Set it above the longest transaction.")
+            "timestamp.delay.interval.ms", default: 1000, in: 0...Int(Int32.max),
+            "How old a row must be before it is read, and how much older than each open transaction."
+        )
         initialTime = settings.optionalInteger(
             "timestamp.initial", in: -1...253_402_300_799_999,
             "Where to begin, in milliseconds since 1970. -1 means now.")
@@ -86,8 +94,10 @@ struct PollingSettings: Sendable {
         numericMapping = settings.choice(
             "numeric.mapping", default: mapsPrecision ? NumericMapping.precisionOnly : .none,
             "Whether decimals become integers or doubles.")
+        granularity = settings.choice(
+            "timestamp.granularity", default: Granularity.exact,
+            "Whether times keep their microseconds, as text, or are cut to milliseconds.")
         readTables(settings)
-        settings.allowOnly("timestamp.granularity", "connect_logical")
         settings.allowOnly(
             "query.suffix", advice: "a LIMIT could lose rows, and a cursor needs none")
         settings.allowOnly(

@@ -5,13 +5,17 @@ internal import ApusPrimitives
 
 /// Reads the new rows of tables, or of a query, again and again.
 ///
-/// Invariant: a position is sent only after the last row that has it, so a restart loses none of its rows.
+/// Invariants: a position is sent only after the last row that has it, so a restart loses none of its rows. No position
+/// is past its `PollingHorizon`, so a row that commits late is still ahead.
 ///
 /// Bound: it holds one fetch of a cursor. It waits for the next position for `tieBytes` of rows; beyond that it sends them
 /// with the position before, and a restart repeats them.
 final class PollingSource: SourceTask {
     private static let tieBytes = 4 << 20
     private static let mostFetchRows = 10_000
+    /// Most transactions are short, so a poll lists them again a few times before it leaves its rows to the next.
+    private static let mostListings = 10
+    private static let listingMilliseconds: Int64 = 50
 
     private static let listing = """
         SELECT nspname, relname FROM pg_catalog.pg_class JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace
@@ -29,6 +33,7 @@ final class PollingSource: SourceTask {
     private var offsets = SourceOffsets()
     /// By the relations' titles. An equal schema is used again, because converters know schemas by identity.
     private var schemas: [ExactString: ConnectSchema] = [:]
+    private var horizons: [ExactString: PollingHorizon] = [:]
     private var lastWarning: String?
     /// The titles of the tables that the last poll could not find.
     private var skipped: Set<ExactString> = []
@@ -57,8 +62,11 @@ final class PollingSource: SourceTask {
         let connection = try await settings.address.connect(context.host)
         do {
             let start = try await firstPosition(connection)
+            let stall = ConnectorStall()
+            defer { stall.show(nil) }
             while true {
                 try await pollAll(from: start, connection, into: output, context)
+                stall.show(obstacle(at: context.host.runtime.now))
                 context.noteConnected()
                 try await context.host.runtime.sleep(
                     milliseconds: Int64(max(settings.pollMilliseconds, 1)))
@@ -69,6 +77,16 @@ final class PollingSource: SourceTask {
                 "cannot read \(settings.address.login.address)")
                 ?? error
         }
+    }
+
+    /// The transaction that has held rows back for too long.
+    private func obstacle(at now: MonotonicTime) -> String? {
+        horizons.compactMap { title, horizon -> String? in
+            guard let since = horizon.pending?.since, let obstacle = horizon.obstacle,
+                now.milliseconds(since: since) >= ConnectorWaits.patienceMilliseconds
+            else { return nil }
+            return "\(obstacle), because that may still commit rows before the newest of \(title)"
+        }.min()
     }
 
     private static func partition(of table: String?) -> JSONValue {
@@ -96,6 +114,7 @@ final class PollingSource: SourceTask {
             settings.query == nil ? try await list(connection, context) : [nil]
         let titles = tables.map(PollingQuery.title).exactSet
         schemas = schemas.filter { titles.contains($0.key) }
+        horizons = horizons.filter { titles.contains($0.key) }
         let skippedBefore = exchange(&skipped, with: [])
         for table in tables {
             let partition = Self.partition(of: table?.description)
@@ -105,7 +124,8 @@ final class PollingSource: SourceTask {
                 try await output.send(upTo: offsets)
             }
             do {
-                try await connection.run("BEGIN READ ONLY")
+                // The cursor must see what was committed while the horizon moved.
+                try await connection.run("BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY")
                 try await poll(table, partition, connection, into: output, context)
                 try await connection.run("COMMIT")
             } catch let error as PostgresError {
@@ -186,7 +206,13 @@ final class PollingSource: SourceTask {
         }
         let schema = schemas[title] ?? query.schema
         var position = try PollingPosition(json: offsets[partition])
-        let (text, values) = query.selection(after: position)
+        var mark: Int64?
+        if settings.mode != .bulk {
+            mark = try await safeMark(
+                of: query, titled: title, after: position, connection, context)
+            if mark == nil { return }
+        }
+        let (text, values) = query.selection(after: position, upTo: mark)
         try await connection.run("DECLARE polling NO SCROLL CURSOR FOR " + text, values)
         let count = min(settings.fetchRows, Self.mostFetchRows)
         // The position before the one whose rows are being read.
@@ -210,6 +236,36 @@ final class PollingSource: SourceTask {
             if rows.count < count { break }
         }
         if hasRows { try await send(upTo: position, of: partition, into: output) }
+    }
+
+    /// Moves the horizon as far as open transactions allow. Returns nil if there is nothing to read.
+    private func safeMark(
+        of query: PollingQuery, titled title: String, after position: PollingPosition,
+        _ connection: PostgresConnection, _ context: any ConnectorContext
+    ) async throws -> Int64? {
+        var horizon = horizons[title] ?? PollingHorizon()
+        defer { horizons[title] = horizon }
+        // The mark comes first even if an earlier one is pending, because its statement takes the locks that the listing uses.
+        let (text, values) = query.marking(after: position)
+        guard let mark = try query.mark(in: await connection.run(text, values)) else {
+            horizon = PollingHorizon()
+            return nil
+        }
+        if horizon.pending != nil {
+            horizon.review(try await horizon.transactions(of: query, on: connection))
+            if horizon.pending != nil { return horizon.safe }
+        }
+        let runtime = context.host.runtime
+        let open = try await horizon.transactions(of: query, on: connection)
+        horizon.propose(mark, open: open, at: runtime.now)
+        for _ in 0..<Self.mostListings {
+            guard horizon.pending?.blockers.contains(where: { $0.limit == nil }) == true else {
+                break
+            }
+            try await runtime.sleep(milliseconds: Self.listingMilliseconds)
+            horizon.review(try await horizon.transactions(of: query, on: connection))
+        }
+        return horizon.safe
     }
 
     private func send(
