@@ -1,5 +1,7 @@
 import ApusConnectData
 import ApusConnectHarness
+import ApusConnectors
+import ApusEvents
 import ApusJSONText
 import ApusPrimitives
 import Foundation
