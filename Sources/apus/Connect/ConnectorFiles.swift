@@ -50,6 +50,12 @@ struct ConnectorFiles {
         do { json = try JSONValue(parsing: text) } catch {
             throw ConnectError(.settings, "it is \(error)")
         }
+        do { _ = try JSONValue(parsing: text, limits: JSONLimits(repeatedNames: .refused)) } catch {
+            throw ConnectError(
+                .settings,
+                "the setting at line \(error.line), column \(error.column) is given twice; keep one"
+            )
+        }
         guard let inner = json["config"] else { return try ConnectSettings(json: json) }
         var settings = try ConnectSettings(json: inner)
         if let other = json.members?.names.first(where: {
@@ -72,6 +78,15 @@ struct ConnectorFiles {
     {
         let (properties, problems) = PropertiesFile.parse(text, name: path)
         if let problem = problems.first { throw ConnectError(.settings, problem) }
+        var origins: [ExactString: String] = [:]
+        for property in properties {
+            guard let first = origins.updateValue(property.origin, forKey: property.key.exact)
+            else { continue }
+            throw ConnectError(
+                .settings,
+                "\(property.key.prefix(200)) is given twice, at \(first) and \(property.origin); keep one"
+            )
+        }
         return ConnectSettings(properties.map { ($0.key, $0.value) })
     }
 

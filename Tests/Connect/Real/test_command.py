@@ -53,6 +53,21 @@ class Command(Lab):
         self.assertEqual(done.returncode, 2)
         self.assertIn("line 2", done.stderr)
 
+    def test_a_setting_that_is_given_twice_is_refused(self):
+        secrets = self.file("topic=t\ntopic=u\n")
+        start = "name=a\nconnector.class=FileStreamSink\n"
+        for text, message in ((start + "topics=t\ntopics=u\n", "topics is given twice, at .*:3 and .*:4"),
+                              (json.dumps(self.sink)[:-1] + ',\n"topics": "u"}', "line 2, column 1 is given twice"),
+                              (start + f"topics=${{file:{secrets}:topic}}", "more than one property topic")):
+            done = self.broker.apus("connect", "run", self.file(text), "--check")
+            self.assertEqual(done.returncode, 2, done.stderr)
+            self.assertRegex(done.stderr, message)
+
+    def test_an_empty_key_is_a_missing_one(self):
+        self.broker.produce("t", [(b"", b"a")])
+        done = self.run_to_end(self.sink | STRINGS)
+        self.assertEqual((done.returncode, self.lines()), (0, ["a"]), done.stderr)
+
     def test_the_files_of_connect_standalone_copy_a_file_once(self):
         source = self.file("one\ntwo\n")
         worker = f"bootstrap.servers={self.broker.address}\nvalue.converter=org.apache.kafka.connect.json.JsonConverter\n"

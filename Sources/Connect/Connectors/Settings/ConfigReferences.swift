@@ -64,10 +64,12 @@ struct ConfigReferences {
             return text.string.hasSuffix("\n") ? String(text.string.dropLast()) : text.string
         }
         let properties = PropertiesFile.parse(text.string, name: place).properties
-        guard let found = properties.last(where: { $0.key.exact == key.exact }) else {
-            throw problem("\(place) has no property \(key.prefix(100))")
+            .filter { $0.key.exact == key.exact }
+        guard properties.count == 1 else {
+            let count = properties.isEmpty ? "no" : "more than one"
+            throw problem("\(place) has \(count) property \(key.prefix(100))")
         }
-        return found.value
+        return properties[0].value
     }
 
     private func problem(_ text: String) -> ConnectError { ConnectError(.settings, text) }

@@ -191,9 +191,12 @@ final class RecordConversion {
                 throw Self.naming(part(), in: error)
             }
         }
+        // A compacted topic takes no record without a key, so a truncation has an empty one there.
+        let ownKey =
+            raw.key?.count == 0
+            ? (try? datum("key", raw.key, key)) ?? .null : try datum("key", raw.key, key)
         return ConnectRecord(
-            topic: partition.topic, partition: partition.partition,
-            key: try datum("key", raw.key, key),
+            topic: partition.topic, partition: partition.partition, key: ownKey,
             value: try datum("value", raw.value, value),
             timestamp: raw.timestamp < 0 ? nil : raw.timestamp,
             headers: try raw.headers.map {
