@@ -177,6 +177,39 @@ private func failure(_ body: () throws -> Any) -> String {
             try versions[1].problems(reading: versions[0], budget: &budget).isEmpty == isCompatible)
     }
 
+    @Test(
+        "null stays null unless a setting replaces it",
+        arguments: [
+            ("", ConnectValue.null), ("replace.null.with.default=false", .null),
+            ("replace.null.with.default=true", .integer(7)),
+            ("ignore.default.for.nullables=false", .integer(7)),
+        ])
+    func nulls(line: String, expected: ConnectValue) throws {
+        let reader = SettingsReader(ConnectSettings(lines: line), host: ConnectHost())
+        let mapping = AvroConverterSettings(reader).mapping
+        let own = ConnectSchema(.int64, isOptional: true, defaultValue: .integer(7))
+        let avro = try AvroSchema(text: AvroDefinition.of(own, mapping).text)
+        let written = try ConnectToAvro.plan(from: own, to: avro, mapping)(.null)
+        #expect(try AvroToConnect.plan(for: avro, mapping).convert(written) == expected)
+        #expect(reader.problems.isEmpty)
+    }
+
+    @Test("Avro takes no number that it would round, and no time in another unit")
+    func inexact() throws {
+        let long = try ConnectDatum(json: quoted("{'a':1234567890123456789012}")).value
+        #expect(failure { try SchemalessAvro.avro(of: long) }.hasPrefix("a: it is a number"))
+        let micros = ConnectSchema(.int64, name: "io.debezium.time.MicroTimestamp")
+        let outcomes = ["millis", "micros"].map { unit in
+            failure {
+                let text = quoted("{'type':'long','logicalType':'timestamp-\(unit)'}")
+                return try ConnectToAvro.plan(
+                    from: micros, to: AvroSchema(text: text), AvroMapping())(
+                        .integer(1))
+            }
+        }
+        #expect(outcomes[0].contains("does not fit") && outcomes[1].hasPrefix("no error"))
+    }
+
     @Test("a value without a schema comes back unchanged")
     func schemaless() throws {
         let value = try ConnectDatum(json: quoted("{'a':[1,2.5,null,true,{}],'b':'x'}")).value

@@ -16,8 +16,7 @@ private struct TransformSamples {
     private var schemas: [JSONValue] = []
     private var records: JSONMembers = [:]
     private let converter = ConnectPlugin<any RecordConverter>.plainConverters[0].make(
-        SettingsReader(
-            ConnectSettings([("replace.null.with.default", "false")]), host: ConnectHost()))
+        SettingsReader(ConnectSettings(), host: ConnectHost()))
     private let raw = LogRecord(
         partition: 3, offset: 17, timestamp: 0, key: nil, value: nil, headers: [])
 
@@ -62,12 +61,18 @@ private struct TransformSamples {
     }
 
     /// Each transform gets the record twice, so that the second result comes from its caches.
+    ///
+    /// The originals replace null by default. Here that takes a setting, which must still give their results.
     func outcome(_ type: String, _ settings: JSONValue, of name: String) throws -> String {
-        let reader = SettingsReader(try ConnectSettings(json: settings), host: ConnectHost())
+        let replacing = "replace.null.with.default"
+        var given = try ConnectSettings(json: settings)
+        given[replacing] = given[replacing] ?? "true"
+        let reader = SettingsReader(given, host: ConnectHost())
         let predicate = ConnectPlugin<RecordPredicate>.predicates.first { $0.isNamed(type) }?.make(
             reader)
         let transform = ConnectPlugin<any RecordTransform>.transforms.first { $0.isNamed(type) }?
             .make(reader)
+        reader.ignore(replacing)
         reader.refuseUnread()
         guard reader.problems.isEmpty else { return "refused" }
         let record = try record(name)
@@ -86,8 +91,8 @@ private struct TransformSamples {
                 ],
                 try envelope(made.key), try envelope(made.value),
                 try made.headers.map { "\($0.name)=\(try envelope($0.datum).compact)" })
-        } catch is ConnectError {
-            return "fails"
+        } catch let error as ConnectError {
+            return "fails: \(error)"
         }
     }
 
@@ -114,22 +119,87 @@ private struct TransformSamples {
     }
 }
 
+/// Where the originals change or lose a value, and Apus does not: a part of the case's class and settings, its record, and a
+/// part of the result here.
+private let departures: [(reason: String, cases: [(String, String, String)])] = [
+    (
+        "a cast does not overflow",
+        [
+            ("id:int8", "row", "id: the value is an integer that cannot"),
+            ("id:int8", "map", "id: the value is an integer that cannot"),
+            ("d:int32", "numbers", "that cannot become int32"),
+            ("d:int8", "numbers", "that cannot become int8"),
+        ]
+    ),
+    (
+        "no fraction is dropped",
+        [
+            ("f:boolean", "numbers", "f: the value would lose digits"),
+            ("a:int32", "decimals", "a: the value would lose digits"),
+            ("microseconds", "times", "u: the time would lose"),
+        ]
+    ),
+    (
+        "a default that is not a boolean does not become false",
+        [("note:boolean", "row", #"{"type":"boolean","optional":true,"field":"note"}"#)]
+    ),
+    (
+        "a missing field does not become null",
+        [
+            ("l,gone", "map", #"{"f":0.0,"id":0,"kind":"12","l":[],"note":null,"on":false}"#),
+            (#"{"field":"n""#, "untimed", #"{"payload":{"a":1},"#),
+        ]
+    ),
+    (
+        "a near miss of a name is an error",
+        [(#"{"field":"at.city"}"#, "nestedMap", #"but a nested field "city""#)]
+    ),
+    ("a field is not overwritten", [("InsertField$Key", "map", "two fields named id")]),
+    (
+        "a truncation is not dropped",
+        [
+            ("ExtractNewRecordState {}", "truncate", "it is a truncation"),
+            (#""rewrite""#, "truncate", "it is a truncation"),
+            ("delete-to-tombstone", "truncate", "it is a truncation"),
+        ]
+    ),
+    (
+        "a sink gets tombstones, which may be all that compaction has left",
+        [("ExtractNewRecordState {}", "tombstone", #"{"payload":null,"schema":null}"#)]
+    ),
+    (
+        "an expanded payload keeps null and empty arrays",
+        [
+            (#"{"table.expand.json.payload":"true"}"#, "event", #"{"c":[1.5],"n":null,"e":[]}"#),
+            ("optional_bytes", "event", #"{"c":[1.5],"n":null,"e":[]}"#),
+        ]
+    ),
+]
+
 @Suite struct TransformTests {
     @Test("transforms, predicates and JsonConverter give the results of Kafka's and Debezium's own")
     func agreesWithOriginals() throws {
         let samples = try TransformSamples()
         #expect(samples.cases.count > 100)
+        var unused = departures.flatMap { reason, cases in cases.map { (reason, $0) } }
         for (type, settings, results) in samples.cases {
+            let title = "\(type) \(settings.compact)"
             for result in results {
                 let ours = try samples.outcome(type, settings, of: result.name)
                 let theirs = samples.expected(result.value, of: result.name)
-                if ours != theirs {
+                if ours == theirs || theirs == "fails" && ours.hasPrefix("fails") { continue }
+                let index = unused.firstIndex { _, each in
+                    title.contains(each.0) && each.1 == result.name && ours.contains(each.2)
+                }
+                if let index {
+                    unused.remove(at: index)
+                } else {
                     Issue.record(
-                        "\(type) \(settings.compact) on \(result.name):\n  ours   \(ours)\n  theirs \(theirs)"
-                    )
+                        "\(title) on \(result.name):\n  ours   \(ours)\n  theirs \(theirs)")
                 }
             }
         }
+        #expect(unused.isEmpty)
     }
 
     @Test("older settings work, and what the originals cannot do has the documented result")
@@ -182,14 +252,6 @@ private struct TransformSamples {
         }
     }
 
-    @Test("a connector says so if an older setting drops deletions without naming them")
-    func droppedDeletions() throws {
-        let reader = SettingsReader(
-            ConnectSettings([("drop.tombstones", "true")]), host: ConnectHost())
-        _ = ConnectPlugins.transforms.first { $0.isNamed("ExtractNewRecordState") }?.make(reader)
-        #expect(reader.notices.first?.hasPrefix("deletions are dropped") == true)
-    }
-
     @Test("a usual chain unwraps, routes and rekeys changes, and its predicate spares deletions")
     func chain() throws {
         let lines = #"""
@@ -217,7 +279,7 @@ private struct TransformSamples {
             return try chain.apply(to: &record)
                 ? "\(record.topic) \(record.key.javaText) \(record.value.javaText)" : nil
         }
-        #expect(results == ["orders 7 Struct{id=7,kind=big}", "orders 7 null", nil])
+        #expect(results == ["orders 7 Struct{id=7,kind=big}", "orders 7 null", "orders 7 null"])
     }
 
     @Test("an expression or a replacement that cannot work is refused with its cause")

@@ -53,6 +53,9 @@ import Testing
             "", #"{"id":1}"#, "\0\0\0\0\u{1}", #"{"schema":{"type":"int8"},"payload":128}"#,
             #"{"schema":{"type":"int32"},"payload":"1"}"#,
             #"{"schema":{"type":"string"},"payload":null}"#,
+            #"{"schema":{"type":"string","default":"a"},"payload":null}"#,
+            #"{"schema":{"type":"struct","fields":[]},"payload":{"a":1}}"#,
+            #"{"schema":null,"payload":{"a":1,"a":2}}"#,
             #"{"schema":{"type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"1"}},"payload":1e149999}"#,
             #"{"schema":{"type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"1"}},"payload":0.25}"#,
         ])
@@ -61,11 +64,66 @@ import Testing
         #expect(throws: ConnectError.self) { try json.decode(Bytes(text), of: record, topic: "t") }
     }
 
+    @Test("null stays null in both directions, unless a setting replaces it")
+    func nulls() throws {
+        let text = """
+            {"schema":{"type":"struct","fields":[{"type":"string","optional":true,"default":"paid","field":"s"}],\
+            "optional":false},"payload":{"s":null}}
+            """
+        let keeping = try converter("Json")
+        let replacing = try converter("Json", "replace.null.with.default=true")
+        let datum = try keeping.decode(Bytes(text), of: record, topic: "t")
+        #expect(try keeping.encode(datum, topic: "t")?.text == text)
+        #expect(try replacing.encode(datum, topic: "t")?.text?.hasSuffix(#""paid"}}"#) == true)
+        #expect(
+            try replacing.decode(Bytes(text), of: record, topic: "t").javaText == "Struct{s=paid}")
+    }
+
+    @Test("a number without a schema keeps all its digits") func digits() throws {
+        let text =
+            "[1234567890123456789012,0.1234567890123456789,-9223372036854775809,1e400,1e-400,0.10000000000000001,0.1]"
+        let json = try converter("Json", "schemas.enable=false")
+        let datum = try json.decode(Bytes(text), of: record, topic: "t")
+        #expect(try json.encode(datum, topic: "t")?.text == text)
+    }
+
+    private static let typedNumbers: [(String, String, String?)] = [
+        ("double", "0.10000000000000001", "0.1"), ("double", "1.9999999999999998E23", "2.0E23"),
+        ("double", "4.9E-324", "5.0E-324"),
+        ("double", "1152921504606846976", "1.152921504606847E18"),
+        ("double", "0.1234567890123456789", nil), ("double", "9007199254740993", nil),
+        ("double", "1e400", nil), ("double", "1e-400", nil), ("double", "-0.0", "-0.0"),
+        ("float", "-0.10000000149011612", "-0.1"), ("float", "1234567.89", nil),
+        ("int64", "9007199254740993.0", "9007199254740993"), ("int32", "1e2", "100"),
+        ("int32", "1.00000000000000000001", nil),
+    ]
+
+    @Test("a number must be one that its type holds", arguments: typedNumbers)
+    func typedNumber(type: String, number: String, expected: String?) {
+        let datum = try? ConnectDatum(json: #"{"schema":{"type":"\#(type)"},"payload":\#(number)}"#)
+        #expect(datum?.javaText == expected)
+    }
+
+    @Test("a missing field that may not be null has its default, and schema.content chooses fields")
+    func missingFields() throws {
+        let schema = #"{"type":"struct","fields":[{"type":"int8","default":3,"field":"n"}]}"#
+        let choosing = try converter("Json", "schema.content=" + schema)
+        let datum = try choosing.decode(Bytes(#"{"other":1}"#), of: record, topic: "t")
+        #expect(datum.javaText == "Struct{n=3}")
+    }
+
+    @Test("bytes that are not UTF-8 are not a string") func invalidText() throws {
+        let string = try converter("String")
+        #expect(throws: ConnectError.self) {
+            try string.decode(Bytes([0x61, 0xff]), of: record, topic: "t")
+        }
+    }
+
     @Test("a short record cannot stand for a huge value by missing fields or defaults")
     func sparse() throws {
         let long = String(repeating: "x", count: 100_000)
         let cases = [
-            (#"{"type":"string","default":"\#(long)"}"#, "null"),
+            (#"{"type":"string","optional":true,"default":"\#(long)"}"#, "null"),
             (
                 #"{"type":"struct","fields":[{"type":"int8","optional":true,"field":"\#(long)"}]}"#,
                 "{}"

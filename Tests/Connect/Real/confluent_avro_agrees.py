@@ -40,7 +40,8 @@ public class Convert {
         var converters = new HashMap<String, io.confluent.connect.avro.AvroConverter>();
         for (var part : List.of("key", "value")) {
             converters.put(part, new io.confluent.connect.avro.AvroConverter());
-            converters.get(part).configure(Map.of("schema.registry.url", url[0], "scrub.invalid.names", "true"), part == "key");
+            converters.get(part).configure(Map.of("schema.registry.url", url[0], "scrub.invalid.names", "true",
+                "ignore.default.for.nullables", "true"), part == "key");
         }
         var hex = HexFormat.of();
         new BufferedReader(new InputStreamReader(System.in)).lines().map(line -> line.split(" ")).forEach(words -> {

@@ -25,19 +25,13 @@ extension ConnectDatum {
             self.init(nil, JSONDecoding.value(withoutSchema: json))
             return
         }
-        var decoding = JSONDecoding()
-        decoding.replacesNullWithDefault = false
         let schema = stated.isNull ? nil : try ConnectSchema(json: stated)
-        self.init(schema, try decoding.value(of: payload, as: schema))
+        self.init(schema, try JSONDecoding().value(of: payload, as: schema))
     }
 
     /// The value as JSON, without its schema.
     package var payload: JSONValue {
-        get throws {
-            var encoding = JSONEncoding()
-            encoding.replacesNullWithDefault = false
-            return try JSONValue(encoding.bytes(of: self))
-        }
+        get throws { try JSONValue(JSONEncoding().bytes(of: self)) }
     }
 }
 

@@ -52,8 +52,10 @@ struct AvroConverterSettings {
         mapping.scrubsNames = settings.flag(
             "scrub.invalid.names", default: false,
             "Whether names are changed so that Avro allows them.")
+        let replaces = settings.flag(
+            "replace.null.with.default", default: false, "Whether a null field gets its default.")
         mapping.replacesNullWithDefault = !settings.flag(
-            "ignore.default.for.nullables", default: true,
+            "ignore.default.for.nullables", default: !replaces,
             "Whether null stays null in a field that has a default.")
         mapping.allowsOptionalKeys = settings.flag(
             "allow.optional.map.keys", default: false,
@@ -65,7 +67,7 @@ struct AvroConverterSettings {
         }
         settings.allowOnly(
             "replace.null.with.default", "\(mapping.replacesNullWithDefault)",
-            advice: "for Avro, set ignore.default.for.nullables")
+            advice: "ignore.default.for.nullables says the opposite")
     }
 
     /// - Parameter name: the full name of the schema's record, if it is one.

@@ -240,6 +240,7 @@ struct AvroDefinition {
         case .null: return .null
         case .boolean(let flag): return .bool(flag)
         case .integer(let number): return .integer(number)
+        case .number(let text): return .number(text)
         case .string(let text): return .string(text)
         case .float, .double:
             let text = ConnectDatum(nil, value).javaText

@@ -172,7 +172,7 @@ struct AvroToConnect {
         )
     }
 
-    /// An optional field's default is left out, because writers would put it in the place of each null.
+    /// An optional field's default is left out, because Kafka Connect would put it in the place of each null.
     private mutating func field(_ field: AvroField) throws -> Draft {
         var draft = try draft(of: field.type)
         guard !draft.parts.isOptional,

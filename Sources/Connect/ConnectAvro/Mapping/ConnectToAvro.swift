@@ -184,7 +184,7 @@ struct ConnectToAvro {
     private static func scalar(_ schema: ConnectSchema, as type: AvroType) -> (
         (ConnectValue) -> AvroValue?
     )? {
-        guard agrees(schema.logical, with: type.logical) else { return nil }
+        guard agrees(schema, with: type.logical) else { return nil }
         switch (schema.kind, type.kind) {
         case (.boolean, .boolean):
             return { if case .boolean(let flag) = $0 { .boolean(flag) } else { nil } }
@@ -208,11 +208,14 @@ struct ConnectToAvro {
         }
     }
 
-    private static func agrees(_ own: ConnectSchema.Logical?, with other: AvroLogicalType?) -> Bool
-    {
-        switch (own, other) {
+    private static func agrees(_ schema: ConnectSchema, with other: AvroLogicalType?) -> Bool {
+        if let own = schema.timestampDigits, let other {
+            guard case .timestamp(let digits, _) = other else { return false }
+            return digits == own
+        }
+        return switch (schema.logical, other) {
         case (nil, _), (_, nil), (.decimal?, .decimal?), (.date?, .date?),
-            (.time?, .time(digits: 3)?), (.timestamp?, .timestamp(digits: 3, _)?):
+            (.time?, .time(digits: 3)?):
             true
         default: false
         }
@@ -241,7 +244,7 @@ struct ConnectToAvro {
     private static func misfit(_ schema: ConnectSchema, _ type: AvroType) -> ConnectError {
         let logical = type.parts.notes.properties["logicalType"]?.text.map { " (\($0.abridged))" }
         return misfit(
-            "the type \(schema.logical?.rawValue ?? schema.kind.rawValue) does not fit Avro's \(type.title)\(logical ?? "")"
+            "the type \(schema.name?.abridged ?? schema.kind.rawValue) does not fit Avro's \(type.title)\(logical ?? "")"
         )
     }
 }

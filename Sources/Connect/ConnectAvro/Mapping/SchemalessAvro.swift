@@ -55,8 +55,16 @@ enum SchemalessAvro {
             case .map(let entries):
                 (
                     "map",
-                    .array(try entries.map { .record([try inner($0.key), try inner($0.value)]) })
+                    .array(
+                        try entries.map { entry in
+                            try naming(entry.key.text ?? "an entry") {
+                                AvroValue.record([try inner(entry.key), try inner(entry.value)])
+                            }
+                        })
                 )
+            case .number:
+                throw ConnectError(
+                    .record, "it is \(value.kind); make it a string with the transform Cast")
             case .structure: throw ConnectError(.record, "a struct has no schema")
             }
         return .record(

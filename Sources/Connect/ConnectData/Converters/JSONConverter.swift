@@ -12,7 +12,7 @@ final class JSONConverter: RecordConverter {
         case numeric = "NUMERIC"
     }
 
-    private static let limits = JSONLimits(values: 4_000_000)
+    private static let limits = JSONLimits(values: 4_000_000, repeatedNames: .refused)
     private static let blockBytes = 64 << 10
     private static let mostKnownBytes = 8 << 20
 
@@ -48,6 +48,7 @@ final class JSONConverter: RecordConverter {
         encoding.replacesNullWithDefault = settings.flag(
             "replace.null.with.default", default: false, "Whether a null field gets its default.")
         decoding.replacesNullWithDefault = encoding.replacesNullWithDefault
+        decoding.dropsOtherMembers = fixedSchema != nil
         // Outbox configurations often keep the settings of `BinaryDataConverter`.
         settings.ignore("schemas.cache.size", "delegate.converter.*")
     }

@@ -1,8 +1,8 @@
 package import ApusJSONText
 internal import ApusPrimitives
 
-/// Reads a payload as Kafka's `JsonConverter` does. That one turns a value of the wrong type into 0 or null, and this one
-/// refuses it.
+/// Reads a payload as Kafka's `JsonConverter` does. That one turns a value of the wrong type into 0 or null, rounds numbers
+/// and drops members that the schema lacks. This one refuses them.
 ///
 /// Bound: missing fields and defaults let a short text stand for a huge value, so what they add is limited.
 package struct JSONDecoding: Sendable {
@@ -13,6 +13,8 @@ package struct JSONDecoding: Sendable {
     private static let mostAddedBytes = 64 << 20
 
     package var replacesNullWithDefault = false
+    /// Whether a struct's schema chooses among an object's members.
+    package var dropsOtherMembers = false
 
     package init() {}
 
@@ -23,10 +25,14 @@ package struct JSONDecoding: Sendable {
         return try value(of: json, as: schema, room: &room)
     }
 
-    /// - Parameter room: how many bytes missing fields and defaults may still add.
-    func value(of json: JSONValue, as schema: ConnectSchema?, room: inout Int) throws(ConnectError)
+    /// - Parameters:
+    ///   - given: nil for a missing field. That is null if it may be, and otherwise has its default.
+    ///   - room: how many bytes missing fields and defaults may still add.
+    func value(of given: JSONValue?, as schema: ConnectSchema?, room: inout Int)
+        throws(ConnectError)
         -> ConnectValue
     {
+        let json = given ?? .null
         guard let schema else { return Self.value(withoutSchema: json) }
         if json.isNull {
             // A transform may fill in the default, even if this does not.
@@ -37,7 +43,8 @@ package struct JSONDecoding: Sendable {
                     "its missing fields and defaults would make it too large; write smaller records"
                 )
             }
-            if replacesNullWithDefault, let preset = schema.parts.defaultValue { return preset }
+            let isReplaced = replacesNullWithDefault || given == nil && !schema.isOptional
+            if isReplaced, let preset = schema.parts.defaultValue { return preset }
             if schema.isOptional { return .null }
             throw ConnectError(
                 .record, "the value is null or missing, but its schema is not optional")
@@ -50,18 +57,24 @@ package struct JSONDecoding: Sendable {
         return value
     }
 
-    /// An object is a map. An integer that needs more than 64 bits is a double.
+    /// An object is a map. A number that 64 bits or a double would change stays as it was written.
     package static func value(withoutSchema json: JSONValue) -> ConnectValue {
         switch json {
         case .null: .null
         case .bool(let flag): .boolean(flag)
-        case .number(let text):
-            Int64(text).map(ConnectValue.integer) ?? .double(Double(text) ?? .nan)
+        case .number(let text): number(text)
         case .string(let text): .string(text)
         case .array(let elements): .array(elements.map(value(withoutSchema:)))
         case .object(let members):
             .map(members.map { ConnectEntry(.string($0.name), value(withoutSchema: $0.value)) })
         }
+    }
+
+    private static func number(_ text: String) -> ConnectValue {
+        if let integer = Int64(text) { return .integer(integer) }
+        let isInteger = !text.utf8.contains { $0 == UInt8(ascii: ".") || $0 > UInt8(ascii: "9") }
+        guard !isInteger, let number = Double(spelledExactly: text) else { return .number(text) }
+        return .double(number)
     }
 
     private static func sizeOfDefault(_ schema: ConnectSchema) -> Int {
@@ -81,11 +94,10 @@ package struct JSONDecoding: Sendable {
     {
         switch schema.kind {
         case .int8, .int16, .int32, .int64:
-            let number =
-                json.int64 ?? json.double.flatMap { abs($0) < 0x1p53 ? Int64(exactly: $0) : nil }
+            let number = json.int64 ?? json.numberText.flatMap { ConnectDecimal($0.utf8)?.int64 }
             return number.flatMap { schema.kind.range?.contains($0) == true ? .integer($0) : nil }
-        case .float: return Self.numberText(json).flatMap(Float.init).map(ConnectValue.float)
-        case .double: return Self.numberText(json).flatMap(Double.init).map(ConnectValue.double)
+        case .float: return Self.real(json, as: Float.self).map(ConnectValue.float)
+        case .double: return Self.real(json, as: Double.self).map(ConnectValue.double)
         case .boolean: return json.flag.map(ConnectValue.boolean)
         case .string: return json.text.map(ConnectValue.string)
         case .bytes:
@@ -102,24 +114,46 @@ package struct JSONDecoding: Sendable {
         case .map: return try entries(of: json, as: schema, room: &room).map(ConnectValue.map)
         case .structure:
             guard let members = json.members else { return nil }
-            var values: [ConnectValue] = []
-            values.reserveCapacity(schema.fields.count)
-            for field in schema.fields {
-                let member = members[field.name]
-                if member == nil { room -= Self.fieldBytes + field.name.utf8.count }
-                do {
-                    values.append(try value(of: member ?? .null, as: field.schema, room: &room))
-                } catch {
-                    throw error.within(field: field.name)
-                }
-            }
-            return .structure(values)
+            return .structure(try fields(of: members, as: schema, room: &room))
         }
     }
 
-    private static func numberText(_ json: JSONValue) -> String? {
-        json.numberText
-            ?? json.text.flatMap { ["NaN", "Infinity", "-Infinity"].contains($0) ? $0 : nil }
+    private func fields(of members: JSONMembers, as schema: ConnectSchema, room: inout Int)
+        throws(ConnectError) -> [ConnectValue]
+    {
+        var values: [ConnectValue] = []
+        values.reserveCapacity(schema.fields.count)
+        var unread = members.count
+        for field in schema.fields {
+            let member = members[field.name]
+            if member == nil {
+                room -= Self.fieldBytes + field.name.utf8.count
+            } else {
+                unread -= 1
+            }
+            do {
+                values.append(try value(of: member, as: field.schema, room: &room))
+            } catch {
+                throw error.within(field: field.name)
+            }
+        }
+        if unread == 0 || dropsOtherMembers { return values }
+        let names = Set(schema.fields.map(\.name.exact))
+        for member in members where !member.value.isNull && !names.contains(member.name.exact) {
+            throw ConnectError(.record, "the payload has this field, but its schema does not")
+                .within(field: member.name)
+        }
+        return values
+    }
+
+    private static func real<Real: BinaryFloatingPoint & LosslessStringConvertible>(
+        _ json: JSONValue, as _: Real.Type
+    ) -> Real? {
+        if let text = json.numberText { return Real(printedAs: text) }
+        guard let word = json.text, ["NaN", "Infinity", "-Infinity"].contains(word) else {
+            return nil
+        }
+        return Real(word)
     }
 
     private func entries(of json: JSONValue, as schema: ConnectSchema, room: inout Int)

@@ -35,6 +35,7 @@ package struct JSONEncoding: Sendable {
         case .integer(let number): writer.put(digitsOf: number)
         case .float(let number): write(Double("\(number)") ?? Double(number), into: &writer)
         case .double(let number): write(number, into: &writer)
+        case .number(let text): writer.write(raw: Bytes(text))
         case .string(let text): writer.put(quoted: text)
         case .bytes(let bytes):
             guard writesDecimalsAsNumbers, schema?.logical == .decimal else {
@@ -104,7 +105,10 @@ package struct JSONEncoding: Sendable {
         for (index, entry) in entries.enumerated() {
             if index > 0 { writer.put(",") }
             if isObject {
-                writer.put(quoted: entry.key.text ?? "null")
+                guard let name = entry.key.text else {
+                    throw ConnectError(.record, "a key of a map is \(entry.key.kind), not a string")
+                }
+                writer.put(quoted: name)
             } else {
                 writer.put("[")
                 try write(entry.key, as: key, into: &writer)

@@ -40,9 +40,12 @@ private final class StringConverter: RecordConverter {
         datum.value.isNull ? nil : Bytes(datum.javaText)
     }
 
-    func decode(_ bytes: Bytes?, of _: LogRecord, topic _: String) -> ConnectDatum {
-        let text = bytes.map { $0.text ?? String(decoding: $0.array, as: UTF8.self) }
-        return ConnectDatum(.optionalString, text.map(ConnectValue.string) ?? .null)
+    func decode(_ bytes: Bytes?, of _: LogRecord, topic _: String) throws -> ConnectDatum {
+        guard let bytes else { return ConnectDatum(.optionalString, .null) }
+        guard let text = bytes.text else {
+            throw ConnectError(.record, "it is not UTF-8; ByteArrayConverter takes any bytes")
+        }
+        return ConnectDatum(.optionalString, .string(text))
     }
 }
 
@@ -54,6 +57,9 @@ private final class BytesConverter: RecordConverter {
         guard case .bytes(let bytes) = datum.value else {
             throw ConnectError(
                 .record, "ByteArrayConverter takes only bytes, not \(datum.value.kind)")
+        }
+        if datum.schema?.logical == .decimal {
+            throw ConnectError(.record, "ByteArrayConverter would drop the scale of a decimal")
         }
         return bytes
     }

@@ -16,7 +16,7 @@ extension ConnectDatum {
         case .integer(let number): return timeText(of: number) ?? "\(number)"
         case .float(let number): return Self.javaText(of: Double("\(number)") ?? Double(number))
         case .double(let number): return Self.javaText(of: number)
-        case .string(let text): return text
+        case .string(let text), .number(let text): return text
         case .bytes(let bytes):
             return decimal?.description ?? Base64.encode(bytes: bytes).text ?? ""
         case .array(let elements):
@@ -47,7 +47,9 @@ extension ConnectDatum {
         case .date?:
             let text = UTCTime.text(Timestamp(rawValue: number &* 86_400_000))
             return String(text.prefix { $0 != "T" })
-        case .time?: return String(UTCTime.text(Timestamp(rawValue: number)).suffix(13))
+        case .time? where number == 86_400_000: return "24:00:00.000Z"
+        case .time? where (0..<86_400_000).contains(number):
+            return String(UTCTime.text(Timestamp(rawValue: number)).suffix(13))
         case .timestamp?: return UTCTime.text(Timestamp(rawValue: number))
         default: return nil
         }

@@ -50,15 +50,30 @@ package struct ConnectDecimal: Sendable, Equatable, CustomStringConvertible {
         isNegative = unscaled[0] >= 0x80
         var bytes = unscaled.array
         if isNegative { Self.negate(&bytes) }
-        let limbs = Self.convert(bytes, base: 256, width: 3, to: 1_000_000_000)
-        for var limb in limbs {
-            for _ in 0..<9 {
-                digits.append(UInt8(limb % 10))
-                limb /= 10
+        digits = Self.digits(
+            of: Self.convert(bytes, base: 256, width: 3, to: 1_000_000_000), width: 9)
+    }
+
+    /// All digits of a finite number.
+    init(finite number: Double) {
+        if number == 0 { return }
+        isNegative = number < 0
+        let width = Double.significandBitCount
+        let power = Int(number.exponent) - width
+        var limbs = [UInt64(number.significand * Double(1 << width))]
+        // Halving is multiplying by 5, with one more digit after the point.
+        scale = max(-power, 0)
+        let factor: UInt64 = power < 0 ? 5 : 2
+        let limbBase: UInt64 = 1_000_000_000_000_000_000
+        for _ in 0..<abs(power) {
+            var carry: UInt64 = 0
+            for index in limbs.indices {
+                (carry, limbs[index]) = (limbs[index] * factor + carry).quotientAndRemainder(
+                    dividingBy: limbBase)
             }
+            if carry > 0 { limbs.append(carry) }
         }
-        while digits.last == 0 { digits.removeLast() }
-        digits.reverse()
+        digits = Self.digits(of: limbs, width: 18)
     }
 
     /// The integer in two's complement, as short as Java's `BigInteger.toByteArray` has it.
@@ -108,6 +123,58 @@ package struct ConnectDecimal: Sendable, Equatable, CustomStringConvertible {
 
     /// The nearest one, which may be infinite.
     package var double: Double { Double(description) ?? .nan }
+
+    /// nil if it has a fraction, or needs more than 64 bits.
+    package var int64: Int64? {
+        guard digits.isEmpty || digits.count - scale <= 19 else { return nil }
+        return rescaled(to: 0).flatMap { Int64($0.description) }
+    }
+
+    /// Without its fraction.
+    package var wholePart: ConnectDecimal {
+        guard scale > 0 else { return self }
+        var result = self
+        result.digits = Array(digits.dropLast(scale))
+        result.scale = 0
+        result.isNegative = isNegative && !result.digits.isEmpty
+        return result
+    }
+
+    /// Without zeros at its end, so that equal numbers are `==`.
+    var trimmed: ConnectDecimal {
+        var result = self
+        while result.digits.last == 0 {
+            result.digits.removeLast()
+            result.scale -= 1
+        }
+        if digits.isEmpty { result.scale = 0 }
+        return result
+    }
+
+    /// Whether rounding `exact` up or down at some digit gives this number.
+    func isRounded(from exact: ConnectDecimal) -> Bool {
+        let own = trimmed
+        let full = exact.trimmed
+        guard full.scale > own.scale, let last = own.digits.last else { return own == full }
+        let kept = full.digits.dropLast(full.scale - own.scale)
+        let lower = (Array(own.digits.dropLast()) + [last - 1]).drop { $0 == 0 }
+        return own.isNegative == full.isNegative
+            && (kept.elementsEqual(own.digits) || kept.elementsEqual(lower))
+    }
+
+    /// - Parameter limbs: of `width` digits each, the least significant first.
+    private static func digits(of limbs: [UInt64], width: Int) -> [UInt8] {
+        var digits: [UInt8] = []
+        for var limb in limbs {
+            for _ in 0..<width {
+                digits.append(UInt8(limb % 10))
+                limb /= 10
+            }
+        }
+        while digits.last == 0 { digits.removeLast() }
+        digits.reverse()
+        return digits
+    }
 
     private static func negate(_ bytes: inout [UInt8]) {
         var carries = true

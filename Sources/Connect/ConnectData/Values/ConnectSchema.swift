@@ -123,6 +123,16 @@ package final class ConnectSchema: Sendable, Equatable {
     package var fields: [Field] { parts.fields }
     package var element: ConnectSchema? { parts.element }
 
+    /// For Kafka's and Debezium's counts of time since 1970, how many digits of a second they have.
+    package var timestampDigits: Int? {
+        switch name {
+        case Logical.timestamp.rawValue, "io.debezium.time.Timestamp": 3
+        case "io.debezium.time.MicroTimestamp": 6
+        case "io.debezium.time.NanoTimestamp": 9
+        default: nil
+        }
+    }
+
     package func index(of field: String) -> Int? {
         parts.fields.firstIndex { $0.name.exact == field.exact }
     }

@@ -10,6 +10,8 @@ package enum ConnectValue: Sendable, Hashable {
     case integer(Int64)
     case float(Float)
     case double(Double)
+    /// A number of JSON that neither 64 bits nor a double hold, as it was written. It never has a schema.
+    case number(String)
     case string(String)
     case bytes(Bytes)
     case array([ConnectValue])
@@ -45,6 +47,7 @@ package enum ConnectValue: Sendable, Hashable {
         case .boolean: "a boolean"
         case .integer: "an integer"
         case .float, .double: "a floating-point number"
+        case .number: "a number with more digits than a double has"
         case .string: "a string"
         case .bytes: "bytes"
         case .array: "an array"

@@ -19,17 +19,13 @@ final class EventRouter: RecordTransform {
     /// The schema of values with further fields, and what it was made for.
     private typealias Wrapper = (row: ConnectSchema, version: Int?, schema: ConnectSchema)
 
-    private static let unitsInMillisecond: [String: Int64] = [
-        "io.debezium.time.Timestamp": 1, "io.debezium.time.MicroTimestamp": 1000,
-        "io.debezium.time.NanoTimestamp": 1_000_000, ConnectSchema.Logical.timestamp.rawValue: 1,
-    ]
-
     private let outbox: OutboxSettings
     private var rewriting: TopicRewriting
+    private var additions: FieldNames
     private var expansion: JSONExpansion?
     private var columns = SchemaCache<Columns>()
     /// By route, and then by the payload's schema.
-    private var wrappers = TopicMemo<Wrappers>()
+    private var wrappers = NameMemo<Wrappers>()
 
     private final class Wrappers {
         /// The 16 newest.
@@ -38,6 +34,9 @@ final class EventRouter: RecordTransform {
 
     init(_ settings: SettingsReader) {
         outbox = OutboxSettings(settings)
+        additions = settings.fieldNames(
+            outbox.additions.map(\.column),
+            beside: [outbox.id, outbox.key, outbox.payload, outbox.route])
         rewriting = TopicRewriting(
             settings, "route.topic.regex", "route.topic.replacement",
             defaults: ("(?<routedByValue>.*)", "outbox.event.${routedByValue}"))
@@ -59,7 +58,10 @@ final class EventRouter: RecordTransform {
             throw ConnectError.missingField("after")
         }
         let values = try row.fieldValues(withDefaults: false)
-        let columns = try columns.value(for: schema) { try findColumns(in: schema) }
+        let columns = try columns.value(for: schema) {
+            try additions.check(row)
+            return try findColumns(in: schema)
+        }
         func column(_ index: Int) -> ConnectDatum {
             ConnectDatum(schema.fields[index].schema, values[index])
         }
@@ -118,13 +120,11 @@ final class EventRouter: RecordTransform {
 
     private func time(_ column: ConnectDatum) throws -> Int64? {
         if column.value.isNull { return nil }
-        guard let time = column.value.integer,
-            let units = Self.unitsInMillisecond[column.schema?.name ?? ""]
-        else {
+        guard let time = column.value.integer, let digits = column.schema?.timestampDigits else {
             throw ConnectError(
                 .record, "table.field.event.timestamp must name a timestamp without a time zone")
         }
-        return time / units
+        return (3..<digits).reduce(time) { time, _ in time / 10 }
     }
 
     private static func number(_ value: ConnectValue, in column: String) throws -> Int? {

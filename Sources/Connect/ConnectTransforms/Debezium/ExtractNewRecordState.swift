@@ -10,6 +10,8 @@ final class ExtractNewRecordState: RecordTransform {
         case nullRow = "none"
     }
 
+    private enum Truncation: String, CaseIterable { case fail, drop, keep }
+
     private enum Mode: String, CaseIterable {
         case drop, tombstone, rewrite
         case rewriteWithTombstone = "rewrite-with-tombstone"
@@ -27,13 +29,19 @@ final class ExtractNewRecordState: RecordTransform {
         let newRow: ConnectSchema
     }
 
-    private let deletion: Deletion
+    /// nil if the settings drop tombstones, and do not say what becomes of deletions.
+    private let deletion: Deletion?
+    private let truncation: Truncation
     private let keepsTombstones: Bool
+    /// Compaction may have left only the tombstone of a deletion, so a sink needs it.
+    private let keepsTombstonesInSinks: Bool
     private let dropsSchemaOfDeletion: Bool
     private let fields: [EnvelopeField]
     private let headers: [EnvelopeField]
     private let routeField: String?
     private let withDefaults: Bool
+    /// One for each of the fields and the headers.
+    private var names: [FieldNames]
     private var plans = SchemaCache<Plan?>()
 
     init(_ settings: SettingsReader) {
@@ -43,25 +51,30 @@ final class ExtractNewRecordState: RecordTransform {
         if !settings.has(current),
             settings.has("delete.handling.mode") || settings.has("drop.tombstones")
         {
-            deletion = settings.choice(
+            let stated = settings.choice(
                 "delete.handling.mode", default: Deletion.drop, "What becomes of deletions.")
-            keepsTombstones = !settings.flag(
+            let keeps = !settings.flag(
                 "drop.tombstones", default: true, "Whether tombstones are dropped.")
-            if !keepsTombstones, !settings.has("delete.handling.mode") {
-                settings.notice(
-                    "deletions are dropped, as in Debezium 2; \(settings.prefix)\(current)=tombstone keeps them"
-                )
-            }
+            deletion = keeps || settings.has("delete.handling.mode") ? stated : nil
+            keepsTombstones = keeps
+            keepsTombstonesInSinks = false
         } else {
             settings.ignore("delete.handling.mode", "drop.tombstones")
             deletion =
                 mode == .drop
                 ? .drop : [.rewrite, .rewriteWithTombstone].contains(mode) ? .rewrite : .nullRow
             keepsTombstones = mode == .rewriteWithTombstone
+            keepsTombstonesInSinks = !settings.has(current)
         }
+        // Whoever drops all traces of deletions has chosen to keep the rows.
+        let keepsRows = keepsTombstones ? false : deletion == .drop
+        truncation = settings.choice(
+            "truncate.handling.mode", default: keepsRows ? Truncation.drop : .fail,
+            "What becomes of truncations. With keep, they pass unchanged.")
         dropsSchemaOfDeletion = mode == .deleteToTombstone
         fields = EnvelopeField.list("add.fields", settings)
         headers = EnvelopeField.list("add.headers", settings)
+        names = (fields + headers).map { settings.fieldNames([$0.name]) }
         routeField = settings.optionalText("route.by.field", "The column that names the topic.")
         withDefaults = settings.replacesNullWithDefault
         settings.allowOnly("add.source.fields", advice: "use add.fields")
@@ -74,7 +87,9 @@ final class ExtractNewRecordState: RecordTransform {
         var record = record
         let envelope = record.value
         if envelope.value.isNull {
-            guard keepsTombstones else { return nil }
+            guard keepsTombstones || keepsTombstonesInSinks && record.origin != nil else {
+                return nil
+            }
             for header in headers where header.name == "op" {
                 record.headers.append(
                     ConnectHeader(header.newName, ConnectDatum(.string, .string("d"))))
@@ -88,10 +103,18 @@ final class ExtractNewRecordState: RecordTransform {
         let isDeletion = parts[plan.after].isNull
         let index = isDeletion ? plan.before : plan.after
         var row = ConnectDatum(schema.fields[index].schema, parts[index])
+        if isDeletion, envelope["op"]?.value.text == "t" { return try truncating(record) }
         if isDeletion, deletion == .drop { return nil }
+        if isDeletion, deletion == nil {
+            throw ConnectError(
+                .record,
+                "it is a deletion, and drop.tombstones leaves no trace of it; set the transform's delete.tombstone.handling.mode"
+            )
+        }
         if row.value.isNull {
-            // The event of a truncation has no row either.
-            guard envelope["op"]?.value.text == "d" else { return nil }
+            guard envelope["op"]?.value.text == "d" else {
+                throw ConnectError(.record, "the change has neither an old nor a new row")
+            }
             guard deletion == .nullRow, routeField == nil else {
                 throw ConnectError(
                     .record,
@@ -122,6 +145,14 @@ final class ExtractNewRecordState: RecordTransform {
         return record
     }
 
+    private func truncating(_ record: ConnectRecord) throws -> ConnectRecord? {
+        guard truncation == .fail else { return truncation == .keep ? record : nil }
+        throw ConnectError(
+            .record,
+            "it is a truncation, which has no row; set the transform's truncate.handling.mode to keep or drop"
+        )
+    }
+
     private func topic(of row: ConnectDatum) throws -> String? {
         guard let routeField else { return nil }
         guard let value = row[routeField]?.value else {
@@ -137,6 +168,10 @@ final class ExtractNewRecordState: RecordTransform {
         guard schema.isEnvelope else { return nil }
         let before = try schema.requiredIndex(of: "before")
         let after = try schema.requiredIndex(of: "after")
+        // The envelope has most of these fields further down, so only those that it lacks are checked.
+        for (index, field) in (fields + headers).enumerated() where field.place(in: schema) == nil {
+            try names[index].check(ConnectDatum(schema, .null))
+        }
         let places = fields.compactMap { $0.place(in: schema) }
         let marker: [ConnectSchema.Field] =
             deletion == .rewrite ? [.init("__deleted", .optionalString)] : []

@@ -22,21 +22,25 @@ struct JSONExpansion {
     private static let mostNameBytes = 1000
 
     private let name: String
-    /// Whether a null member becomes optional bytes. Otherwise it is left out.
+    /// Whether null becomes optional bytes, and an empty array one of those. Otherwise both are left out.
     private let keepsNull: Bool
+    private var decoding = JSONDecoding()
     private var schemas: [Shape: ConnectSchema] = [:]
 
     init(name: String, keepsNull: Bool) {
         self.name = name
         self.keepsNull = keepsNull
+        decoding.dropsOtherMembers = !keepsNull
     }
 
-    /// Returns nil unless the text is a JSON object or array, and the elements of each array have one type.
+    /// Returns nil unless the text is a JSON object or array, the elements of each array have one type, and each number
+    /// fits one.
     mutating func expand(_ text: String) -> ConnectDatum? {
         guard text.utf8.first == UInt8(ascii: "{") || text.utf8.first == UInt8(ascii: "["),
-            let json = try? JSONValue(parsing: text), let shape = Self.shape(of: json),
+            let json = try? JSONValue(parsing: text, limits: JSONLimits(repeatedNames: .refused)),
+            let shape = Self.shape(of: json),
             let schema = schemas[shape] ?? schema(of: shape, named: name),
-            let value = try? JSONDecoding().value(of: json, as: schema)
+            let value = try? decoding.value(of: json, as: schema)
         else { return nil }
         if schemas.count >= 256 { schemas = [:] }
         schemas[shape] = schema
@@ -48,8 +52,13 @@ struct JSONExpansion {
         case .null: return .unknown
         case .bool: return .scalar(.boolean)
         case .string: return .scalar(.string)
-        case .number(let text):
-            return .scalar(Int32(text) != nil ? .int32 : Int64(text) != nil ? .int64 : .double)
+        case .number:
+            switch JSONDecoding.value(withoutSchema: json) {
+            case .integer(let number):
+                return .scalar(Int32(exactly: number) == nil ? .int64 : .int32)
+            case .double: return .scalar(.double)
+            default: return nil
+            }
         case .array(let elements):
             var common = Shape.unknown
             for element in elements {
@@ -99,7 +108,6 @@ struct JSONExpansion {
         switch shape {
         case .unknown: return keepsNull ? ConnectSchema(.bytes, isOptional: true) : nil
         case .scalar(let kind): return ConnectSchema(kind, isOptional: true)
-        case .array(.unknown): return nil
         case .array(let element):
             return schema(of: element, named: name).map {
                 ConnectSchema(.array, isOptional: true, element: $0)

@@ -31,7 +31,7 @@ final class LogicalTableRouter: RecordTransform {
     private var identifiers: TopicRewriting?
     /// nil if keys get no further field.
     private let keyField: String?
-    private var routes = TopicMemo<Route?>()
+    private var routes = NameMemo<Route?>()
 
     init(_ settings: SettingsReader) {
         topics = TopicRewriting(settings, "topic.regex", "topic.replacement")

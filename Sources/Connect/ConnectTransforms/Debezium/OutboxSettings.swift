@@ -63,7 +63,7 @@ struct OutboxSettings {
             "table.expand.json.payload", default: false, "Whether JSON text becomes a struct.")
         keepsJSONNull =
             settings.choice(
-                "table.json.payload.null.behavior", default: OnNull.ignore,
+                "table.json.payload.null.behavior", default: OnNull.optionalBytes,
                 "What JSON's null becomes.")
             == .optionalBytes
         readAdditions(settings)

@@ -10,6 +10,8 @@ final class ExtractField: DatumChange {
 
     private let path: [String]
     private let withDefaults: Bool
+    /// One for each step of the path.
+    private var names: [FieldNames]
     private var plans = SchemaCache<[(index: Int, schema: ConnectSchema)]>()
 
     init(_ settings: SettingsReader) {
@@ -20,12 +22,14 @@ final class ExtractField: DatumChange {
         path =
             syntax == .plain
             ? [field] : settings.checking("field") { try Self.steps(of: field) } ?? []
+        names = path.map { settings.fieldNames([$0]) }
     }
 
     func apply(_ datum: ConnectDatum) throws -> ConnectDatum {
         var found = datum
         guard let schema = datum.schema else {
-            for name in path where !found.value.isNull {
+            for (step, name) in path.enumerated() where !found.value.isNull {
+                try names[step].check(found)
                 found.value = try found.entries()[name: name]
             }
             return found

@@ -8,11 +8,13 @@ final class Flatten: DatumChange {
     private static let mostNameBytes = 16 << 20
 
     private let delimiter: String
+    private let withDefaults: Bool
     private var schemas = SchemaCache<ConnectSchema>()
     private var nameBytes = 0
 
     init(_ settings: SettingsReader) {
         delimiter = settings.text("delimiter", default: ".", "What joins the names.")
+        withDefaults = settings.replacesNullWithDefault
     }
 
     func apply(_ datum: ConnectDatum) throws -> ConnectDatum {
@@ -21,7 +23,8 @@ final class Flatten: DatumChange {
         guard let schema = datum.schema else {
             var flat: [ConnectEntry] = []
             try add(try datum.entries(), under: nil, to: &flat)
-            return ConnectDatum(nil, .map(flat.withoutRepeats))
+            try flat.requireDistinctNames()
+            return ConnectDatum(nil, .map(flat))
         }
         var values: [ConnectValue] = []
         try addValues(of: datum, to: &values)
@@ -55,7 +58,7 @@ final class Flatten: DatumChange {
     }
 
     private func addValues(of datum: ConnectDatum, to flat: inout [ConnectValue]) throws {
-        let values = datum.value.isNull ? nil : try datum.fieldValues(withDefaults: false)
+        let values = datum.value.isNull ? nil : try datum.fieldValues(withDefaults: withDefaults)
         for (index, field) in (datum.schema?.fields ?? []).enumerated() {
             let value = values?[index] ?? .null
             if field.schema.kind == .structure {

@@ -6,10 +6,12 @@ final class MaskField: DatumChange {
     private let names: [String]
     private let replacement: String?
     private let withDefaults: Bool
+    private var spellings: FieldNames
     private var positions = SchemaCache<[Int]>()
 
     init(_ settings: SettingsReader) {
         names = settings.names("fields", "The fields to mask.")
+        spellings = settings.fieldNames(names, hides: true)
         replacement = settings.optionalText(
             "replacement", "What numbers and strings are replaced by.")
         withDefaults = settings.replacesNullWithDefault
@@ -17,13 +19,10 @@ final class MaskField: DatumChange {
 
     func apply(_ datum: ConnectDatum) throws -> ConnectDatum {
         if datum.value.isNull { return datum }
+        try spellings.check(datum)
         guard let schema = datum.schema else {
             var entries = try datum.entries()
-            for name in names {
-                entries[name: name] = try ConnectError.naming(name) {
-                    try mask(entries[name: name], of: nil)
-                }
-            }
+            for name in names { try entries.change(name) { try mask($0, of: nil) } }
             return ConnectDatum(nil, .map(entries))
         }
         var values = try datum.fieldValues(withDefaults: withDefaults)
@@ -38,7 +37,7 @@ final class MaskField: DatumChange {
 
     private func mask(_ value: ConnectValue, of schema: ConnectSchema?) throws -> ConnectValue {
         func number(_ kind: ConnectSchema.Kind) -> ConnectValue? {
-            try? ConnectDatum(nil, .string(replacement ?? "0")).cast(to: kind)
+            try? ConnectDatum(nil, .string(replacement ?? "0")).cast(to: kind, rounds: true)
         }
         let masked: ConnectValue? =
             switch value {
@@ -46,7 +45,7 @@ final class MaskField: DatumChange {
             case .string: .string(replacement ?? "")
             case .integer where schema?.logical == nil: number(schema?.kind ?? .int64)
             case .float: number(.float)
-            case .double: number(.double)
+            case .double, .number: number(.double)
             case .bytes:
                 schema?.scale.flatMap {
                     ConnectDecimal((replacement ?? "0").utf8)?.rescaled(to: $0)

@@ -7,27 +7,40 @@ final class ReplaceField: DatumChange {
     private let included: Set<ExactString>
     private var renames: [ExactString: String] = [:]
     private let withDefaults: Bool
+    private var dropped = FieldNames([])
+    private var keptOrRenamed = FieldNames([])
     private var plans = SchemaCache<(schema: ConnectSchema, kept: [Int])>()
 
     init(_ settings: SettingsReader) {
-        func names(_ name: String, formerly old: String, _ documentation: String) -> Set<
-            ExactString
-        > {
+        func names(_ name: String, formerly old: String, _ documentation: String) -> [String] {
             let current = settings.list(name, documentation)
             let former = settings.list(old, "The former name of \(name).")
-            return Set((current.isEmpty ? former : current).map(\.exact))
+            if !current.isEmpty, !former.isEmpty {
+                settings.refuse(old, "it is the former name of \(name), which is given too")
+            }
+            return current + former
         }
-        excluded = names("exclude", formerly: "blacklist", "The fields to drop.")
-        included = names("include", formerly: "whitelist", "The only fields to keep.")
+        let exclude = names("exclude", formerly: "blacklist", "The fields to drop.")
+        let include = names("include", formerly: "whitelist", "The only fields to keep.")
+        var sources: [String] = []
+        excluded = Set(exclude.map(\.exact))
+        included = Set(include.map(\.exact))
         withDefaults = settings.replacesNullWithDefault
         for entry in settings.list("renames", "Pairs such as old:new.") {
             let pieces = entry.pieces(between: ":")
             if pieces.count == 2, !pieces.contains("") {
-                renames[pieces[0].exact] = pieces[1]
+                if renames.updateValue(pieces[1], forKey: pieces[0].exact) != nil {
+                    settings.refuse("renames", "it names a field twice")
+                }
+                sources.append(pieces[0])
             } else {
                 settings.refuse("renames", "it must be a list of OLD:NEW")
             }
         }
+        // Beside include, no other field passes.
+        dropped = settings.fieldNames(include.isEmpty ? exclude : [], hides: true)
+        keptOrRenamed = settings.fieldNames(
+            include + sources, beside: exclude + Array(renames.values))
     }
 
     init(excluding names: [String], withDefaults: Bool) {
@@ -38,12 +51,15 @@ final class ReplaceField: DatumChange {
 
     func apply(_ datum: ConnectDatum) throws -> ConnectDatum {
         if datum.value.isNull { return datum }
+        try dropped.check(datum)
+        try keptOrRenamed.check(datum)
         guard let schema = datum.schema else {
             let kept = try datum.entries().compactMap { entry -> ConnectEntry? in
                 guard let name = entry.key.text else { return included.isEmpty ? entry : nil }
                 return newName(of: name).map { ConnectEntry(.string($0), entry.value) }
             }
-            return ConnectDatum(nil, .map(renames.isEmpty ? kept : kept.withoutRepeats))
+            if !renames.isEmpty { try kept.requireDistinctNames() }
+            return ConnectDatum(nil, .map(kept))
         }
         let values = try datum.fieldValues(withDefaults: withDefaults)
         let plan = try plans.value(for: schema) {

@@ -13,18 +13,13 @@ final class TimestampConverter: DatumChange {
     private enum Precision: String, CaseIterable {
         case seconds, milliseconds, microseconds, nanoseconds
 
-        var perSecond: Int128 {
+        var digits: Int {
             switch self {
-            case .seconds: 1
-            case .milliseconds: 1000
-            case .microseconds: 1_000_000
-            case .nanoseconds: 1_000_000_000
+            case .seconds: 0
+            case .milliseconds: 3
+            case .microseconds: 6
+            case .nanoseconds: 9
             }
-        }
-
-        /// It rounds toward zero and saturates, as Java's `TimeUnit` does.
-        func convert(_ time: Int64, to other: Precision) -> Int64 {
-            self == other ? time : Int64(clamping: Int128(time) * other.perSecond / perSecond)
         }
     }
 
@@ -32,6 +27,10 @@ final class TimestampConverter: DatumChange {
     private let field: String?
     private let target: Target
     private let precision: Precision
+    /// Otherwise a schema's name says which unit a number has.
+    private let isPrecisionGiven: Bool
+    private let rounds: Bool
+    private var names: FieldNames
     private let format: SimpleDateFormat?
     private let withDefaults: Bool
     private var plans = SchemaCache<(schema: ConnectSchema, index: Int?)>()
@@ -43,6 +42,9 @@ final class TimestampConverter: DatumChange {
             "target.type", or: Target.unix, "string, unix, Date, Time or Timestamp.")
         precision = settings.choice(
             "unix.precision", default: Precision.milliseconds, "The unit of Unix times.")
+        isPrecisionGiven = settings.has("unix.precision")
+        rounds = settings.allowsRounding
+        names = settings.fieldNames(field.map { [$0] } ?? [])
         let pattern = settings.optionalText("format", "The SimpleDateFormat pattern of texts.")
         format = pattern.flatMap { text in
             settings.checking("format") { try SimpleDateFormat(text, host: settings.host) }
@@ -58,11 +60,10 @@ final class TimestampConverter: DatumChange {
         guard let field, !datum.value.isNull else {
             return ConnectDatum(plan?.schema, try convert(datum))
         }
+        try names.check(datum)
         guard let plan, let schema = datum.schema else {
             var entries = try datum.entries()
-            entries[name: field] = try ConnectError.naming(field) {
-                try convert(ConnectDatum(nil, entries[name: field]))
-            }
+            try entries.change(field) { try convert(ConnectDatum(nil, $0)) }
             return ConnectDatum(nil, .map(entries))
         }
         var values = try datum.fieldValues(withDefaults: withDefaults)
@@ -97,29 +98,72 @@ final class TimestampConverter: DatumChange {
 
     private func convert(_ datum: ConnectDatum) throws -> ConnectValue {
         if datum.value.isNull { return .null }
-        let time = try milliseconds(of: datum)
+        let (count, digits) = try time(of: datum)
+        if target == .unix {
+            return .integer(
+                try Self.rescale(count, from: digits, to: precision.digits, rounds: !needsFraction))
+        }
+        let time = try Self.rescale(count, from: digits, to: 3, rounds: !needsFraction)
         let day = time.floorDivided(by: SimpleDateFormat.millisecondsInDay)
         switch target {
         case .string: return .string(try requiredFormat().text(of: time))
-        case .unix: return .integer(Precision.milliseconds.convert(time, to: precision))
-        case .timestamp: return .integer(time)
+        case .unix, .timestamp: return .integer(time)
         case .time: return .integer(day.remainder)
         case .date:
-            guard let days = Int32(exactly: day.quotient) else {
-                throw ConnectError(
-                    .record, "the time is too far away for a date; check unix.precision")
-            }
+            guard let days = Int32(exactly: day.quotient) else { throw Self.tooFar }
             return .integer(Int64(days))
         }
     }
 
-    private func milliseconds(of datum: ConnectDatum) throws -> Int64 {
+    /// Whether the result shows the fraction of a second, so that a finer one would be lost unasked.
+    private var needsFraction: Bool {
+        switch target {
+        case .date: false
+        case .string: !rounds && format?.fractionDigits != 0
+        case .unix: !rounds && precision != .seconds
+        case .time, .timestamp: !rounds
+        }
+    }
+
+    private static var tooFar: ConnectError {
+        ConnectError(.record, "the time is too far away for the target type; check unix.precision")
+    }
+
+    private static var tooFine: ConnectError {
+        ConnectError(
+            .record,
+            "the time would lose the digits below a millisecond; if they may go, set the transform's allow.rounding=true"
+        )
+    }
+
+    /// The same time with other digits of a second. Rounding goes to the earlier time.
+    private static func rescale(_ count: Int64, from digits: Int, to wanted: Int, rounds: Bool)
+        throws -> Int64
+    {
+        let factor = (0..<abs(digits - wanted)).reduce(Int64(1)) { factor, _ in factor * 10 }
+        guard wanted < digits else {
+            let (product, overflows) = count.multipliedReportingOverflow(by: factor)
+            if overflows { throw tooFar }
+            return product
+        }
+        let (quotient, remainder) = count.floorDivided(by: factor)
+        guard rounds || remainder == 0 else { throw tooFine }
+        return quotient
+    }
+
+    /// A count since 1970, and how many digits of a second that has.
+    private func time(of datum: ConnectDatum) throws -> (count: Int64, digits: Int) {
         switch (datum.value, datum.schema?.logical) {
-        case (.string(let text), _): return try requiredFormat().time(of: text)
-        case (.integer(let days), .date?): return days &* SimpleDateFormat.millisecondsInDay
-        case (.integer(let time), .time?), (.integer(let time), .timestamp?): return time
+        case (.string(let text), _):
+            let format = try requiredFormat()
+            let time = try format.time(of: text)
+            if needsFraction, format.dropsDigits(of: text, readAs: time) { throw Self.tooFine }
+            return (time, 3)
+        case (.integer(let days), .date?): return (days &* SimpleDateFormat.millisecondsInDay, 3)
+        case (.integer(let time), .time?), (.integer(let time), .timestamp?): return (time, 3)
         case (.integer(let time), _) where datum.schema?.kind ?? .int64 == .int64:
-            return precision.convert(time, to: .milliseconds)
+            let named = isPrecisionGiven ? nil : datum.schema?.timestampDigits
+            return (time, named ?? precision.digits)
         default:
             let type = datum.schema?.kind.rawValue ?? datum.value.kind
             throw ConnectError(

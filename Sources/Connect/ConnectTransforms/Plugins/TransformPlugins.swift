@@ -56,7 +56,7 @@ extension ConnectPlugin<RecordPredicate> {
                 let source = settings.requiredText(
                     "pattern", "A regular expression that must match the whole name.")
                 let pattern = settings.checking("pattern") { try NamePattern(source) }
-                var memo = TopicMemo<Bool>()
+                var memo = NameMemo<Bool>()
                 return { record in
                     memo.value(for: record.topic) { pattern?.matches(record.topic) == true }
                 }

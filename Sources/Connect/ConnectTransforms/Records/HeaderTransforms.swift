@@ -11,11 +11,13 @@ final class HeaderFrom: RecordTransform {
     private let withDefaults: Bool
     /// nil if the fields stay.
     private let removal: ReplaceField?
+    private var names: FieldNames
     private var positions = SchemaCache<[Int]>()
 
     init(_ settings: SettingsReader, _ part: RecordPart) {
         self.part = part
         fields = settings.names("fields", "The fields that become headers.")
+        names = settings.fieldNames(fields)
         headers = settings.names("headers", "The name of each field's header.")
         withDefaults = settings.replacesNullWithDefault
         let operation = settings.requiredChoice("operation", or: Operation.copy, "move or copy.")
@@ -36,6 +38,7 @@ final class HeaderFrom: RecordTransform {
                 .map { ConnectDatum(schema.fields[$0].schema, values[$0]) }
         } else {
             let entries = try datum.entries()
+            try names.check(datum)
             found = fields.map { ConnectDatum(nil, entries[name: $0]) }
         }
         record.headers += zip(headers, found).map { ConnectHeader($0, $1) }
@@ -52,7 +55,7 @@ final class InsertHeader: RecordTransform {
         let name = settings.requiredText("header", "The header's name.")
         let text = settings.presentText("value.literal", "The header's value.")
         var datum = ConnectDatum(.string, .string(text))
-        if let number = Int64(text) {
+        if let number = Int64(text), "\(number)" == text {
             let kind = ConnectSchema.Kind.allCases.first { $0.range?.contains(number) == true }
             datum = ConnectDatum(ConnectSchema(kind ?? .int64), .integer(number))
         } else if let flag = Bool(text) {

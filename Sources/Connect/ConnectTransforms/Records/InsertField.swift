@@ -56,7 +56,12 @@ final class InsertField: RecordTransform {
             var entries = try datum.entries()
             for (source, field) in added {
                 let value = try value(of: source, in: record)
-                if !value.isNull { entries[name: field.name] = value }
+                if value.isNull { continue }
+                let old = entries[name: field.name]
+                guard old.isNull || old.isIdentical(to: value) else {
+                    throw ConnectError.repeatedField(field.name)
+                }
+                entries[name: field.name] = value
             }
             record[part].value = .map(entries)
             return record

@@ -6,6 +6,7 @@ final class ValueToKey: RecordTransform {
     private var names: [String] = []
     private let mapOrder: [String]
     private let withDefaults: Bool
+    private var spellings: FieldNames
     private var plans = SchemaCache<(schema: ConnectSchema, positions: [Int])>()
 
     init(_ settings: SettingsReader) {
@@ -13,6 +14,7 @@ final class ValueToKey: RecordTransform {
         where !names.contains(exactly: name) {
             names.append(name)
         }
+        spellings = settings.fieldNames(names)
         mapOrder = Self.inOrderOfHashMap(names)
         withDefaults = settings.replacesNullWithDefault
     }
@@ -21,6 +23,7 @@ final class ValueToKey: RecordTransform {
         var record = record
         guard let schema = record.value.schema else {
             let entries = try record.value.entries()
+            try spellings.check(record.value)
             record.key = ConnectDatum(
                 nil, .map(mapOrder.map { ConnectEntry(.string($0), entries[name: $0]) }))
             return record

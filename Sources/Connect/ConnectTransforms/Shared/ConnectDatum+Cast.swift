@@ -2,72 +2,83 @@ internal import ApusConnectData
 internal import ApusPrimitives
 
 extension ConnectDatum {
-    /// Converts as Java does. An integer that is too wide loses its high bits, and a text must fit.
-    func cast(to kind: ConnectSchema.Kind) throws -> ConnectValue {
-        let result: ConnectValue? =
-            switch value {
-            case .null: ConnectValue.null
-            case .array, .map, .structure: nil
-            case .bytes where kind == .string: .string(decimal.map(Self.scientificText) ?? javaText)
-            case _ where kind == .string: .string(javaText)
-            case .boolean(let flag): Self.cast(integer: flag ? 1 : 0, to: kind)
-            case .integer(let number): Self.cast(integer: number, to: kind)
-            case .float(let number): Self.cast(double: Double(number), to: kind)
-            case .double(let number): Self.cast(double: number, to: kind)
-            case .string(let text): Self.cast(text: text, to: kind)
-            case .bytes: decimal.flatMap { Self.cast(decimal: $0, to: kind) }
-            }
-        guard let result else {
-            throw ConnectError(
-                .record, "the value is \(value.kind) that cannot become \(kind.rawValue)")
-        }
-        return result
+    /// The same value in another type. It throws if that cannot hold the value.
+    ///
+    /// - Parameter rounds: whether digits may be lost. An integer then drops the fraction.
+    func cast(to kind: ConnectSchema.Kind, rounds: Bool) throws -> ConnectValue {
+        if let result = converted(to: kind, rounds: rounds) { return result }
+        throw ConnectError(
+            .record,
+            converted(to: kind, rounds: true) == nil
+                ? "the value is \(value.kind) that cannot become \(kind.rawValue)"
+                : "the value would lose digits as \(kind.rawValue); choose another type, or set the transform's allow.rounding=true"
+        )
     }
 
-    private static func cast(integer number: Int64, to kind: ConnectSchema.Kind) -> ConnectValue {
-        switch kind {
-        case .int8: .integer(Int64(Int8(truncatingIfNeeded: number)))
-        case .int16: .integer(Int64(Int16(truncatingIfNeeded: number)))
-        case .int32: .integer(Int64(Int32(truncatingIfNeeded: number)))
-        case .float: .float(Float(number))
-        case .double: .double(Double(number))
-        case .boolean: .boolean(number != 0)
-        default: .integer(number)
+    private func converted(to kind: ConnectSchema.Kind, rounds: Bool) -> ConnectValue? {
+        switch value {
+        case .null: ConnectValue.null
+        case .array, .map, .structure: nil
+        case .bytes where kind == .string: .string(decimal.map(Self.scientificText) ?? javaText)
+        case _ where kind == .string: .string(javaText)
+        case .boolean(let flag): Self.cast(integer: flag ? 1 : 0, to: kind, rounds: rounds)
+        case .integer(let number): Self.cast(integer: number, to: kind, rounds: rounds)
+        case .float(let number): Self.cast(double: Double(number), to: kind, rounds: rounds)
+        case .double(let number): Self.cast(double: number, to: kind, rounds: rounds)
+        case .number(let digits): Self.cast(digits: digits, to: kind, rounds: rounds)
+        case .string(let text): Self.cast(text: text, to: kind, rounds: rounds)
+        case .bytes: decimal.flatMap { Self.cast(digits: $0.description, to: kind, rounds: rounds) }
         }
     }
 
-    private static func cast(double number: Double, to kind: ConnectSchema.Kind) -> ConnectValue {
-        if kind == .float { return .float(Float(number)) }
-        if kind == .double { return .double(number) }
-        let long =
-            number.isNaN
-            ? 0 : Int64(exactly: number.rounded(.towardZero)) ?? (number < 0 ? .min : .max)
-        // Java saturates at 32 bits on its way to the narrower types.
-        return cast(integer: kind == .int64 ? long : Int64(Int32(clamping: long)), to: kind)
-    }
-
-    private static func cast(decimal: ConnectDecimal, to kind: ConnectSchema.Kind) -> ConnectValue?
+    private static func cast(integer number: Int64, to kind: ConnectSchema.Kind, rounds: Bool)
+        -> ConnectValue?
     {
-        if kind == .float || kind == .double { return cast(text: decimal.description, to: kind) }
-        let text = decimal.description.utf8
-        let digits = text.drop { $0 == UInt8(ascii: "-") }.prefix { $0 != UInt8(ascii: ".") }
-        let low = digits.reduce(Int64(0)) { $0 &* 10 &+ Int64($1 - 0x30) }
-        return cast(integer: text.first == UInt8(ascii: "-") ? 0 &- low : low, to: kind)
+        if kind == .boolean { return .boolean(number != 0) }
+        guard let range = kind.range else {
+            return cast(digits: "\(number)", to: kind, rounds: rounds)
+        }
+        return range.contains(number) ? .integer(number) : nil
     }
 
-    private static func cast(text: String, to kind: ConnectSchema.Kind) -> ConnectValue? {
-        if kind == .boolean { return .boolean(text.lowercased() == "true") }
-        if let range = kind.range {
-            return Int64(text).flatMap { range.contains($0) ? .integer($0) : nil }
+    private static func cast(double number: Double, to kind: ConnectSchema.Kind, rounds: Bool)
+        -> ConnectValue?
+    {
+        if kind == .double { return .double(number) }
+        if kind == .float, number.isNaN || Float(exactly: number) != nil {
+            return .float(Float(number))
+        }
+        return cast(digits: "\(number)", to: kind, rounds: rounds)
+    }
+
+    private static func cast(digits: String, to kind: ConnectSchema.Kind, rounds: Bool)
+        -> ConnectValue?
+    {
+        func real<Real: BinaryFloatingPoint & LosslessStringConvertible>(_: Real.Type) -> Real? {
+            rounds ? Real(digits).flatMap { $0.isFinite ? $0 : nil } : Real(spelledExactly: digits)
+        }
+        if kind == .float { return real(Float.self).map(ConnectValue.float) }
+        if kind == .double { return real(Double.self).map(ConnectValue.double) }
+        guard let number = ConnectDecimal(digits.utf8),
+            let whole = (rounds ? number.wholePart : number).int64
+        else { return nil }
+        return cast(integer: whole, to: kind, rounds: rounds)
+    }
+
+    private static func cast(text: String, to kind: ConnectSchema.Kind, rounds: Bool)
+        -> ConnectValue?
+    {
+        if kind == .boolean { return ConfigurationText.boolean(text).map(ConnectValue.boolean) }
+        if kind.range != nil {
+            return Int64(text).flatMap { cast(integer: $0, to: kind, rounds: rounds) }
         }
         let number = ConfigurationText.trim(text)
-        // Swift would also take such words as "nan" and "inf".
-        guard
-            ["NaN", "Infinity", "-Infinity"].contains(number)
-                || number.utf8.allSatisfy("0123456789+-.eE".utf8.contains)
-        else { return nil }
-        return kind == .float
-            ? Float(number).map(ConnectValue.float) : Double(number).map(ConnectValue.double)
+        if ["NaN", "Infinity", "-Infinity"].contains(number) {
+            return Double(number).flatMap { cast(double: $0, to: kind, rounds: rounds) }
+        }
+        // Swift would also take hexadecimal digits.
+        guard number.utf8.allSatisfy("0123456789+-.eE".utf8.contains) else { return nil }
+        return cast(digits: number, to: kind, rounds: rounds)
     }
 
     /// Java's `BigDecimal.toString`, which has an exponent if the scale is negative or the number is very small.

@@ -38,10 +38,7 @@ extension ConnectSchema {
     func replacingFields(_ fields: [Field]) throws -> ConnectSchema {
         var names: Set<ExactString> = []
         for field in fields where !names.insert(field.name.exact).inserted {
-            throw ConnectError(
-                .record,
-                "the result would have two fields named \(field.name.prefix(100)); rename or exclude one"
-            )
+            throw ConnectError.repeatedField(field.name)
         }
         return with {
             $0.fields = fields
@@ -64,6 +61,12 @@ extension ConnectError {
         )
     }
 
+    static func repeatedField(_ name: String) -> ConnectError {
+        ConnectError(
+            .record,
+            "the result would have two fields named \(name.prefix(100)); rename or exclude one")
+    }
+
     /// Runs `body`, and names the field in what it throws.
     static func naming<Value>(_ field: String, _ body: () throws -> Value) throws -> Value {
         do { return try body() } catch let error as ConnectError {
@@ -84,11 +87,20 @@ extension [ConnectEntry] {
         }
     }
 
-    /// Of the entries that have the same name, the last one stays.
-    var withoutRepeats: Self {
+    /// Changes the entries of this name. It adds none, because null is not the same as a missing field.
+    mutating func change(_ name: String, _ body: (ConnectValue) throws -> ConnectValue) throws {
+        for index in indices where self[index].key.text?.exact == name.exact {
+            let old = self[index].value
+            self[index].value = try ConnectError.naming(name) { try body(old) }
+        }
+    }
+
+    /// Throws if two entries have the same name.
+    func requireDistinctNames() throws {
         var names: Set<ExactString> = []
-        return reversed().filter { $0.key.text.map { names.insert($0.exact).inserted } ?? true }
-            .reversed()
+        for case .string(let name) in map(\.key) where !names.insert(name.exact).inserted {
+            throw ConnectError.repeatedField(name)
+        }
     }
 
     private func position(of name: String) -> Int? {
@@ -99,6 +111,10 @@ extension [ConnectEntry] {
 extension SettingsReader {
     var replacesNullWithDefault: Bool {
         flag("replace.null.with.default", default: false, "Whether a null field gets its default.")
+    }
+
+    var allowsRounding: Bool {
+        flag("allow.rounding", default: false, "Whether a value may lose digits.")
     }
 
     /// A required list with at least one element.

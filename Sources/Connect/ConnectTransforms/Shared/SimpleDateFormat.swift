@@ -18,6 +18,8 @@ struct SimpleDateFormat {
 
     static let millisecondsInDay: Int64 = 86_400_000
 
+    /// The most letters `S` that it has in a row.
+    private(set) var fractionDigits = 0
     private var pieces: [Piece] = []
     /// nil if the pattern has a week's year or a zone's name.
     private let reader: JavaTimeFormat?
@@ -48,7 +50,9 @@ struct SimpleDateFormat {
             pieces.append(.plain(try format(plain)))
             plain = ""
             switch letter {
-            case "S": pieces.append(.milliseconds(width: width))
+            case "S":
+                pieces.append(.milliseconds(width: width))
+                fractionDigits = max(fractionDigits, width)
             case "z": pieces.append(.zone(isLong: width > 3))
             default: pieces.append(.weekYear(try format(String(repeating: "y", count: width))))
             }
@@ -77,6 +81,20 @@ struct SimpleDateFormat {
             throw ConnectError(.record, "the text is not a valid time in the format")
         }
         return time
+    }
+
+    /// Whether the text has a finer fraction than the milliseconds that were read from it.
+    ///
+    /// The reader does not say where the fraction is. But a digit is lost if the same time is read without it.
+    func dropsDigits(of text: String, readAs time: Int64) -> Bool {
+        guard fractionDigits > 0 else { return false }
+        let bytes = Array(text.utf8.prefix(200))
+        return bytes.split { $0 &- 0x30 > 9 }.contains { run in
+            guard let last = run.dropFirst(3).lastIndex(where: { $0 != 0x30 }) else { return false }
+            var other = bytes
+            other[last] = 0x30
+            return (try? self.time(of: String(decoding: other, as: UTF8.self))) == time
+        }
     }
 
     private static func text(of time: Int64, _ piece: Piece) -> String? {

@@ -1,28 +1,12 @@
 internal import ApusConnectData
 internal import ApusPatterns
-internal import ApusPrimitives
-
-/// Remembers what has been worked out for the names of topics.
-///
-/// Bound: it starts again when it has 4,096 names, and keeps none that is too long for a topic.
-struct TopicMemo<Value> {
-    private var values: [ExactString: Value] = [:]
-
-    mutating func value(for topic: String, _ derive: () throws -> Value) rethrows -> Value {
-        if let known = values[topic.exact] { return known }
-        let value = try derive()
-        if values.count >= 4096 { values = [:] }
-        if topic.utf8.count < 250 { values[topic.exact] = value }
-        return value
-    }
-}
 
 /// A regular expression and its replacement, from two settings.
 struct TopicRewriting {
     private static let longestName = 1000
 
     private var replacement: PatternReplacement?
-    private var memo = TopicMemo<String?>()
+    private var memo = NameMemo<String?>()
 
     /// Both settings are required unless they have defaults.
     init(
