@@ -78,16 +78,6 @@ package final class ConnectorPlan {
         reader.problems.map { ($0, redaction($1)) }
     }
 
-    /// The setting with which the value's converter would keep nulls; nil if it does.
-    var nullsRemedy: String? {
-        let keeping = [
-            ("replace.null.with.default", "false"), ("ignore.default.for.nullables", "true"),
-        ]
-        return keeping.map { ("value.converter." + $0, $1) }.first { name, wanted in
-            definitions.contains { $0.name == name } && reader.peek(name)?.lowercased() != wanted
-        }.map { "\($0)=\($1)" }
-    }
-
     var notices: [String] { reader.notices }
 
     /// Throws all problems, a line for each.
