@@ -71,7 +71,9 @@ final class ConnectRoutes: Sendable {
             guard request.method == "PUT" else { throw RegistryError.wrongMethod }
             // The command line of kafka-connect-py sends the object inside a string.
             let body = try request.connectBody
-            let inner = try body.text.map { try JSONValue(Bytes($0), limits: .guarded) }
+            let inner = try body.text.map {
+                try JSONValue(Bytes($0), limits: .guarded.withUniqueNames)
+            }
             let settings = try ConnectSettings(json: inner ?? body)
             return HTTPResponse(try await plugins.validate(settings, as: found[0]))
         }
@@ -140,7 +142,7 @@ extension HTTPRequest {
             guard mediaType.isEmpty || mediaType == HTTPResponse.plainJSON else {
                 throw RegistryError(415, "Content-Type must be application/json.")
             }
-            return try JSONValue(body, limits: .guarded)
+            return try JSONValue(body, limits: .guarded.withUniqueNames)
         }
     }
 }

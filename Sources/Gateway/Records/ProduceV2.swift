@@ -52,7 +52,7 @@ struct ProduceV2 {
     private func convert(
         _ text: Bytes, _ embedded: Embedded
     ) async throws -> ([ProducerRecord], schemaIDs: [Int32?]) {
-        let limits = JSONLimits(bytes: writer.bodyLimit)
+        let limits = JSONLimits(bytes: writer.bodyLimit).withUniqueNames
         let body = try RequestObject(JSONValue(text, limits: limits), at: "", names: Self.names)
         guard let list = body["records"]?.elements, !list.isEmpty else {
             throw body.invalid("records", expected: "an array of at least one record")

@@ -18,7 +18,7 @@ struct ProduceV3 {
     let clusterID: String
 
     private var reader: JSONSequenceReader {
-        JSONSequenceReader(limits: JSONLimits(bytes: writer.bodyLimit))
+        JSONSequenceReader(limits: JSONLimits(bytes: writer.bodyLimit).withUniqueNames)
     }
 
     /// For a body of known length. Nothing is sent if it is not JSON.

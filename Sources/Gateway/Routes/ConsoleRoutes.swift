@@ -36,7 +36,7 @@ struct ConsoleRoutes: Sendable {
         subject: String, version: Int32?, request: RequestObject
     ) {
         let request = try RequestObject(
-            JSONValue(body), at: "", names: ["subject", "version"] + others)
+            JSONValue(body, limits: .request), at: "", names: ["subject", "version"] + others)
         guard let subject = try request.text("subject") else {
             throw request.invalid("subject", expected: "a string")
         }
@@ -52,7 +52,8 @@ struct ConsoleRoutes: Sendable {
         var budget = SchemaBudget()
         do {
             let bytes = try found.schema.encode(
-                JSONValue(Bytes(text)), framedWith: .id(found.id), budget: &budget)
+                JSONValue(Bytes(text), limits: .request), framedWith: .id(found.id), budget: &budget
+            )
             return ["data": .string(Base64.encode(bytes))]
         } catch {
             throw RegistryError(42203, "The data does not fit \(subject.abridged): \(error)")

@@ -24,7 +24,7 @@ struct DecodeRoute {
     }
 
     mutating func answer(to body: Bytes) async throws -> JSONValue {
-        guard let records = try JSONValue(body)["records"]?.elements,
+        guard let records = try JSONValue(body, limits: .request)["records"]?.elements,
             records.count <= Self.recordLimit
         else {
             throw RegistryError(

@@ -19,7 +19,7 @@ struct SQLRequest: Sendable {
     private let properties: [(name: String, value: String)]
 
     init(_ request: HTTPRequest) throws {
-        let json = try JSONValue(request.body)
+        let json = try JSONValue(request.body, limits: .request)
         authorization = request.fields["authorization"].map { Secret($0) }
         let names =
             request.path == "/query-stream"

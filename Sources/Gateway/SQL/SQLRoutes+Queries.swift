@@ -63,7 +63,7 @@ extension SQLRoutes {
     }
 
     func closeQuery(_ request: HTTPRequest, for caller: Caller) throws -> HTTPResponse {
-        guard let id = try JSONValue(request.body)["queryId"]?.text,
+        guard let id = try JSONValue(request.body, limits: .request)["queryId"]?.text,
             let query = openQueries.withLock({ $0[id] }),
             query.owner == caller.client?.credential?.user.exact
         else { throw RegistryError(400, "You have no query with this queryId on this gateway.") }
