@@ -15,6 +15,7 @@ from time import time
 from urllib.parse import quote, urlsplit
 from urllib.request import Request, urlopen
 
+import console_connectors as connectors
 import console_queries as queries
 import console_scenarios as more
 import console_schemas as schemas
@@ -408,6 +409,8 @@ SCENARIOS = {
     queries.windowed_keys_are_decoded_by_their_schemas: ([1], {}),
     queries.results_are_bounded_and_failures_are_explained: ([1], {}),
     queries.connectors_are_listed_and_stay_text: ([1], WRITABLE),
+    connectors.connectors_are_changed_with_the_rights_of_the_user: ([3], CLOSED),
+    connectors.a_read_only_console_changes_no_connector: ([1], {}),
     queries.odd_responses_stay_text: ([1], {}),
     queries.the_relay_keeps_its_guards_and_its_memory: ([1], {}),
     queries.queries_run_with_the_rights_of_the_user: ([3], CLOSED),

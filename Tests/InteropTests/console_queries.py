@@ -450,22 +450,27 @@ def connectors_are_listed_and_stay_text(stage: Any, page: Any) -> None:
         stage.look("connectors-described")
 
 
-def queries_run_with_the_rights_of_the_user(stage: Any, page: Any) -> None:
-    def log_in() -> None:
-        page.sees("User")
-        page.type("alice", "Tab", "hers", "Enter")
+def log_in_as_alice(page: Any) -> None:
+    page.sees("User")
+    page.type("alice", "Tab", "hers", "Enter")
 
+
+def own_login(stage: Any) -> dict[str, str]:
+    """The settings of a gateway that logs in, and has its callers log in."""
     client = secure.librdkafka(stage.brokers[0].address, "PLAIN", user="node")
     settings = {
         f"kafkastore.{key}": value
         for key, value in client.items()
         if key != "log_level"
     }
-    settings |= {"authentication.method": "BASIC", "super.users": "User:node"}
+    return settings | {"authentication.method": "BASIC", "super.users": "User:node"}
+
+
+def queries_run_with_the_rights_of_the_user(stage: Any, page: Any) -> None:
     allow(stage.admin, "alice", AclOperation.DESCRIBE, ResourceType.TOPIC, "orders")
-    with sql_gateway(stage, page, settings) as gateway:
+    with sql_gateway(stage, page, own_login(stage)) as gateway:
         ask(gateway, TIERS)
-        log_in()
+        log_in_as_alice(page)
         page.sees("No persistent queries", "ORDERS\tstream")
         for query in ("SELECT * FROM orders;", "PRINT orders FROM BEGINNING;"):
             run(page, query)
@@ -488,7 +493,7 @@ def queries_run_with_the_rights_of_the_user(stage: Any, page: Any) -> None:
             Request(stage.url + "logout", b"{}", headers), context=secure.client_tls()
         ).close()
         require_queries(gateway, 0)
-        log_in()
+        log_in_as_alice(page)
         page.sees("ORDERS\tstream")
         gateway.kill()
         gateway.start()

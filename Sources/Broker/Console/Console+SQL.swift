@@ -3,7 +3,7 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import Synchronization
 
-/// The requests of the Query view, whose responses flow.
+/// The requests to the SQL gateway, whose responses flow.
 extension Console {
     /// From the head of a request to the end of its body.
     private static let bodyMilliseconds: Int64 = 10_000
@@ -23,6 +23,7 @@ extension Console {
         let address = exchange.connection.peerAddress
         try settings.checkSource(of: exchange.request, from: address)
         let session = try admit(exchange.request, from: address)
+        if route == .connectors { try settings.requireWritable() }
         guard let sql = settings.sql else {
             throw HTTPRefusal(
                 .notFound, "To run SQL, set console.sql.url to one of gatewayd's sql.listeners.")

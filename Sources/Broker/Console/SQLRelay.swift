@@ -17,6 +17,8 @@ package struct SQLRelay: Sendable {
     enum Route: String, CaseIterable {
         case query = "/sql/query"
         case statements = "/sql/statements"
+        /// Not SQL: the changes of connectors for which there is no statement.
+        case connectors = "/sql/connectors"
     }
 
     /// Requests under way on each route. Queries can last for hours, so they have their own limit.
@@ -55,11 +57,16 @@ package struct SQLRelay: Sendable {
                     + "The gateway needs authentication.method=BASIC.")
         }
         // `/query` never writes. A gateway that is too old for the read-only path refuses it as a whole.
-        let path = route == .query ? "/query" : isWritable ? "/ksql" : "/apus/read-only"
+        let (path, writes) =
+            switch route {
+            case .query: ("/query", false)
+            case .statements: isWritable ? ("/ksql", true) : ("/apus/read-only", false)
+            case .connectors: ("/apus/connectors", true)
+            }
         do {
             var call = try link.post(path, body, token: token, byteLimit: .max)
             call.fields.append(("Apus-Warnings", "true"))
-            call.isRepeatable = path != "/ksql"
+            call.isRepeatable = !writes
             return call
         } catch {
             throw HTTPRefusal(.badGateway, "console.sql.url cannot be used: \(error).")

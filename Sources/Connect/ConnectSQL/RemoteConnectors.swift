@@ -19,7 +19,11 @@ package struct RemoteConnectors: SQLConnectors {
     package func create(_ name: String, _ settings: ConnectorCommand.Settings) async throws
         -> JSONValue
     {
-        let config = JSONValue.object(JSONMembers(settings.pairs.map { ($0, .string($1)) }))
+        try await create(
+            name, config: .object(JSONMembers(settings.pairs.map { ($0, .string($1)) })))
+    }
+
+    package func create(_ name: String, config: JSONValue) async throws -> JSONValue {
         let body: JSONValue = ["name": .string(name), "config": config]
         let created: JSONValue
         do {
@@ -33,13 +37,17 @@ package struct RemoteConnectors: SQLConnectors {
         guard var info = created.members, let stored = info["config"]?.members else {
             throw endpoint.unexpectedResponse
         }
-        // The caller knows the values, and a plug-in's secret can have any name.
+        info["config"] = Self.maskingAll(stored)
+        return .object(info)
+    }
+
+    /// Leaves only the name and the class, because a plug-in's secret can have any name.
+    static func maskingAll(_ stored: JSONMembers) -> JSONValue {
         let shown = stored.map { member in
             let isPublic = ["name", "connector.class"].contains(exactly: member.name)
             return (member.name, isPublic ? member.value : .string(ConnectSecrets.mask))
         }
-        info["config"] = .object(JSONMembers(shown))
-        return .object(info)
+        return .object(JSONMembers(shown))
     }
 
     package func delete(_ name: String) async throws -> [String] {
@@ -66,7 +74,7 @@ package struct RemoteConnectors: SQLConnectors {
 
     package func plugins() async throws -> [JSONValue] { try await list("/connector-plugins") }
 
-    private func get(_ target: String) async throws -> JSONValue {
+    func get(_ target: String) async throws -> JSONValue {
         try await endpoint.call("GET", target, body: nil, authorization: authorization).json
     }
 
@@ -77,7 +85,7 @@ package struct RemoteConnectors: SQLConnectors {
         return elements
     }
 
-    private static func path(_ name: String) -> String {
+    static func path(_ name: String) -> String {
         "/connectors/" + HTTPAddress.escaped(name)
     }
 
@@ -100,7 +108,7 @@ package struct RemoteConnectors: SQLConnectors {
     }
 
     /// Returns a function that takes the secrets of a configuration out of a text, in which Kafka Connect may repeat them.
-    private static func masking(_ config: JSONValue?) -> (String) -> String {
+    static func masking(_ config: JSONValue?) -> (String) -> String {
         let pairs = (config?.members ?? [:]).map { ($0.name, $0.value.text ?? "") }
         let redaction = Redaction(ConnectSettings(pairs), resolved: [])
         return { redaction($0) }

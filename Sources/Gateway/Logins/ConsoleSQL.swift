@@ -1,10 +1,13 @@
 internal import ApusHTTP
 internal import ApusPrimitives
 
-/// What the console needs of SQL besides ksqlDB's routes: a token, and statements that cannot write.
+/// What the console needs of SQL besides ksqlDB's routes: a token, statements that cannot write, and changes of
+/// connectors.
 enum ConsoleSQL {
     /// As `/ksql`, but it runs nothing if one of the statements writes.
     static let readOnlyPath = "/apus/read-only"
+    /// See `ConsoleConnectors`.
+    static let connectorsPath = "/apus/connectors"
     /// No token of the registry begins like this, because those have no full stop.
     static let tokenPrefix = ConsoleTokens.prefix + "sql."
 
@@ -15,7 +18,7 @@ enum ConsoleSQL {
     /// Whether the console's token in this request is good for its path.
     static func tokenFits(_ request: HTTPRequest) -> Bool {
         hasToken(request)
-            ? ["/query", "/ksql", readOnlyPath].contains(request.path)
+            ? ["/query", "/ksql", readOnlyPath, connectorsPath].contains(request.path)
             : ConsoleRoutes.Path(rawValue: request.path) != nil
     }
 

@@ -6,6 +6,7 @@ internal import ApusJSONText
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSQL
+internal import ApusSecurity
 
 /// ksqlDB's REST API. `SQLRoutes+Queries.swift` has the routes that respond with rows.
 final class SQLRoutes: Sendable {
@@ -55,6 +56,8 @@ final class SQLRoutes: Sendable {
             return try await withTaskExecutorPreference(StatementThread()) {
                 HTTPResponse(.array(try await run(SQLRequest(request), for: caller, departure)))
             }
+        case ("POST", ConsoleSQL.connectorsPath):
+            return HTTPResponse(try await changeConnector(request, for: caller))
         case ("POST", "/close-query"): return try closeQuery(request, for: caller)
         case (_, "/inserts-stream"):
             throw RegistryError(
@@ -92,6 +95,28 @@ final class SQLRoutes: Sendable {
         try requireStarted()
         guard let kafka = caller.client?.kafka else { throw RegistryError.stopping }
         return kafka
+    }
+
+    private func changeConnector(_ request: HTTPRequest, for caller: Caller) async throws
+        -> JSONValue
+    {
+        _ = try client(of: caller)
+        try SQLRights(user: caller.rights).requireForConnectors(changing: true)
+        // The type also keeps out the forms of other sites, which cannot send it.
+        guard request.mediaType == HTTPResponse.plainJSON else {
+            throw RegistryError(415, "Content-Type must be application/json.")
+        }
+        let given = request.fields["authorization"].map { Secret($0) }
+        guard let connectors = connectors(of: caller, authorization: given) else {
+            throw RegistryError(400, "Set the gateway's connect.listeners or sql.connect.url.")
+        }
+        return try await ConsoleConnectors(request.body, on: connectors).perform()
+    }
+
+    /// A console's token means nothing to Connect's routes, so they get the login that it stands for.
+    private func connectors(of caller: Caller, authorization: Secret?) -> RemoteConnectors? {
+        instance.connect?.connectors(
+            authorization: caller.client?.credential?.field ?? authorization)
     }
 
     // MARK: The server
@@ -172,9 +197,7 @@ final class SQLRoutes: Sendable {
                 connection = instance.connection(
                     on: try client(of: caller), SQLRights(user: caller.rights))
                 connection.session.followsFromStart = followsFromStart
-                // A console's token means nothing to Connect's routes, so they get the login that it stands for.
-                connection.connectors = instance.connect?.connectors(
-                    authorization: caller.client?.credential?.field ?? request.authorization)
+                connection.connectors = connectors(of: caller, authorization: request.authorization)
                 guard let entity = try await run(statement, &connection, &warnings, for: caller)
                 else { continue }
                 var result: JSONMembers = [

@@ -33,11 +33,12 @@ struct SQLRelayTests {
         arguments: [
             (SQLRelay.Route.statements, true, "/ksql"), (.statements, false, "/apus/read-only"),
             (.query, true, "/query"), (.query, false, "/query"),
+            (.connectors, true, "/apus/connectors"),
         ])
     func paths(route: SQLRelay.Route, isWritable: Bool, path: String) throws {
         let call = try relay().call(route, .empty, for: nil, isWritable: isWritable)
         #expect(call.address == (try HTTPAddress("http://sql:8088" + path)))
-        #expect(call.isRepeatable == (path != "/ksql"))
+        #expect(call.isRepeatable == !["/ksql", "/apus/connectors"].contains(path))
     }
 
     @Test("the registry and SQL each get their own token")

@@ -45,6 +45,9 @@ class Worker(BaseHTTPRequestHandler):
             "GET /connectors": (200, ["a/b c"]),
             "GET /connectors?expand=info&expand=status": (200, {"a/b c": {"info": info, "status": state}}),
             "POST /connectors": (400, {"message": f"Invalid value {PASSWORD}"}) if b"bad" in body else (201, info),
+            "GET /": (200, {"commit": "0123abcd"}),
+            "GET /connectors/a%2Fb%20c/config": (200, info["config"] | {"pin": "4711"}),
+            "PATCH /connectors/a%2Fb%20c/config": (400, {"message": f"Invalid value {PASSWORD}"}),
             "DELETE /connectors/a%2Fb%20c": (200, None),
         }.get(f"{self.command} {self.path}", (404, {"error_code": 404, "message": "HTTP 404 Not Found"}))
         self.send_response(status)
@@ -52,7 +55,7 @@ class Worker(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(json.dumps(value).encode())
 
-    do_GET = do_POST = do_DELETE = respond
+    do_GET = do_POST = do_DELETE = do_PATCH = respond
 
     def log_message(self, *_):
         pass
@@ -130,6 +133,15 @@ class Statements(Lab):
         self.assertEqual([status for status, _ in responses], [200, 400, 400, 200, 200], responses)
         self.assertEqual(responses[3][1][0]["connectors"][0]["errors"], ["cannot log in with ******"])
         self.assertEqual(responses[4][1][0]["warnings"], [{"message": 'the slot "s" stays'}])
+        show = {"action": "show", "name": "a/b c"}
+        self.assertEqual(call(gateway.sql, "POST", "/apus/connectors", show, basic("guest"))[0], 403)
+        shown = call(gateway.sql, "POST", "/apus/connectors", show, basic("admin"))[1]
+        self.assertEqual(shown, {"connector.class": "x.Y", "db.password": "******", "pin": "******"})
+        edited = {"connector.class": "x.Y", "db.password": "******", "batch": 5}
+        edit = show | {"action": "edit", "shown": json.dumps(shown), "config": json.dumps(edited)}
+        responses.append(call(gateway.sql, "POST", "/apus/connectors", edit, basic("admin")))
+        self.assertEqual(responses[-1][1]["message"], "Invalid value ******")
+        self.assertEqual(json.loads(asked[-1][3]), {"pin": None, "batch": "5"})
         self.assertNotIn(PASSWORD, f"{responses} {gateway.output}")
         self.assertEqual(json.loads(asked[0][3])["config"]["db.password"], PASSWORD)
         self.assertEqual({each[2] for each in asked}, set(basic("admin").values()))

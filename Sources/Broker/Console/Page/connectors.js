@@ -1,4 +1,4 @@
-// The connectors, as the SQL gateway lists them.
+// The connectors, as the SQL gateway lists them, and the dialogs that change them.
 
 /** @param {Connector} connector */
 function connectorState({ state, errors }) {
@@ -10,6 +10,75 @@ function connectorState({ state, errors }) {
 
 /** @param {string} text */
 const warningLine = text => el('div.warn', `${text}`);
+
+/** @param {Fields} request @returns {Promise<Fields>} */
+const changeConnector = async request => (await askGateway('connectors', request)).json();
+
+/**
+ * @param {string} title
+ * @param {string} verb
+ * @param {Fields} request The values of the dialog's fields are added to it.
+ * @param {...Content} content
+ */
+function offerConnectorChange(title, verb, request, ...content) {
+  /** @param {Fields} values */
+  async function submit(values) {
+    await changeConnector({ ...request, ...values });
+    go(address('connectors'));
+  }
+  const buttons = el('div.bar', el('button.primary', verb), button('Cancel', closeDialog));
+  dialog(title, form(submit, content, buttons));
+}
+
+/** @param {object} more */
+const configField = more =>
+  field('Configuration, as JSON', 'config', { rows: 14, required: true, ...more }, 'textarea');
+
+function createConnector() {
+  offerConnectorChange(
+    'New connector',
+    'Create',
+    { action: 'create' },
+    field('Name', 'name', { required: true }),
+    configField({ placeholder: '{\n  "connector.class": "…"\n}' }),
+  );
+}
+
+/** @param {string} name */
+async function editConnector(name) {
+  const view = find('main');
+  const shown = JSON.stringify(await changeConnector({ action: 'show', name }), null, 2);
+  if (!view.isConnected || find('dialog[open]')) return;
+  offerConnectorChange(
+    `Edit ${name}`,
+    'Save',
+    { action: 'edit', name, shown },
+    configField({ value: shown }),
+    note('Leave ****** to keep a secret. A change restarts the connector.'),
+  );
+}
+
+/** What each command does. @type {Fields} */
+const connectorCommands = {
+  Pause: 'It keeps its offsets, and a database keeps its log for a change capture.',
+  Resume: 'It goes on from its offsets. A first copy that was under way begins again.',
+  Restart: 'It goes on from its offsets. A first copy that is under way begins again.',
+};
+
+/** @param {Connector} connector */
+function connectorActions({ name, state }) {
+  const verbs = /^(PAUSED|STOPPED)/.test(state) ? ['Resume'] : ['Pause', 'Restart'];
+  /** The name keeps the focus on its button when the list is redrawn. @param {string} verb */
+  const control = verb =>
+    Object.assign(button(verb, () => open(verb)), { name: `${verb} ${name}` });
+  /** @param {string} verb */
+  function open(verb) {
+    if (verb === 'Edit') return editConnector(name).catch(report);
+    const request = { action: verb.toLowerCase(), name };
+    offerConnectorChange(`${verb} ${name}`, verb, request, note(connectorCommands[verb]));
+  }
+  return ['Edit', ...verbs].map(verb => [control(verb), ' ']);
+}
 
 /** @type {Record<string, (connector: Connector) => Content>} */
 const connectorColumns = {
@@ -44,7 +113,10 @@ const connectorDescription = ({ connectorClass, status, topics }) => [
 
 /** @param {HTMLElement} view */
 function connectorsView(view) {
-  const list = listing('connector', connectorColumns);
-  fill(view, heading('Connectors'), list.parts);
+  const list = listing('connector', {
+    ...connectorColumns,
+    ...(isWritable && { Actions: connectorActions }),
+  });
+  fill(view, heading('Connectors', action('New connector', createConnector)), list.parts);
   repeat(view, async () => list.update((await askCatalog('SHOW CONNECTORS;'))[0].connectors));
 }

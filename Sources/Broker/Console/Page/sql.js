@@ -8,6 +8,17 @@ const lineLimit = 8e6;
 const sqlError = refusal => Error(refusal.message, { cause: refusal });
 
 /**
+ * Returns the gateway's response when its head has come.
+ * @param {'query' | 'statements' | 'connectors'} route
+ * @param {object} request
+ * @param {AbortSignal} [signal]
+ */
+const askGateway = (route, request, signal) =>
+  responseTo(`sql/${route}`, JSON.stringify(request), signal).catch(error => {
+    throw error.cause === 422 ? sqlError(JSON.parse(error.message)) : error;
+  });
+
+/**
  * Gives `take` each line of the response as it comes. Aborting ends the request in the gateway too.
  * @param {'query' | 'statements'} route
  * @param {string} ksql
@@ -16,10 +27,7 @@ const sqlError = refusal => Error(refusal.message, { cause: refusal });
  * @param {(line: string) => void} take
  */
 async function readLines(route, ksql, streamsProperties, signal, take) {
-  const body = JSON.stringify({ ksql, streamsProperties });
-  const response = await responseTo(`sql/${route}`, body, signal).catch(error => {
-    throw error.cause === 422 ? sqlError(JSON.parse(error.message)) : error;
-  });
+  const response = await askGateway(route, { ksql, streamsProperties }, signal);
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   /** @param {string} line */
   function accept(line) {
