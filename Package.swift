@@ -247,6 +247,7 @@ let sources: [Target] = [
         "Registry/SchemaSQL",
         ["EventsSQL", "JSONText", "Primitives", "SQL", "SchemaClient", "Schemas"]),
 
+    cModule("Connect/CCipher", ["CPlatform"]),
     cModule("Connect/CPostgres", ["CPlatform"]),
     module("Connect/ConnectData", ["Events", "JSONText", "LogCore", "Patterns", "Primitives"]),
     module(
@@ -271,9 +272,9 @@ let sources: [Target] = [
     module(
         "Connect/Connectors",
         [
-            "Catalogs", "Codecs", "ConnectAvro", "ConnectData", "ConnectFiles", "ConnectPostgres",
-            "ConnectSinks", "ConnectTransforms", "Events", "JSONText", "LogCore", "Primitives",
-            "Revisions",
+            "CCipher", "Catalogs", "Codecs", "ConnectAvro", "ConnectData", "ConnectFiles",
+            "ConnectPostgres", "ConnectSinks", "ConnectTransforms", "Events", "JSONText", "LogCore",
+            "Primitives", "Revisions", "Security",
         ]),
     module(
         "Connect/ConnectSQL",

@@ -1,6 +1,8 @@
 """Connectors go on from what an earlier release stored. `stored.py` calls this in the sample's folder."""
 
+import base64
 import json
+import os
 import re
 import subprocess
 from collections.abc import Callable, Iterator
@@ -89,6 +91,7 @@ def check_node(
     bucket = BucketServer("minio", Path("minio").absolute(), name=sink["s3.bucket.name"], login=login, port=port)
     settings = dict(line.split("=", 1) for line in description["gateway"])
     settings["connect.file.dirs"] = str(Path("files").absolute())
+    settings["connect.encryption.key"] = base64.b64encode(os.urandom(32)).decode()
     address = settings["connect.listeners"].removeprefix("http://")
     worker = gateway.Gateway(gateway.beside(node.brokerd), Path("gateway-log"), node.address, settings)
     with bucket:
@@ -97,6 +100,9 @@ def check_node(
                 bucket.request("PUT", str(path.relative_to("bucket")), path.read_bytes())
         with worker, running(apus, "connect", "run", "solo.json", "-b", node.address):
             check_catalog(address, description["connectors"])
+            require("the sink's secret", True, lambda: "encrypted 1 record of" in worker.log_text(), PATIENCE)
+            # The sink reads its secret again, which is encrypted by now.
+            gateway.call(address, "POST", "/connectors/to-bucket/restart")
             append_more(description)
             for name in description["connectors"]:
                 gateway.call(address, "PUT", f"/connectors/{name}/resume")

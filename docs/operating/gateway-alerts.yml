@@ -87,6 +87,13 @@ groups:
         annotations:
           summary: "A database keeps more than 10 GiB of its log for a connector of {{ $labels.instance }}. Get that connector going before the database's disk is full."
 
+      - alert: ApusConnectorSecretsUnencrypted
+        expr: apus_connect_unencrypted > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has no key, so connectors' secrets lie in their topic in the clear. Give all gateways the same connect.encryption.key."
+
       - alert: ApusGatewayErrors
         expr: sum by (job, instance) (rate(apus_gateway_responses_total{status=~"5.."}[5m])) / sum by (job, instance) (rate(apus_gateway_responses_total[5m])) > 0.05
         for: 5m

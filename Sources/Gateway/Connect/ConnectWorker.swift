@@ -38,7 +38,8 @@ final class ConnectWorker: Sendable {
                         || topic.hasPrefix(SQLSettings.defaultCatalog) && topic.hasSuffix(end)
                 }
         }
-        cluster = try ConnectCluster(events, host: host, limit: settings.maximumConnectors)
+        cluster = try ConnectCluster(
+            events, host: host, limit: settings.maximumConnectors, keys: settings.encryptionKeys)
         instance = try ConnectInstance(cluster, name: id) { world.log($0, $1.printable) }
         let trial = ConnectorPlan(
             ConnectSettings([("connector.class", "FileStreamSink")]), host: host)
@@ -104,7 +105,9 @@ final class ConnectWorker: Sendable {
                 name: "apus_connect_\(name)", help: help, isCounter: name.hasSuffix("_total"),
                 samples: [([:], .signed(Int64(value)))])
         }
-        let retained = statuses.filter { $0.state != .standby }.compactMap(\.retainedBytes).max()
+        let retained =
+            statuses.filter { $0.state != .standby }.compactMap(\.retainedBytes)
+            + instance.idleRetainedBytes.values
         return [
             GatewayMetric(
                 name: "apus_connect_connectors",
@@ -120,13 +123,16 @@ final class ConnectWorker: Sendable {
                 "up",
                 "0 while connectors start, and while their catalog cannot be read or has lost some.",
                 isWorking && !instance.hasLostConnectors ? 1 : 0),
+            metric(
+                "unencrypted", "Connectors whose secrets lie in their topic without encryption.",
+                instance.exposedConnectors),
             metric("records_total", "Records that connectors have committed.", totals.records),
             metric(
                 "set_aside_records_total", "Bad records that connectors have set aside.",
                 totals.setAside),
             metric(
                 "retained_bytes", "The most that a database keeps of its log for one connector.",
-                retained ?? 0),
+                retained.max() ?? 0),
         ]
     }
 }

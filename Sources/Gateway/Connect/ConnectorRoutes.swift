@@ -72,7 +72,7 @@ struct ConnectorRoutes {
         if parts.isEmpty { return .array(connectors.map { .string($0.name) }) }
         let reports = try await worker.instance.reports()
         let members = connectors.map { connector in
-            let view = ConnectorView(connector, reports: reports, worker: worker.id)
+            let view = self.view(of: connector, reports: reports)
             var shown = JSONMembers()
             if parts.contains("status") { shown["status"] = view.status }
             if parts.contains("info") { shown["info"] = view.info }
@@ -82,9 +82,15 @@ struct ConnectorRoutes {
     }
 
     private func view(_ name: String) async throws -> ConnectorView {
+        view(of: try await cluster.connector(name), reports: try await worker.instance.reports())
+    }
+
+    private func view(of connector: StoredConnector, reports: [CatalogReport<ConnectorStatus>])
+        -> ConnectorView
+    {
         ConnectorView(
-            try await cluster.connector(name), reports: try await worker.instance.reports(),
-            worker: worker.id)
+            connector, reports: reports, worker: worker.id,
+            retainedBytes: worker.instance.idleRetainedBytes[connector.name.exact])
     }
 
     private static func number(_ text: String, in view: ConnectorView) throws -> Int {

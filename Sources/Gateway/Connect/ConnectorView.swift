@@ -18,11 +18,17 @@ struct ConnectorView {
     private(set) var tasks: [TaskView]
     /// That of the task which is worst off.
     private var summary: TaskView
+    private let retainedBytes: Int64?
 
-    /// - Parameter worker: what is shown if no instance works on the connector.
+    /// - Parameters:
+    ///   - worker: what is shown if no instance works on the connector.
+    ///   - retainedBytes: likewise.
     init(
-        _ connector: StoredConnector, reports: [CatalogReport<ConnectorStatus>] = [], worker: String
+        _ connector: StoredConnector, reports: [CatalogReport<ConnectorStatus>] = [],
+        worker: String,
+        retainedBytes: Int64? = nil
     ) {
+        self.retainedBytes = retainedBytes
         self.connector = connector
         let found = connector.statuses(in: reports)
         // An instance that is still joining the group would otherwise hide one that works.
@@ -85,8 +91,9 @@ struct ConnectorView {
             result["warnings"] = .array(status.warnings.map(JSONValue.string))
             result["records"] = .integer(status.records)
             result["records_set_aside"] = .integer(status.setAside)
-            result["retained_bytes"] = status.retainedBytes.map(JSONValue.integer)
         }
+        let retained = tasks[number].status?.retainedBytes ?? retainedBytes
+        result["retained_bytes"] = retained.map(JSONValue.integer)
         return .object(result)
     }
 

@@ -1,4 +1,5 @@
 internal import ApusConnectData
+internal import ApusConnectors
 internal import ApusNetworking
 internal import ApusPrimitives
 
@@ -13,6 +14,8 @@ struct ConnectorSettings: Sendable, Unprintable {
     var workerID: String?
     var maximumConnectors = 32
     var confinement = ConnectHost.Confinement()
+    /// The first one encrypts the connectors' secrets, and each decrypts them.
+    var encryptionKeys: [EncryptionKey] = []
     /// The converters of connectors that name none, with their settings.
     var converters = ConnectSettings()
     /// The variables with which the process was started.

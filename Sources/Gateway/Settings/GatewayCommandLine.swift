@@ -74,6 +74,7 @@ enum GatewayCommandLine {
             [("bootstrap.servers", "the cluster (127.0.0.1:9092)")]
             + GatewayKey.all.map { ($0.name, $0.help) }
             + [
+                ("connect.encryption.key.file", "a file with the value of connect.encryption.key"),
                 ("schema.registry.url", "another registry, from which records and SQL get schemas"),
                 ("kafkastore.*", "a property of the Kafka client, such as security.protocol"),
                 ("ssl.*", "the key store and trust store of https listeners, by Kafka's names"),

@@ -1,4 +1,5 @@
 internal import ApusConnectData
+internal import ApusConnectors
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSchemas
@@ -203,6 +204,15 @@ struct GatewayKey: Sendable {
         },
         Self("connect.max.connectors", "connectors in the catalog (32)") {
             $1.connect.maximumConnectors = try number($0, in: 0...1024)
+        },
+        Self(
+            EncryptionKey.setting, "encrypts connectors' secrets; further keys only decrypt (none)"
+        ) {
+            let texts = $0.split { $0 == "," || $0.isWhitespace }
+            $1.connect.encryptionKeys = texts.compactMap { EncryptionKey(String($0)) }
+            guard !texts.isEmpty, $1.connect.encryptionKeys.count == texts.count else {
+                throw Expected(text: "keys of 32 bytes in Base64, as from openssl rand -base64 32,")
+            }
         },
         Self("connect.file.dirs", "the directories whose files connectors may use (none)") {
             $1.connect.confinement.fileDirectories = try directories($0)

@@ -1,5 +1,6 @@
 internal import ApusClient
 internal import ApusConnectData
+internal import ApusConnectors
 internal import ApusHTTP
 internal import ApusNetworking
 internal import ApusPrimitives
@@ -41,6 +42,10 @@ struct LoadedSettings {
                 key: property.key, value: resolved.value, origin: property.origin)
         }
         let origins = given.mapValues(\.origin)
+        // The packaged settings name this file, which a gateway without connectors need not have.
+        if ConfigurationText.trim(given["connect.listeners"]?.value ?? "").isEmpty {
+            given[EncryptionKey.setting + ".file"] = nil
+        }
         problems += sources.readSecretFiles(&given)
         if isContainer { setContainerDefaults(properties.map(\.origin)) }
         settings.kafkaProperties["client.id"] = "apus-gateway"
@@ -222,7 +227,7 @@ struct LoadedSettings {
             let expected = (error as? GatewayKey.Expected)?.text ?? "\(error)"
             // A URL may have a password in it.
             let written = provided.written[key] ?? value
-            let shown = written.contains("@") ? "" : "=\(written)"
+            let shown = written.contains("@") || ForeignSettings.isSecret(key) ? "" : "=\(written)"
             problems.append("\(property.origin): \(property.key)\(shown): \(expected) expected")
         }
     }
@@ -240,10 +245,13 @@ struct LoadedSettings {
         let advice = meant.map { "; did you mean \($0)?" } ?? ""
         let isOurs =
             property.origin.hasPrefix("--") || property.origin.hasPrefix(ForeignSettings.ownPrefix)
-        let guards = ["read.only", "mode.mutability", "kafkastore.topic", "super.users"]
+        let guards = [
+            "read.only", "mode.mutability", "kafkastore.topic", "super.users",
+            EncryptionKey.setting,
+        ]
         let mustBeKnown =
             isOurs || isOfClient || ForeignSettings.isProtective(key)
-            || guards.contains(meant ?? "")
+            || guards.contains(meant ?? "") || key.hasPrefix("connect.encrypt")
             || ksqlOrigins.contains(property.origin) && KSQLVariables.isProtective(property)
             || ConnectVariables.isProtective(key)
         // The proxy's files pass these to Java's serializers, which have many more settings.

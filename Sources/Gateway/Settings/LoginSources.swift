@@ -1,3 +1,4 @@
+internal import ApusConnectors
 internal import ApusPrimitives
 internal import ApusSecurity
 
@@ -71,7 +72,10 @@ struct LoginSources {
     }
 
     private static func secretFile(_ key: String, _ name: String) -> (String, path: String)? {
-        let owners = [ForeignSettings.clientPrefix, ForeignSettings.remotePrefix, "ssl."]
+        let owners = [
+            ForeignSettings.clientPrefix, ForeignSettings.remotePrefix, "ssl.",
+            EncryptionKey.setting,
+        ]
         guard owners.contains(where: key.hasPrefix), !ForeignSettings.isIgnored(key) else {
             return nil
         }

@@ -51,15 +51,27 @@ struct DevCluster {
             let all = ["log.dirs=\(directory)/data"] + own + settings
             broker = try DevDaemon(
                 "brokerd", all, in: directory, log: log ?? "\(directory)/log", signals)
-            if services.hasGateway { registry = try startGateway(services, signals) }
+            if services.hasGateway {
+                let keepsData = settings.contains { $0.hasPrefix("log.dirs=") }
+                registry = try startGateway(services, keepsData: keepsData, signals)
+            }
         } catch {
             end()
             throw error
         }
     }
 
-    private func startGateway(_ services: Services, _ signals: ChildSignals) throws(DevDaemon
-        .NotStarted) -> DevDaemon
+    /// A key that ends with the gateway, unless the user has given one.
+    private static var encryptionSettings: [String] {
+        let variable = "APUS_GATEWAY_CONNECT_ENCRYPTION_KEY"
+        if PosixProcess.variables().keys.contains(where: { $0.hasPrefix(variable) }) { return [] }
+        let key = (0..<32).map { _ in UInt8(truncatingIfNeeded: PosixRandom().next()) }
+        return ["connect.encryption.key=\(Base64.encode(key))"]
+    }
+
+    /// - Parameter keepsData: whether the broker's topics outlast the command.
+    private func startGateway(_ services: Services, keepsData: Bool, _ signals: ChildSignals)
+        throws(DevDaemon.NotStarted) -> DevDaemon
     {
         var settings = [
             "bootstrap.servers=\(address)", "records.listeners=",
@@ -71,7 +83,10 @@ struct DevCluster {
                 "sql.state.dir=\(directory)/sql",
             ]
         }
-        if services.hasConnectors { settings.append("connect.listeners=http://127.0.0.1:0") }
+        if services.hasConnectors {
+            settings.append("connect.listeners=http://127.0.0.1:0")
+            if !keepsData { settings += Self.encryptionSettings }
+        }
         // These are meant for the command, and the gateway would take them for settings.
         let hidden = PosixProcess.variables().keys.filter { name in
             ["SCHEMA_REGISTRY_", "KAFKA_REST_", "KSQL_"].contains { name.hasPrefix($0) }

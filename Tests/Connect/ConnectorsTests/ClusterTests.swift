@@ -35,10 +35,25 @@ import Testing
             }
             return await tasks.reduce(into: [Int]()) { if let number = $1 { $0.append(number) } }
         }
-        let stored = try await cluster.secrets.settings(of: cluster.connector("out"))
-        #expect(winners.map { "word-\($0)" } == [stored?["confluent.topic.password"]])
+        let stored = try await cluster.secrets.settings(of: cluster.connector("out")).get()
+        #expect(winners.map { "word-\($0)" } == [stored["confluent.topic.password"]])
         let records = try await bench.records(of: "_apus-connect-secrets")
         #expect(records.count { $0.value != nil } - records.count { $0.value == nil } == 1)
+    }
+
+    @Test("the settings that a connector has already restart nothing, and another secret does")
+    func sameSettings() async throws {
+        var settings = sink
+        settings["confluent.topic.password"] = "word"
+        let first = try await cluster.put("out") { _ in settings }.connector
+        let reordered = ConnectSettings(settings.pairs.reversed().map { ($0, $1) })
+        for same in [settings, reordered, first.settings] {
+            #expect(try await cluster.put("out") { _ in same }.connector == first)
+        }
+        #expect(try await cluster.connector("out") == first)
+        settings["confluent.topic.password"] = "other"
+        let changed = try await cluster.put("out") { _ in settings }.connector
+        #expect(changed.generation == first.generation + 1)
     }
 
     @Test("a stopped connector counts as running on an instance that has not reached its revision")

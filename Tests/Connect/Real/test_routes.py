@@ -229,14 +229,40 @@ class Routes(Lab):
         seen += [self.ask(400, "PUT /connectors/in/config", moved), self.ask(200, "PUT /connectors/in/config", shown),
                  self.ask(200, validate, settings | {"my.password": PASSWORD}),
                  self.ask(400, "PUT /connectors/in/config", f'{{"{name}": {PASSWORD}}}'.encode())]
+        # Only the last of these adds an entry to the catalog, which restarts the connector.
+        self.ask(200, "PUT /connectors/in/config", dict(reversed(settings.items())))
+        self.ask(200, "PATCH /connectors/in/config", {name: PASSWORD, "absent": None})
+        self.ask(200, "PUT /connectors/in/config", shown | {"batch.size": 5})
+        entries = [json.loads(record.value()) for record in self.broker.reader("_apus-connect-catalog").at_least(2)]
+        self.assertEqual([entry["connector"]["config"].get("batch.size") for entry in entries], [None, "5"])
         seen += [self.ask(200, f"GET /connectors{rest}") for rest in ("/in", "/in/tasks", "?expand=info&expand=status")]
-        seen += [record.value().decode() for record in self.broker.reader("_apus-connect-catalog").at_least(2)]
-        self.assertNotIn(PASSWORD, json.dumps(seen) + self.gateway.output)
+        self.assertNotIn(PASSWORD, json.dumps(seen + entries) + self.gateway.output)
         kept = [record.value() for record in self.broker.reader("_apus-connect-secrets").at_least(3)]
         self.assertEqual([value and json.loads(value)[name] for value in kept], [PASSWORD, PASSWORD, None])
         for path in ("records", "partitions/0/records?offset=0"):
             self.assertEqual(call(records, "GET", f"/topics/_apus-connect-secrets/{path}")[0], 403)
         self.assertEqual(call(records, "POST", "/topics/_apus-connect-catalog", {"records": []})[0], 403)
+
+    def test_a_name_that_is_given_twice_is_refused(self):
+        records, sql = free_port(), free_port()
+        self.start(f"records.listeners=http://127.0.0.1:{records}", f"sql.listeners=http://127.0.0.1:{sql}")
+        twice = json.dumps(self.source())[:-1] + ', "topic": "other"}'
+        validate = "PUT /connector-plugins/FileStreamSource/config/validate"
+        cluster = self.ask(200, "GET /")["kafka_cluster_id"]
+        v2 = {"Content-Type": "application/vnd.kafka.json.v2+json"}
+        for port, request, body, headers in [
+            (self.gateway.port, "POST /connectors", f'{{"name": "in", "config": {twice}}}', {}),
+            (self.gateway.port, "PUT /connectors/in/config", twice, {}),
+            (self.gateway.port, validate, json.dumps(twice), {}),
+            (records, "POST /topics/keys", '{"records": [{"key": "a", "key": "b", "value": 1}]}', v2),
+            (records, f"POST /v3/clusters/{cluster}/topics/keys/records", '{"value": null, "value": null}', {}),
+            (sql, "POST /ksql", '{"ksql": "SHOW STREAMS;", "ksql": "SHOW TABLES;"}', {}),
+            (int(self.gateway.registry.rpartition(":")[2]), "PUT /config",
+             '{"compatibility": "FULL", "compatibility": "NONE"}', {}),
+        ]:
+            with self.subTest(request):
+                status, answer = call(port, *request.split(), body.encode(), headers)
+                self.assertTrue(status == 400 and "same name" in answer["message"], answer)
 
     def test_sql_neither_reads_the_secrets_nor_changes_the_connectors_topics(self):
         port = free_port()
@@ -347,7 +373,7 @@ class Routes(Lab):
         command = [BIN / "gatewayd", "--container"]
         for variables, status in [(confluent, 201), (worker, 200)]:
             self.gateway = Process(self, command, ready="ready connect=", env=shared | variables)
-            self.assertEqual(call(port, "PUT", "/connectors/in/config", self.source())[0], status)
+            self.assertEqual(call(port, "PUT", "/connectors/in/config", self.source(topic=f"t{status}"))[0], status)
             self.assertNotRegex(self.gateway.output, "ignored|converter of their own")
             self.gateway.stop(signal.SIGTERM)
         self.broker.reader("_apus-connect_one-catalog").at_least(2)
@@ -365,16 +391,18 @@ class Routes(Lab):
             self.assertIn(f"CONNECT_{name}", refused.output)
             self.assertNotIn(PASSWORD, refused.output)
 
-    def test_apus_dev_names_the_routes(self):
+    def test_apus_dev_names_the_routes_and_encrypts_secrets(self):
         folder = self.folder()
-        script = 'echo "at $CONNECT_URL." && read -r _'
-        dev = Process(self, [BIN / "apus", "dev", "--connect", "sh", "-c", script], ready="at http://127.0.0.1:",
-                      env=os.environ | {"APUS_GATEWAY_CONNECT_FILE_DIRS": str(folder)}, stdin=subprocess.PIPE)
+        script = 'echo "at $CONNECT_URL." && read -r _ && "$0" consume _apus-connect-secrets'
+        dev = Process(self, [BIN / "apus", "dev", "--connect", "sh", "-c", script, BIN / "apus"],
+                      ready="at http://127.0.0.1:", stdin=subprocess.PIPE,
+                      env=os.environ | {"APUS_GATEWAY_CONNECT_FILE_DIRS": str(folder)})
         connection = http.client.HTTPConnection(dev.output.split("//")[1].split(".\n")[0], timeout=60)
         self.addCleanup(connection.close)
         settings = {"connector.class": SOURCE, "file": str(folder / "in"), "topic": "lines"}
-        connection.request("PUT", "/connectors/a%2Fb/config", json.dumps(settings))
+        connection.request("PUT", "/connectors/a%2Fb/config", json.dumps(settings | {"confluent.topic.password": PASSWORD}))
         response = connection.getresponse()
         self.assertEqual((response.status, response.headers["Location"]), (201, "/connectors/a%2Fb"))
         dev.process.communicate(b"\n")
         self.assertEqual(dev.wait(), 0)
+        self.assertIn("aes-256-gcm:", dev.output)

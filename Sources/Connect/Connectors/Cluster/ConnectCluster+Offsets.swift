@@ -31,7 +31,7 @@ extension ConnectCluster {
         guard current.target == .stopped else { throw ConnectRefusal.notStopped(name: name) }
         guard current == stopped else { return try await changeOffsets(of: name, to: entries) }
         if let entries {
-            let settings = try await secrets.settings(of: stopped) ?? stopped.settings
+            let settings = (try? await secrets.settings(of: stopped).get()) ?? stopped.settings
             let plan = try ConnectorPlan.valid(settings, host: host)
             do {
                 try await ConnectorOffsets(plan, on: log, host: host).change(entries)
@@ -53,10 +53,10 @@ extension ConnectCluster {
     package func resetActiveTopics(of name: String) async throws {
         let marks = try await storedOffsets(of: connector(name)).topicMarks()
         let members = JSONMembers(marks.map { ($0.topic, JSONValue.integer($0.mark)) })
-        try await secrets.store(.object(members), as: Self.marksKey(name))
+        try await secrets.write(.object(members), as: Self.marksKey(name), encryption: nil)
     }
 
-    static func marksKey(_ name: String) -> String { "topics:" + name }
+    static func marksKey(_ name: String) -> String { SecretsTopic.marksPrefix + name }
 
     /// It needs no secret, so it works for a connector that has lost them.
     private func storedOffsets(of connector: StoredConnector) throws -> ConnectorOffsets {

@@ -22,16 +22,26 @@ package enum ConnectRefusal: Error {
 /// A connector's old secrets are deleted only once the catalog has accepted the entry that replaces
 /// or deletes them. If it does not accept that entry, the new secrets are deleted instead.
 package final class ConnectCluster: Sendable {
+    /// What a request comes to.
+    private enum Change {
+        case nothing
+        /// It starts the connector again. nil deletes it.
+        case entry(StoredConnector?)
+    }
+
     package let topics: CatalogTopics<ConnectCatalog, ConnectorStatus>
     package let log: EventLog
     package let host: ConnectHost
     let secrets: SecretsTopic
     private let limit: Int
 
-    /// - Parameter limit: how many connectors the catalog may have.
-    package init(_ log: EventLog, host: ConnectHost, limit: Int) throws {
+    /// - Parameters:
+    ///   - limit: how many connectors the catalog may have.
+    ///   - keys: the first one encrypts secrets, and each decrypts them.
+    package init(_ log: EventLog, host: ConnectHost, limit: Int, keys: [EncryptionKey] = []) throws
+    {
         topics = try CatalogTopics(.log(log), name: host.catalog)
-        secrets = SecretsTopic(of: host.catalog, in: log)
+        secrets = SecretsTopic(of: host.catalog, in: log, keys: keys)
         self.log = log
         self.host = host
         self.limit = limit
@@ -44,23 +54,28 @@ package final class ConnectCluster: Sendable {
         return found
     }
 
-    /// The settings with the secrets that their masks stand for, if a connector of that name has them.
-    private func unmasked(_ settings: ConnectSettings, of former: StoredConnector?) async throws
-        -> ConnectSettings
+    /// Its settings with their secrets, or why those cannot be read. Both are nil without a connector.
+    private func wholeSettings(of connector: StoredConnector?) async throws
+        -> (ConnectSettings?, unreadable: ConnectError?)
     {
-        let known =
-            if let former { try await secrets.settings(of: former) } else { ConnectSettings?.none }
-        return try ConnectSecrets.unmasked(settings, from: known)
+        guard let connector else { return (nil, nil) }
+        switch try await secrets.settings(of: connector) {
+        case .success(let settings): return (settings, nil)
+        case .failure(let reason): return (nil, reason)
+        }
     }
 
     /// What a configuration's settings are, and what is wrong with them. It changes nothing.
     package func validate(_ given: ConnectSettings) async throws -> (
         definitions: [SettingDefinition], problems: [(name: String, text: String)]
     ) {
-        let former = try await topics.catalog()[given["name"] ?? ""]
+        let (former, unreadable) = try await wholeSettings(
+            of: topics.catalog()[given["name"] ?? ""])
         var whole = given
         var problems: [(name: String, text: String)] = []
-        do { whole = try await unmasked(given, of: former) } catch let error as ConnectError {
+        do {
+            whole = try ConnectSecrets.unmasked(given, from: former, unreadable: unreadable)
+        } catch {
             let name =
                 given.pairs.map(\.name).first { error.description.hasPrefix($0 + ": ") } ?? "name"
             problems = [(name, String(error.description.trimmingPrefix(name + ": ")))]
@@ -70,7 +85,8 @@ package final class ConnectCluster: Sendable {
         return (plan.definitions, problems + others)
     }
 
-    /// Creates a connector or replaces its settings, and returns it with whether it is new.
+    /// Creates a connector or replaces its settings, and returns it with whether it is new. The settings that it has
+    /// already, in any order, add no entry to the catalog, so they restart nothing.
     ///
     /// - Parameters:
     ///   - target: that of a new one.
@@ -86,12 +102,18 @@ package final class ConnectCluster: Sendable {
             if old == nil, catalog.connectors.count >= limit {
                 throw ConnectRefusal.full(limit: limit)
             }
-            let whole = try await unmasked(given, of: old)
+            let (former, unreadable) = try await wholeSettings(of: old)
+            let whole = try ConnectSecrets.unmasked(given, from: former, unreadable: unreadable)
             let isSource = try ConnectorPlan.valid(whole, host: host).isSource
             let masked = ConnectSecrets.masked(whole)
-            return StoredConnector(
-                name: name, settings: masked, isSource: isSource, target: old?.target ?? target,
-                secretsKey: try await secrets.store(whole, masked: masked))
+            if former == whole, old?.settings == masked { return .nothing }
+            var new = StoredConnector(
+                name: name, settings: masked, isSource: isSource, target: old?.target ?? target)
+            if masked != whole {
+                try await requireKeyIfUsed(in: catalog)
+                new.secretsKey = try await secrets.store(whole, masked: masked)
+            }
+            return .entry(new)
         }
         guard let new else { throw ConnectRefusal.unknown(name: name) }
         return (new, old == nil)
@@ -101,14 +123,14 @@ package final class ConnectCluster: Sendable {
     @discardableResult package func set(_ name: String, to target: StoredConnector.Target?)
         async throws -> StoredConnector
     {
-        let known = try await connector(name)
-        if known.target == target { return known }
         let changed = try await change(name) { catalog in
             guard var connector = catalog[name] else { throw ConnectRefusal.unknown(name: name) }
+            if connector.target == target { return .nothing }
             connector.target = target ?? connector.target
-            return connector
+            return .entry(connector)
         }
-        return changed.new ?? known
+        guard let new = changed.new else { throw ConnectRefusal.unknown(name: name) }
+        return new
     }
 
     /// As in Kafka Connect, the connector's offsets stay.
@@ -117,7 +139,7 @@ package final class ConnectCluster: Sendable {
     package func delete(_ name: String) async throws -> String? {
         let old = try await change(name) { catalog in
             guard catalog[name] != nil else { throw ConnectRefusal.unknown(name: name) }
-            return nil
+            return .entry(nil)
         }.old
         if try await secrets.value(of: Self.marksKey(name)) != nil {
             try await secrets.remove(Self.marksKey(name))
@@ -130,7 +152,7 @@ package final class ConnectCluster: Sendable {
         ConnectorPlan(connector.settings, host: host).leftover
     }
 
-    private func change(_ name: String, _ decide: (ConnectCatalog) async throws -> StoredConnector?)
+    private func change(_ name: String, _ decide: (ConnectCatalog) async throws -> Change)
         async throws
         -> (old: StoredConnector?, new: StoredConnector?)
     {
@@ -138,7 +160,7 @@ package final class ConnectCluster: Sendable {
             try Task.checkCancellation()
             let catalog = try await topics.catalog()
             let old = catalog[name]
-            var new = try await decide(catalog)
+            guard case .entry(var new) = try await decide(catalog) else { return (old, old) }
             let token = "\(UUID128.random(host.runtime.world.random))"
             let revision = catalog.revisions.current
             let counts = try await topics.append(

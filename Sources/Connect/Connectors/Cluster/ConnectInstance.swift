@@ -1,7 +1,7 @@
 package import ApusCatalogs
 internal import ApusConnectData
 internal import ApusEvents
-internal import ApusPrimitives
+package import ApusPrimitives
 internal import ApusRevisions
 
 /// One instance: it runs each connector of a catalog that is not paused or stopped, and reports on them. Its
@@ -36,6 +36,8 @@ package final class ConnectInstance: Sendable {
     private let cluster: ConnectCluster
     private let instance: CatalogInstance<ConnectCatalog, ConnectorStatus>
     private let report: ConnectorRun.Report
+    private let upkeep: SecretsUpkeep
+    private let retained = RetainedLogs()
     private let runs = Watched(Runs())
     private let name: String
     private let process: String
@@ -49,6 +51,7 @@ package final class ConnectInstance: Sendable {
         self.cluster = cluster
         self.report = report
         self.name = name
+        upkeep = SecretsUpkeep(cluster, report: report)
         process = "\(UUID128.random(cluster.host.runtime.world.random))"
         instance = try CatalogInstance(cluster.topics, name: name) {
             report(.warn, "connectors: \($0)")
@@ -56,12 +59,17 @@ package final class ConnectInstance: Sendable {
     }
 
     package var statuses: [ConnectorStatus] {
-        runs.value.current.map {
+        let idle = retained.bytes
+        return runs.value.current.map {
             var status = $0.run.status
+            status.retainedBytes = idle[status.name.exact] ?? status.retainedBytes
             status.process = process
             return status
         }
     }
+
+    /// What databases keep of their logs for the sources that are paused, stopped or failing, by their names.
+    package var idleRetainedBytes: [ExactString: Int64] { retained.bytes }
 
     /// The newest report of each instance. Call it once this one has started, when that under its name must be its own.
     package func reports() async throws -> [CatalogReport<ConnectorStatus>] {
@@ -81,6 +89,9 @@ package final class ConnectInstance: Sendable {
     /// True from when connectors are gone with the catalog's entries, until the catalog next changes.
     package var hasLostConnectors: Bool { hasLost.value }
 
+    /// How many connectors have their secrets in the clear, because this instance has no key.
+    package var exposedConnectors: Int { upkeep.exposedCount }
+
     /// With the connectors that have ended.
     package var totals: Totals {
         runs.update { runs in runs.current.reduce(into: runs.ended) { $0.add($1.run.status) } }
@@ -96,6 +107,12 @@ package final class ConnectInstance: Sendable {
         defer { runs.update { $0.keep(only: []) } }
         let statuses: @Sendable (Bool) -> [ConnectorStatus] = { _ in self.statuses }
         try await instance.run(statuses: statuses, started: started) { first in
+            let runtime = self.cluster.host.runtime
+            let beside = [
+                runtime.task { try await self.upkeep.run() },
+                runtime.task { try await self.retained.keepAsking(self.cluster) { self.statuses } },
+            ]
+            defer { for task in beside { task.cancel() } }
             var known = first
             try await self.instance.follow(
                 first,
@@ -111,6 +128,7 @@ package final class ConnectInstance: Sendable {
     }
 
     private func adopt(_ catalog: ConnectCatalog) {
+        upkeep.catalogIs(at: catalog.revisions.current)
         runs.update { runs in
             let wanted = Self.wanted(in: catalog)
             runs.keep(only: wanted)
@@ -131,11 +149,7 @@ package final class ConnectInstance: Sendable {
             return false
         }
         return await run.attempt(until: .cancelled) {
-            if let settings = try await cluster.secrets.settings(of: connector) { return settings }
-            throw ConnectError(
-                .outage,
-                "its secrets are not in \(cluster.host.catalog)-secrets; send its configuration again"
-            )
+            try await cluster.secrets.settings(of: connector).get()
         }
     }
 

@@ -49,7 +49,8 @@ final class RetainedLogs: Sendable {
     }
 
     private func ask(about connector: StoredConnector, _ cluster: ConnectCluster) async throws {
-        guard let settings = try await cluster.secrets.settings(of: connector),
+        let settings = try await cluster.secrets.settings(of: connector).get()
+        guard
             case .source(let task, _)? = try ConnectorPlan.valid(settings, host: cluster.host).role
         else { return }
         let bytes = try await task.retainedBytes(cluster.host)

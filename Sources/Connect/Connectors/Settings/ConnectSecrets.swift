@@ -30,10 +30,11 @@ package enum ConnectSecrets {
     }
 
     /// Replaces each mask by the value that it stands for in `former`.
-    static func unmasked(_ settings: ConnectSettings, from former: ConnectSettings?)
-        throws(ConnectError)
-        -> ConnectSettings
-    {
+    ///
+    /// - Parameter unreadable: why `former` is nil although there is such a connector.
+    static func unmasked(
+        _ settings: ConnectSettings, from former: ConnectSettings?, unreadable: ConnectError? = nil
+    ) throws(ConnectError) -> ConnectSettings {
         var result = settings
         let shown = former.map(masked) ?? ConnectSettings()
         for (name, value) in settings.pairs where split(value, of: name).secrets.contains(mask) {
@@ -41,8 +42,9 @@ package enum ConnectSecrets {
                 isAddress($0.name) && settings[$0.name]?.exact != shown[$0.name]?.exact
             }
             guard shown[name]?.exact == value.exact, moved == nil else {
-                let cause =
-                    former == nil ? "" : moved.map { ", because \($0.name) has changed" } ?? ""
+                let reason =
+                    former == nil ? unreadable?.description : moved.map { "\($0.name) has changed" }
+                let cause = reason.map { ", because \($0)" } ?? ""
                 throw ConnectError(
                     .settings, "\(name): give the secret itself in place of \(mask)\(cause)")
             }
