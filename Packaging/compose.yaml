@@ -17,5 +17,6 @@ services:
       KAFKA_REST_BOOTSTRAP_SERVERS: broker:29092                  # records over HTTP, on 8082
       KSQL_BOOTSTRAP_SERVERS: broker:29092                        # SQL, on 8088
       APUS_GATEWAY_CONNECT_LISTENERS: http://0.0.0.0:8083         # connectors
+      APUS_GATEWAY_CONNECT_ENCRYPTION_KEY:                        # for their secrets, from your shell or .env
 volumes:
   data:

@@ -50,6 +50,8 @@ gateway:
   sql: false
   # Whether it also serves Kafka Connect's routes on port 8083, and runs the connectors.
   connect: false
+  # With connect: a Secret whose entry key encrypts the connectors' secrets, as connect.encryption.key. If empty, the chart generates one.
+  keySecret: ""
   # Further settings, by name.
   settings: {}
   resources:

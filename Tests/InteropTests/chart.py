@@ -188,6 +188,7 @@ class Trial:
     def steps(self) -> list:
         return [
             self.lint,
+            self.gateway_key,
             self.bucket,
             self.encryption,
             self.install,
@@ -252,6 +253,19 @@ class Trial:
         self.api.helm(
             "install", "bad", CHART, "--set", "replicas=2", refused_with="at least as many"
         )
+
+    def gateway_key(self) -> None:
+        """a gateway with connectors gets a key of 32 bytes, which an upgrade keeps"""
+        chart = ["keyed", CHART, "--set=auth.enabled=false,gateway.replicas=2,gateway.connect=true", "-n", "other"]
+        secret = "/api/v1/namespaces/other/secrets/keyed-gateway-key"
+        self.api.helm("install", *chart)
+        key = self.api.call("GET", secret)["data"]["key"]
+        assert len(base64.b64decode(base64.b64decode(key))) == 32
+        self.api.helm("upgrade", *chart)
+        assert self.api.call("GET", secret)["data"]["key"] == key
+        gateway = self.api.call("GET", "/apis/apps/v1/namespaces/other/deployments/keyed-gateway")
+        [variable] = gateway["spec"]["template"]["spec"]["containers"][0]["env"]
+        assert variable["valueFrom"]["secretKeyRef"] == {"name": "keyed-gateway-key", "key": "key"}, variable
 
     def bucket(self) -> None:
         """the nodes get the service account, the Secret and the variables for their bucket"""

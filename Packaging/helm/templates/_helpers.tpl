@@ -88,3 +88,11 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{ $name }}={{ $value }}
 {{- end }}
 {{- end }}
+
+{{- /* The Secret with the key for connectors' secrets. Empty if no gateway runs connectors. */}}
+{{- define "apus.keySecret" -}}
+{{- $gateway := .Values.gateway | default dict }}
+{{- if and $gateway.replicas (or $gateway.connect (get ($gateway.settings | default dict) "connect.listeners")) }}
+{{- $gateway.keySecret | default (printf "%s-gateway-key" .Release.Name) }}
+{{- end }}
+{{- end }}

@@ -5,6 +5,7 @@
 {{- fail "gateway.user and gateway.secret go together" }}
 {{- end }}
 {{- $tls := include "apus.tlsSecret" . }}
+{{- $keySecret := include "apus.keySecret" . }}
 {{- $scheme := empty $tls | ternary "http" "https" }}
 {{- $name := printf "%s-gateway" .Release.Name }}
 {{- $settings := dict
@@ -82,8 +83,15 @@ spec:
             {{- range $key, $value := $settings }}
             - {{ printf "--override=%s=%v" $key $value | quote }}
             {{- end }}
-          {{- if .Values.auth.enabled }}
+          {{- if or .Values.auth.enabled $keySecret }}
           env:
+          {{- end }}
+          {{- if $keySecret }}
+            - name: APUS_GATEWAY_CONNECT_ENCRYPTION_KEY
+              valueFrom:
+                secretKeyRef: {name: {{ quote $keySecret }}, key: key}
+          {{- end }}
+          {{- if .Values.auth.enabled }}
             - name: APUS_GATEWAY_KAFKASTORE_SASL_PASSWORD
               valueFrom:
                 secretKeyRef:
