@@ -1,6 +1,16 @@
 """The polling source beside open transactions, and its values in a copy. `test_tables.py` has its settings and schemas."""
 
-from lab import PASSWORD, PLAIN_JSON, Broker, Gateway, Lab, Postgres, Session, payload, until
+from lab import (
+    PASSWORD,
+    PLAIN_JSON,
+    Broker,
+    Gateway,
+    Lab,
+    Postgres,
+    Session,
+    payload,
+    until,
+)
 
 SOURCE = "io.confluent.connect.jdbc.JdbcSourceConnector"
 MODES = ["incrementing", "timestamp", "timestamp+incrementing"]

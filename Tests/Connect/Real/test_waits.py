@@ -126,7 +126,8 @@ class Objects(Sink):
                 "store.url": self.url(int(self.test.minio.host.split(":")[1]))}
 
     def count(self):
-        return self.size * sum(f"/{self.name}/" in key for key in self.test.minio.keys())
+        keys = self.test.minio.keys()
+        return self.size * sum(f"/{self.name}/" in key for key in keys)
 
 
 class Waits(Lab):

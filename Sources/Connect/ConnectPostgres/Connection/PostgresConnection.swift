@@ -109,6 +109,10 @@ final class PostgresConnection: @unchecked Sendable {
         try await perform { values.isEmpty ? try $0.run(text) : try $0.run(text, values) }
     }
 
+    /// Ends its process from a second connection, because a close may not reach the server. It is for a connection that
+    /// holds a slot, after another to the same server has fallen silent.
+    func endProcess() async { try? await perform { $0.watch?.process.end() } }
+
     /// Ends the calls that are under way. The server rolls back what is not committed.
     func close() async {
         apus_pg_interrupt(interrupter.writing)

@@ -10,7 +10,7 @@ struct SilenceWatch {
     private static let askMilliseconds: Int64 = 10_000
     private static let lostMilliseconds: Int64 = 30_000
 
-    private let process: ServerProcess
+    let process: ServerProcess
     private let address: String
     private let clock: any Clock
     private let stall: ConnectorStall

@@ -17,6 +17,10 @@ final class PollingSource: SourceTask {
     private static let mostListings = 10
     private static let listingMilliseconds: Int64 = 50
 
+    /// If the connection is lost unnoticed, its transaction must not keep its lock and hold back the next one's rows.
+    private static let limit = """
+        SELECT set_config(name, '5min', false) FROM pg_settings WHERE name = 'idle_in_transaction_session_timeout' AND setting = '0'
+        """
     private static let listing = """
         SELECT nspname, relname FROM pg_catalog.pg_class JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace
         WHERE strpos($1, relkind::text) > 0 AND nspname LIKE $2 AND relpersistence <> 't'
@@ -61,6 +65,7 @@ final class PollingSource: SourceTask {
         self.offsets = offsets
         let connection = try await settings.address.connect(context.host)
         do {
+            try await connection.run(Self.limit)
             let start = try await firstPosition(connection)
             let stall = ConnectorStall()
             defer { stall.show(nil) }

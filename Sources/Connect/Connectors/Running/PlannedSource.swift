@@ -25,6 +25,8 @@ struct PlannedSource: ConnectorSource {
             run.warn("its position's topic was deleted, so it begins again and repeats its records")
         }
         defer { if feed.committed != nil { run.hasHadPosition.update { $0 = true } } }
+        // What an earlier reading has sent and not committed is dropped.
+        context.endCommitWait()
         let output = SourcePipeline(plan, creation, feed, context)
         try await task.read(after: offsets ?? SourceOffsets(), into: output, context)
     }
