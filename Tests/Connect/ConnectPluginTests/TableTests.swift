@@ -145,6 +145,27 @@ import Testing
         #expect(found == forms)
     }
 
+    @Test(
+        "a column takes only text that it keeps",
+        arguments: [
+            ("numeric", 8 << 16 + 6, "1.500", "1.505"), ("float4", -1, "0.1", "1234567.89"),
+            ("float8", -1, "9007199254740992", "9007199254740993"),
+            ("date", -1, "2026-03-01T00:00:00.000", "2026-03-01 00:00:01"),
+            ("timestamp", 3, "2026-03-01T10:00:00.123000Z", "2026-03-01T10:00:00.1234Z"),
+            ("timestamp", -1, "2026-03-01 10:00:00-00:00", "2026-03-01 10:00:00 -03:30"),
+            ("timestamptz", -1, "2026-03-01 10:00:00+02", "2026-03-01 10:00:00.0000001+02"),
+            ("time", -1, "10:00", "2026-03-01 10:00"), ("interval", 0x7fff_0000, "PT1S", "PT1.5S"),
+            ("varchar", 6, "éé", "éé "), ("bpchar", 6, "ab ", "abc"), ("char", -1, "a", "ab"),
+            ("bit", 3, "001", "01"), ("money", 2, "0.01", "0.001"),
+        ])
+    func limits(type: String, modifier: Int, kept: String, changed: String) throws {
+        var column = SinkColumn(type: type)
+        column.modifier = modifier
+        let value = SinkValue(nil, into: column)
+        #expect(try value.text(of: .string(kept)) == kept)
+        #expect(throws: SinkValue.Misfit.self) { try value.text(of: .string(changed)) }
+    }
+
     @Test("names that PostgreSQL would cut into one are refused")
     func longNames() {
         let long = String(repeating: "é", count: 32)

@@ -4,6 +4,7 @@ import base64
 import json
 import signal
 import subprocess
+import time
 
 import confluent_kafka
 from confluent_kafka.admin import AdminClient, NewTopic
@@ -15,6 +16,7 @@ SOURCE = "io.confluent.connect.jdbc.JdbcSourceConnector"
 JSON = {f"{part}.converter": "org.apache.kafka.connect.json.JsonConverter" for part in ("key", "value")}
 UNAVAILABLE = "__debezium_unavailable_value"
 MIRROR = {"insert.mode": "upsert", "primary.key.mode": "record_key", "delete.enabled": "true"}
+EVOLVING = {**MIRROR, "schema.evolution": "basic"}
 TOLERANT = {"errors.tolerance": "all", "errors.deadletterqueue.context.headers.enable": "true"}
 
 
@@ -34,11 +36,15 @@ def typed(fields, row):
     return {"schema": struct(fields), "payload": row}
 
 
-def change(op, fields, row):
+def change(op, fields, row, **source):
     """The key and the value of a Debezium envelope."""
-    parts = {"before": struct(fields), "after": struct(fields), "op": kind("string")}
-    value = {"before": None, "after": None, "op": op, "before" if op == "d" else "after": row}
+    parts = {"before": struct(fields), "after": struct(fields), "op": kind("string"), "source": struct({"lsn": INT})}
+    value = {"before": None, "after": None, "op": op, "source": source or None, "before" if op == "d" else "after": row}
     return typed({"id": INT}, {"id": row["id"]}), {"schema": struct(parts, "t.Envelope"), "payload": value}
+
+
+def required(schema, **more):
+    return {**schema, "optional": False, **more}
 
 
 INT, TEXT = kind("int32"), kind("string")
@@ -79,6 +85,13 @@ class Tables(Lab):
     def produce(self, records):
         self.broker.produce(self.name, records)
 
+    def stops(self, plugin, more, text):
+        """Runs a sink to a record that its table or its settings are to blame for, and returns the message."""
+        said = self.drain(plugin, more, code=1).split("has failed: ")[-1].split("\n")[0]
+        self.assertIn(text, said)
+        self.assertNotIn("errors.tolerance", said)
+        return said
+
     def becomes(self, query, expected, process):
         def now():
             done = subprocess.run(self.postgres.psql(self.name), input=query, capture_output=True, text=True, check=False)
@@ -94,19 +107,19 @@ class Tables(Lab):
     # The sink
 
     def test_logical_types_reach_created_columns(self):
-        time, data = "io.debezium.time.", "io.debezium.data."
+        times, data = "io.debezium.time.", "io.debezium.data."
         scaled = {"scale": "2", "connect.decimal.precision": "10"}
         variable = struct({"scale": INT, "value": kind("bytes")}, data + "VariableScaleDecimal")
         point = struct({"x": kind("double"), "y": kind("double")}, data + "geometry.Point")
-        micro, zoned = kind("int64", time + "MicroTimestamp"), kind("string", time + "ZonedTimestamp")
+        micro, zoned = kind("int64", times + "MicroTimestamp"), kind("string", times + "ZonedTimestamp")
         cases = [
             (kind("bytes", "org.apache.kafka.connect.data.Decimal", parameters=scaled), b64(b"\xfb\x2e"),
              "numeric(10,2)", "-12.34"),
             (variable, {"scale": 3, "value": b64(b"\x30\x39")}, "numeric", "12.345"),
-            (kind("int32", time + "Date"), -735160, "date", "0044-03-15 BC"),
-            (kind("int64", time + "MicroTime"), 86400000000, "time without time zone", "24:00:00"),
-            (kind("int32", time + "Date"), -2147472692, "date", "infinity"),
-            (kind("int64", time + "Timestamp"), -9223372036832400, "timestamp without time zone", "-infinity"),
+            (kind("int32", times + "Date"), -735160, "date", "0044-03-15 BC"),
+            (kind("int64", times + "MicroTime"), 86400000000, "time without time zone", "24:00:00"),
+            (kind("int32", times + "Date"), -2147472692, "date", "infinity"),
+            (kind("int64", times + "Timestamp"), -9223372036832400, "timestamp without time zone", "-infinity"),
             (micro, -1, "timestamp without time zone", "1969-12-31 23:59:59.999999"),
             (micro, 9223372036825200000, "timestamp without time zone", "infinity"),
             (micro, -9223372036832400000, "timestamp without time zone", "-infinity"),
@@ -115,10 +128,10 @@ class Tables(Lab):
             (zoned, "+12020-01-02T03:04:05.5Z", "timestamp with time zone", "12020-01-02 03:04:05.5+00"),
             (zoned, "-0043-03-15T12:00:00Z", "timestamp with time zone", "0044-03-15 12:00:00+00 BC"),
             (zoned, "-infinity", "timestamp with time zone", "-infinity"),
-            (kind("string", time + "ZonedTime"), "10:00:00.25Z", "time with time zone", "10:00:00.25+00"),
-            (kind("string", time + "IsoDate"), "2020-01-02Z", "date", "2020-01-02"),
-            (kind("string", time + "Interval"), "P1Y2M3DT4H5M-6.5S", "interval", "1 year 2 mons 3 days 04:04:53.5"),
-            (kind("int64", time + "MicroDuration"), 90000001, "interval", "00:01:30.000001"),
+            (kind("string", times + "ZonedTime"), "10:00:00.25Z", "time with time zone", "10:00:00.25+00"),
+            (kind("string", times + "IsoDate"), "2020-01-02Z", "date", "2020-01-02"),
+            (kind("string", times + "Interval"), "P1Y2M3DT4H5M-6.5S", "interval", "1 year 2 mons 3 days 04:04:53.5"),
+            (kind("int64", times + "MicroDuration"), 90000001, "interval", "00:01:30.000001"),
             (kind("string", data + "Json"), '{"a": 1}', "json", '{"a": 1}'),
             (kind("string", data + "Uuid"), "0" * 32, "uuid", "00000000-0000-0000-0000-000000000000"),
             (kind("string", data + "Enum"), "it's", "text", "it's"),
@@ -134,7 +147,7 @@ class Tables(Lab):
         ]
         fields = {"id": INT, **{f"c{n}": case[0] for n, case in enumerate(cases)}}
         self.produce([change("r", fields, {"id": 1, **{f"c{n}": case[1] for n, case in enumerate(cases)}})])
-        self.drain(DEBEZIUM, {**MIRROR, "schema.evolution": "basic"})
+        self.drain(DEBEZIUM, EVOLVING)
         types = self.sql("SELECT format_type(atttypid, atttypmod) FROM pg_attribute "
                          "WHERE attrelid = 't'::regclass AND attnum > 1 ORDER BY attnum").split("\n")
         values = self.sql("SET TimeZone = 'UTC';" + "".join(f"SELECT c{n} FROM t;" for n in range(len(cases))))
@@ -153,8 +166,11 @@ class Tables(Lab):
                  ("c", 3, {**gaps, "big": "new"})]
         records = [change(op, fields, {"id": key, **values}) for op, key, values in steps]
         self.produce([*records, (records[3][0], None)])
-        self.assertIn("REPLICA IDENTITY FULL", self.drain(DEBEZIUM, MIRROR))
-        self.assertEqual(self.sql("SELECT * FROM t ORDER BY id"), "1|2|kept|\\x61|{glad}|{7}|4\n3|2|new||||4")
+        self.stops(DEBEZIUM, MIRROR, "large value of the field raw")
+        self.assertEqual(self.sql("TABLE t"), "1|2|kept|\\x61|{glad}|{7}|4")
+        self.sql("INSERT INTO t (id, big, raw) OVERRIDING SYSTEM VALUE VALUES (3, '', 'b')")
+        self.drain(DEBEZIUM, MIRROR)
+        self.assertEqual(self.sql("SELECT * FROM t WHERE id > 1"), "3|2|new|\\x62|||4")
 
     def test_each_record_is_inserted_once_through_a_crash_and_a_takeover(self):
         self.sql("CREATE TABLE t (n int)")
@@ -210,7 +226,7 @@ class Tables(Lab):
         fields = {"id": INT, "x": kind("double")}
         self.sql("CREATE TABLE t (id int PRIMARY KEY, x real)")
         self.produce([change("c", fields, {"id": 1, "x": 0.5})])
-        sink = self.start(DEBEZIUM, {**MIRROR, "schema.evolution": "basic"})
+        sink = self.start(DEBEZIUM, EVOLVING)
         self.becomes("SELECT x FROM t", "0.5", sink)
         self.sql("ALTER TABLE t ALTER x TYPE float8")
         self.produce([change("u", fields, {"id": 1, "x": 0.123456789012})])
@@ -235,26 +251,81 @@ class Tables(Lab):
         self.drain(CONFLUENT, more)
         self.assertEqual(self.sql("SELECT * FROM app.t"), "1|1970-01-01 09:00:00")
 
-    def test_a_captured_null_is_kept_if_the_warning_is_followed(self):
-        self.sql("CREATE TABLE a (id int PRIMARY KEY, \"select\" text DEFAULT 'new'); INSERT INTO a VALUES (1, NULL)")
-        keep = {"value.converter.replace.null.with.default": "false"}
-        source = self.broker.connect({**self.postgres.capture(self.name), "topic.prefix": self.name, "name": "capture",
-                                      "slot.name": self.name, **JSON, **keep})
-        self.broker.reader(self.name + ".public.a").at_least(1, source)
-        source.stop()
-        more = {**MIRROR, "schema.evolution": "basic", "topics": self.name + ".public.a"}
-        self.assertIn("may have been NULL", self.drain(DEBEZIUM, more))
-        self.assertNotIn("warning", self.drain(DEBEZIUM, {**more, **keep, "name": "kept", "table.name.format": "u"}))
-        self.assertEqual(self.sql("TABLE t; TABLE u"), "1|new\n1|")
-        self.assertNotIn("a null in", source.output)
-        once = {"topic.prefix": self.name + "2", "name": "careless", "snapshot.mode": "initial_only"}
-        self.broker.connect(self.postgres.capture(self.name) | once).says("a null in the field select for")
+    def test_a_deletion_is_applied_or_stops_the_sink_unless_it_is_to_be_skipped(self):
+        steps = [("c", 1), ("t", 0), ("c", 2), ("c", 3), ("d", 2)]
+        self.produce(change(op, {"id": INT}, {"id": key}) for op, key in steps)
+        plain = {name: value for name, value in EVOLVING.items() if name != "delete.enabled"}
+        self.stops(DEBEZIUM, plain, "truncate.enabled=true")
+        self.stops(DEBEZIUM, {**EVOLVING, "topics": self.name + ",other"}, "rows of other tables")
+        self.stops(DEBEZIUM, {**plain, "truncate.enabled": "false"}, "delete.enabled=true")
+        self.drain(DEBEZIUM, {**plain, "delete.enabled": "false"})
+        self.drain(DEBEZIUM, {**EVOLVING, "name": self.name + "u", "table.name.format": "u"})
+        self.assertEqual(self.sql("TABLE t; TABLE u").split(), ["1", "2", "3", "3"])
 
-    def test_a_column_that_rounds_is_named(self):
-        self.sql("CREATE TABLE t (id int PRIMARY KEY, price numeric(8, 2))")
-        price = {"type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "parameters": {"scale": "4"}}
-        self.broker.produce(self.name, [change("c", {"id": INT, "price": price}, {"id": 1, "price": "MDk="})])
-        self.assertIn("the column price of t rounds", self.drain(DEBEZIUM, MIRROR))
+    def test_a_column_is_widened_or_named_before_it_changes_a_value(self):
+        self.sql("CREATE TABLE t (id int PRIMARY KEY, price numeric(8, 2), n smallint, code varchar(2))")
+        price = kind("bytes", "org.apache.kafka.connect.data.Decimal", parameters={"scale": "4"})
+        fields = {"id": INT, "price": price, "n": INT, "code": TEXT}
+        rows = [{"price": b64(b"\x64")}, {"price": b64(b"\x30\x39")}, {"n": 70000}, {"code": "ab "}]
+        self.produce(change("c", fields, {"id": n, **row}) for n, row in enumerate(rows))
+        self.sql(self.stops(DEBEZIUM, MIRROR, "the column price of t").split("; run ")[1].split(", or set")[0])
+        self.stops(DEBEZIUM, MIRROR, "the column n of t")
+        self.drain(DEBEZIUM, EVOLVING)
+        self.assertEqual(self.sql("SELECT concat(price, n, code, '.') FROM t ORDER BY id"), "0.01.\n1.2345.\n70000.\nab .")
+
+    def test_older_rows_get_no_made_up_value_and_a_column_may_go(self):
+        # The user's own constraint goes only with its column.
+        self.sql("CREATE TABLE t (id int PRIMARY KEY, fax text NOT NULL, city text NOT NULL)")
+        first = {"id": INT, "fax": required(TEXT), "city": TEXT}
+        added = {"at": required(kind("int64", "io.debezium.time.MicroTimestamp"), default=0), "serial": required(INT, default=0),
+                 "late": kind("string", default="set later"), "state": required(TEXT, default="new"),
+                 "known": kind("int32", parameters={"__apus.existing.value": "0"})}
+        values = {"city": "b", "at": 10**15, "serial": 2, "state": "old"}
+        renamed = {"id": INT, "city": TEXT, "telefax": required(TEXT, default="none"), **added}
+        self.produce([change("c", first, {"id": 1, "fax": "1", "city": "a"}),
+                      change("c", first | added, {"id": 2, "fax": "2", **values}),
+                      change("c", renamed, {"id": 3, "telefax": "3", **values}),
+                      change("c", renamed, {"id": 4, "telefax": "4", **values, "city": None})])
+        self.sql(self.stops(DEBEZIUM, EVOLVING, "NULL in the column city").split("; run ")[1])
+        self.drain(DEBEZIUM, EVOLVING)
+        self.assertEqual(self.sql("SELECT * FROM t WHERE id = 1; SELECT count(*) FROM t"), "1|1|a||||new|0|\n4")
+
+    def test_a_rewritten_deletion_keeps_its_rows_values(self):
+        fields = {"id": INT, "city": required(TEXT), "n": required(INT), "__deleted": TEXT}
+        rows = [{"city": "Oslo", "n": 5, "__deleted": "false"}, {"city": "", "n": 0, "__deleted": "true"}]
+        self.produce((typed({"id": INT}, {"id": 1}), typed(fields, {"id": 1, **row})) for row in rows)
+        self.drain(DEBEZIUM, EVOLVING)
+        self.assertEqual(self.sql("TABLE t"), "1|Oslo|5|true")
+
+    def test_a_key_that_has_moved_to_another_partition_ends_with_its_last_change(self):
+        self.admin.create_topics([NewTopic(self.name, 2)])[self.name].result()
+        fields, now = {"id": INT, "n": INT, "big": TEXT}, int(time.time() * 1000)
+
+        def write(partition, age, *changes):
+            records = [change(op, fields, {"id": key, "n": age, "big": big}) for op, key, big in changes]
+            self.broker.produce(self.name, records, partition=partition, timestamp=now - age)
+
+        # Each run is a new process, and the older changes come last.
+        write(0, 3, ("c", 3, "first"))
+        self.drain(DEBEZIUM, EVOLVING)
+        write(1, 1, ("u", 1, "new"), ("d", 2, None), ("u", 3, UNAVAILABLE))
+        self.drain(DEBEZIUM, EVOLVING)
+        write(0, 2, ("c", 1, "old"), ("c", 2, "old"), ("u", 3, "second"), ("c", 4, "only"))
+        self.drain(DEBEZIUM, EVOLVING)
+        self.assertEqual(self.sql("SELECT * FROM t ORDER BY id").split(), ["1|1|new", "3|1|second", "4|2|only"])
+
+    def test_a_truncation_in_each_partition_is_applied_once(self):
+        self.admin.create_topics([NewTopic(self.name, 3)])[self.name].result()
+        rows = [change("c", {"id": INT}, {"id": n}) for n in range(600)]
+        for partition in range(3):
+            self.broker.produce(self.name, rows[partition:300:3], partition=partition)
+            self.broker.produce(self.name, [change("t", {"id": INT}, {"id": 0}, lsn=7)], partition=partition,
+                                headers={"__apus.truncation.partitions": "3"})
+            self.broker.produce(self.name, rows[300 + partition::3], partition=partition)
+        self.drain(DEBEZIUM, EVOLVING)
+        self.broker.produce(self.name, [change("t", {"id": INT}, {"id": 0}, lsn=8)], partition=0)
+        self.stops(DEBEZIUM, EVOLVING, "several partitions")
+        self.assertEqual(self.sql("SELECT count(*), min(id) FROM t"), "300|300")
 
     def test_a_truncation_follows_deferred_checks_and_lost_offsets_are_noticed(self):
         self.sql("CREATE TABLE p (id int PRIMARY KEY); INSERT INTO p VALUES (1), (2);"
@@ -274,11 +345,11 @@ class Tables(Lab):
 
     def test_records_that_change_no_row_are_reported(self):
         self.sql("CREATE TABLE t (id int PRIMARY KEY, n int)")
-        self.produce([({"id": 1}, {"id": 1, "n": 1}), ({"id": 1}, None)])
+        self.produce([({"id": 1}, {"id": 1, "n": 1}), ({"other": 1}, None)])
         more = {**PLAIN_JSON, **MIRROR, "insert.mode": "update", "primary.key.mode": "record_value", "primary.key.fields": "id"}
-        said = self.drain(DEBEZIUM, more)
+        said = self.drain(DEBEZIUM, more, code=1)
         self.assertIn("an update has found no row", said)
-        self.assertIn("a tombstone is not applied", said)
+        self.assertIn("a tombstone whose key lacks", said)
         own = {**more, "name": "own", "table.name.format": "public.apus_connect_offsets"}
         self.assertIn("keeps its own offsets", self.drain(DEBEZIUM, own, code=1))
 
@@ -292,7 +363,8 @@ class Tables(Lab):
         source = self.start(SOURCE, {
             **PLAIN_JSON, "mode": "timestamp+incrementing", "topic.prefix": self.name, "table.types": "TABLE,VIEW",
             "table.include.list": "public.[av]", "timestamp.columns.mapping": '.*:[x"y]',
-            "incrementing.column.mapping": "other:id,.*:order", "poll.linger.ms": "0"})
+            "incrementing.column.mapping": "other:id,.*:order", "poll.linger.ms": "0",
+            "timestamp.granularity": "connect_logical"})
         source.says("cannot read the table public.v", 10)
         row = payload(self.broker.reader(self.name + "a").at_least(1, source)[0].value())
         self.assertEqual(row, {"order": 1, 'x"y': 1577836800000, "flag": True})
@@ -303,7 +375,7 @@ class Tables(Lab):
                  "INSERT INTO a VALUES (DEFAULT, 1, -12.34, 5, '\\x00af', '1969-12-31', '1970-01-01 09:00:01.5',"
                  "'00:00:02', true, '{}', '{1}')")
         more = {"mode": "incrementing", "topic.prefix": self.name + "-", "numeric.mapping": "precision_only",
-                "db.timezone": "Asia/Tokyo"}
+                "db.timezone": "Asia/Tokyo", "timestamp.granularity": "connect_logical"}
         source = self.start(SOURCE, more)
         reader = self.broker.reader(self.name + "-a")
         first = json.loads(reader.at_least(1, source)[0].value())

@@ -8,6 +8,8 @@ struct SinkTransactions {
     struct Call: Sendable {
         let name: String
         let values: [String?]
+        /// How many rows it must change.
+        var leastRows = 0
     }
 
     enum Outcome: Sendable {
@@ -17,6 +19,8 @@ struct SinkTransactions {
         case fenced
         /// A table is not as it was described.
         case altered
+        /// The call at this index has changed too few rows.
+        case short(Int)
         /// The index is that of the call. It is nil if the commit has failed.
         case refused(Int?, PostgresError)
     }
@@ -60,6 +64,24 @@ struct SinkTransactions {
         return results.first?.rows ?? []
     }
 
+    /// The first of these values that its type refuses, which the server's errors do not say.
+    ///
+    /// - Parameter casts: each type is as the server spells it.
+    func firstRefused(of casts: [(type: String, value: String?)]) async throws -> Int? {
+        let results = try await connection.perform { session in
+            try session.pipeline {
+                for cast in casts {
+                    try session.send("SELECT $1::\(cast.type) IS NULL", [cast.value])
+                }
+            }
+        }
+        guard let index = results.firstIndex(where: { $0.error != nil }),
+            let error = results[index].error
+        else { return nil }
+        if error.isOutage { throw error }
+        return error.isOfRecord ? index : nil
+    }
+
     /// Commits the calls with the offset, or nothing. It throws `PostgresError` if anything else than a call fails.
     ///
     /// The tables are described again after the calls. Their locks then keep them from changing before the commit.
@@ -83,6 +105,10 @@ struct SinkTransactions {
                 results[1].affected != 1
             {
                 outcome = .fenced
+            } else if let index = Array(zip(calls, results.dropFirst(2))).firstIndex(where: {
+                $1.error == nil && $1.status != .skipped && $1.affected < $0.leastRows
+            }) {
+                outcome = .short(index)
             } else if let index = results.firstIndex(where: { $0.error != nil }),
                 let error = results[index].error
             {

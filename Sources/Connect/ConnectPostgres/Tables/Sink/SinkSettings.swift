@@ -1,4 +1,5 @@
 internal import ApusConnectData
+internal import ApusEvents
 internal import ApusPrimitives
 
 /// What the settings of Confluent's or Debezium's JDBC sink ask for.
@@ -29,14 +30,16 @@ struct SinkSettings: Sendable {
     private(set) var mode = Mode.insert
     private(set) var keySource = KeySource.none
     private(set) var keyFields: [String] = []
-    private(set) var deletes = false
-    private(set) var truncates = false
+    /// For both, nil means that the user has not said.
+    private(set) var deletes: Bool?
+    private(set) var truncates: Bool?
     /// Whether a null field gets its schema's default.
     private(set) var replacesNull = false
-    /// Whether the converter has been told not to do that.
-    private(set) var converterKeepsNull = false
     private(set) var createsTables = false
-    private(set) var addsColumns = false
+    /// Whether columns are added and widened.
+    private(set) var evolves = false
+    private var toleratesErrors = false
+    private var readsOneTopic = false
     /// Whether names become lower case, as they do without quotes.
     private(set) var foldsNames = false
     private(set) var tableFormat = "${topic}"
@@ -49,12 +52,21 @@ struct SinkSettings: Sendable {
 
     var formatSetting: String { isDebezium ? "collection.name.format" : "table.name.format" }
     var keySetting: String { isDebezium ? "primary.key" : "pk" }
+    var evolutionSetting: String { isDebezium ? "schema.evolution=basic" : "auto.evolve=true" }
+
+    var keysTable: TableName { besideOffsets("_keys") }
+    var truncationsTable: TableName { besideOffsets("_truncations") }
+
+    /// Whether the order of a key's records decides what its row is.
+    var replacesRows: Bool {
+        keySource != .none && keySource != .kafka && (mode != .insert || deletes == true)
+    }
 
     init(confluent settings: SettingsReader) {
         isDebezium = false
         address = JDBCAddress(settings, user: "connection.user", zones: "db.timezone")
         createsTables = settings.flag("auto.create", default: false, "Creates missing tables.")
-        addsColumns = settings.flag("auto.evolve", default: false, "Adds missing columns.")
+        evolves = settings.flag("auto.evolve", default: false, "Adds and widens columns.")
         foldsNames =
             settings.choice(
                 "quote.sql.identifiers", default: Quoting.always,
@@ -78,12 +90,10 @@ struct SinkSettings: Sendable {
         createsTables =
             settings.choice(
                 "schema.evolution", default: Evolution.none,
-                "With basic, missing tables and columns are created.") == .basic
-        addsColumns = createsTables
+                "With basic, tables are created, and columns are added and widened.") == .basic
+        evolves = createsTables
         foldsNames = !settings.flag(
             "quote.identifiers", default: false, "Keeps the case of letters in names.")
-        truncates = settings.flag(
-            "truncate.enabled", default: false, "Empties a table when its source was truncated.")
         included = settings.list("field.include.list", "The fields to write, as [topic:]field.")
         excluded = settings.list("field.exclude.list", "The fields to leave out, as [topic:]field.")
         if !included.isEmpty, !excluded.isEmpty {
@@ -114,8 +124,16 @@ struct SinkSettings: Sendable {
         keySource = settings.choice(
             keySetting + ".mode", default: KeySource.none, "Where the primary key comes from.")
         keyFields = settings.list(keySetting + ".fields", "The fields of the primary key.")
-        deletes = settings.flag(
-            "delete.enabled", default: false, "Deletes rows for tombstones and deletions.")
+        func given(_ name: String, _ documentation: String) -> Bool? {
+            let value = settings.flag(name, default: false, documentation)
+            return settings.has(name) ? value : nil
+        }
+        deletes = given(
+            "delete.enabled", "Whether deletions are applied. Without it the sink stops at one.")
+        truncates = given(
+            "truncate.enabled",
+            "Whether truncations are applied. Without it they follow delete.enabled=true where that is exact."
+        )
         tableFormat =
             settings.optionalText(formatSetting, "The table's name. The default is ${topic}.")
             ?? tableFormat
@@ -133,9 +151,8 @@ struct SinkSettings: Sendable {
                     try TableName(parsing: name, database: database)
                 } ?? offsetsTable
         }
-        converterKeepsNull =
-            settings.peek("value.converter.replace.null.with.default")?.lowercased() == "false"
-            || settings.peek("value.converter.ignore.default.for.nullables")?.lowercased() == "true"
+        toleratesErrors = settings.peek("errors.tolerance")?.lowercased() == "all"
+        readsOneTopic = settings.peek("topics")?.contains(",") == false
         settings.ignore("batch.size")
         check(settings)
     }
@@ -145,7 +162,7 @@ struct SinkSettings: Sendable {
             settings.refuse(
                 keySetting + ".mode", "insert.mode=\(mode.rawValue) needs a primary key")
         }
-        if deletes, keySource != .key, !(isDebezium && keySource == .value) {
+        if deletes == true, keySource != .key, !(isDebezium && keySource == .value) {
             settings.refuse("delete.enabled", "it needs \(keySetting).mode=record_key")
         }
         if keySource == .kafka {
@@ -164,6 +181,25 @@ struct SinkSettings: Sendable {
                 formatSetting,
                 "it may have ${topic}, ${source.db}, ${source.schema} and ${source.table}")
         }
+    }
+
+    /// The error of a record that does not suit its table or these settings. Later ones may not either, so it is a bad
+    /// record only if the user has already chosen to set those aside.
+    func misfit(_ reason: String) -> ConnectError {
+        ConnectError(toleratesErrors ? .record : .failure, reason)
+    }
+
+    private func besideOffsets(_ suffix: String) -> TableName {
+        let name = offsetsTable.table + suffix
+        return TableName(
+            schema: offsetsTable.schema,
+            table: name.utf8.count > TableName.mostBytes ? Self.usualOffsetsTable + suffix : name)
+    }
+
+    /// Whether no other topic can be written to the record's table.
+    func hasOwnTable(_ record: ConnectRecord) -> Bool {
+        readsOneTopic
+            || tableFormat.contains("${topic}") && record.topic == record.origin?.partition.topic
     }
 
     /// Whether a field that is not part of the primary key is written.

@@ -16,20 +16,27 @@ struct SinkChange {
         case tombstone
     }
 
+    enum Presence {
+        case given
+        /// The record has the placeholder, so the row must exist and keep its value.
+        case unavailable
+        /// The record's value does not count. A row that exists keeps its own.
+        case withheld
+    }
+
     struct Field: Hashable {
         let name: String
         let schema: ConnectSchema?
-        /// Whether the record has the placeholder in place of its value.
-        var isUnavailable = false
+        var presence = Presence.given
 
         static func == (left: Field, right: Field) -> Bool {
-            left.schema === right.schema && left.isUnavailable == right.isUnavailable
+            left.schema === right.schema && left.presence == right.presence
                 && left.name.exact == right.name.exact
         }
 
         func hash(into hasher: inout Hasher) {
             hasher.combine(name.exact)
-            hasher.combine(isUnavailable)
+            hasher.combine(presence)
         }
     }
 
@@ -39,6 +46,8 @@ struct SinkChange {
         /// Those of the primary key come first.
         var fields: [Field] = []
         var keyCount = 0
+        /// Whether the row is from change capture, with or without its envelope.
+        var isCaptured = false
     }
 
     /// PostgreSQL's limit for a table.
@@ -55,44 +64,102 @@ struct SinkChange {
     /// nil unless the settings say that the record changes nothing.
     private(set) var omission: Omission?
 
-    /// Throws an error of the record.
     init(_ record: ConnectRecord, _ settings: SinkSettings) throws(ConnectError) {
         var row = record.value
+        var isCopied = false
         if row.value.isNull {
             shape.action = .delete
-            if settings.namesTablesBySource
-                || settings.deletes && settings.keySource == .value
-            {
+            shape.isCaptured = Self.name(of: record.key, endsWith: ".Key")
+            let isByValue = settings.deletes == true && settings.keySource == .value
+            let isNamed =
+                !settings.keyFields.isEmpty
+                && settings.keyFields.allSatisfy { record.key[$0] != nil }
+            if settings.namesTablesBySource || isByValue && !isNamed {
                 omission = .tombstone
                 return
             }
+            row = record.key
         } else if let operation = Self.operation(ofEnvelope: row) {
             isEnvelope = true
+            shape.isCaptured = true
             source = row["source"]
             row = row[operation == "d" ? "before" : "after"] ?? .null
             switch operation {
-            case "c", "r", "u": break
+            case "c", "u": break
+            case "r": isCopied = true
             case "d": shape.action = .delete
             case "t":
                 shape.action = .truncate
-                if !settings.truncates { omission = .truncation }
+                if settings.truncates == false { omission = .truncation }
                 return
             default: throw ConnectError(.record, "its op is not one of c, r, u, d and t")
             }
+        } else {
+            shape.isCaptured = Self.name(of: row, endsWith: ".Value")
         }
-        if shape.action == .delete, !settings.deletes {
-            guard settings.isDebezium else {
-                throw ConnectError(
-                    .record,
-                    "it is a tombstone or a deletion; set delete.enabled=true and pk.mode=record_key, or filter it out"
-                )
-            }
+        if shape.action == .delete, settings.deletes != true {
+            try Self.requireSkipping(settings)
             omission = .deletion
             return
         }
         try addKey(of: record, row: row, settings)
         shape.keyCount = values.count
-        if shape.action == .write { try addValues(of: row, topic: record.topic, settings) }
+        if shape.action == .write {
+            try addValues(of: row, topic: record.topic, isCopied: isCopied, settings)
+            if row["__deleted"]?.value.text == "true" {
+                withholdStandIns(of: row, record, settings)
+            }
+        } else if isEnvelope, settings.keySource == .value, Self.hasOnlyKey(row, of: record),
+            let field = shape.fields.first(where: { record.key[$0.name] == nil })
+        {
+            throw settings.misfit(
+                "the deletion lacks the field \(field.name) of the primary key; set primary.key.mode=record_key, "
+                    + "or REPLICA IDENTITY FULL on the source's table")
+        }
+    }
+
+    /// Leaves fields out that are not in the key.
+    mutating func withhold(where isWithheld: (Field) -> Bool) {
+        for index in shape.fields.indices.dropFirst(shape.keyCount)
+        where isWithheld(shape.fields[index]) {
+            shape.fields[index].presence = .withheld
+        }
+    }
+
+    /// Throws unless the user has said to skip deletions. For Confluent's class, false says that there should be none.
+    private static func requireSkipping(_ settings: SinkSettings) throws(ConnectError) {
+        let reason =
+            "it is a tombstone or a deletion; to apply those, set delete.enabled=true and "
+            + "\(settings.keySetting).mode=record_key; to keep their rows, "
+        guard settings.isDebezium else {
+            throw settings.misfit(reason + "drop them with the transform Filter")
+        }
+        if settings.deletes == nil {
+            throw ConnectError(.failure, reason + "set delete.enabled=false")
+        }
+    }
+
+    /// Whether a deletion's old row has nothing but its record's key, as without REPLICA IDENTITY FULL.
+    private static func hasOnlyKey(_ row: ConnectDatum, of record: ConnectRecord) -> Bool {
+        !record.key.value.isNull
+            && (members(of: row) ?? []).allSatisfy { name, datum in
+                name.hasPrefix("__") || record.key[name] != nil || SinkStandIn.mayBeMissing(datum)
+            }
+    }
+
+    /// `ExtractNewRecordState` can rewrite a deletion as a row. A row that exists has the true values already.
+    private mutating func withholdStandIns(
+        of row: ConnectDatum, _ record: ConnectRecord, _ settings: SinkSettings
+    ) {
+        guard settings.mode != .insert || Self.hasOnlyKey(row, of: record) else { return }
+        withhold { field in
+            !field.name.hasPrefix("__") && record.key[field.name] == nil
+                && row[field.name].map(SinkStandIn.mayBeMissing) == true
+        }
+    }
+
+    private static func name(of datum: ConnectDatum, endsWith end: String) -> Bool {
+        datum.schema?.name?.utf8.reversed().starts(with: end.utf8.reversed()) == true
     }
 
     /// The name of its table, before it is split at dots.
@@ -113,11 +180,7 @@ struct SinkChange {
     }
 
     private static func operation(ofEnvelope value: ConnectDatum) -> String? {
-        if let name = value.schema?.name,
-            name.utf8.reversed().starts(with: "Envelope".utf8.reversed())
-        {
-            return value["op"]?.value.text
-        }
+        if name(of: value, endsWith: "Envelope") { return value["op"]?.value.text }
         // A row may have columns of these names, but hardly a nested source.
         guard let operation = value["op"]?.value.text, value["source"]?["connector"] != nil,
             value["after"] != nil || value["before"] != nil
@@ -193,9 +256,10 @@ struct SinkChange {
         }
     }
 
-    private mutating func addValues(of row: ConnectDatum, topic: String, _ settings: SinkSettings)
-        throws(ConnectError)
-    {
+    /// - Parameter isCopied: whether the row was read from its table, so that what looks like the placeholder is its value.
+    private mutating func addValues(
+        of row: ConnectDatum, topic: String, isCopied: Bool, _ settings: SinkSettings
+    ) throws(ConnectError) {
         guard let members = Self.members(of: row) else {
             throw ConnectError(
                 .record,
@@ -208,10 +272,11 @@ struct SinkChange {
             if shape.fields[..<shape.keyCount].contains(where: { $0.name.exact == name.exact }) {
                 continue
             }
+            let isUnavailable = !isCopied && settings.placeholder.matches(datum)
             shape.fields.append(
                 Field(
                     name: name, schema: datum.schema,
-                    isUnavailable: settings.placeholder.matches(datum)))
+                    presence: isUnavailable ? .unavailable : .given))
             let isReplaced = settings.replacesNull && datum.value.isNull
             values.append(isReplaced ? datum.schema?.parts.defaultValue ?? .null : datum.value)
         }

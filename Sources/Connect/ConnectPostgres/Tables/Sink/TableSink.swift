@@ -26,9 +26,14 @@ final class TableSink: SinkTask {
     private struct Batch {
         var calls: [SinkTransactions.Call] = []
         /// For each call.
-        var sources: [(record: Int, table: SinkTable, count: SinkTable.Count)] = []
+        var sources: [(record: Int, table: SinkTable, statement: SinkTable.Statement)] = []
         var tables: [SinkTable] = []
         var last: (text: String, name: String)?
+        /// nil unless keys may have moved between the topic's partitions.
+        var ledger: MovedKeys.Ledger?
+        /// As they are after the commit, and the statements that store the difference.
+        var truncations: DividedTruncations
+        var notes: [DividedTruncations.Statement] = []
     }
 
     private static let tableLimit = 4096
@@ -40,21 +45,26 @@ final class TableSink: SinkTask {
         """
 
     private let settings: SinkSettings
-    private var context: (any ConnectorContext)?
+    private var context: (any SinkContext)?
     private var database: SinkTransactions?
     private var offsets: SinkOffsets
+    private var movedKeys: MovedKeys
+    private var truncations: DividedTruncations
     private var tables: [ExactString: SinkTable] = [:]
     /// The name of the last record's table, unless it depends on more than the topic.
     private var route: (topic: String, table: String)?
     private var lastContact: MonotonicTime?
     /// The partitions that were opened at an offset, and of which nothing has been written since.
     private var resumed: Set<EventPartition> = []
-    private var warnings: SinkWarnings
+    private var removals: SinkRemovals
+    private var warnings = SinkWarnings()
 
     init(_ settings: SinkSettings) {
         self.settings = settings
         offsets = SinkOffsets(settings)
-        warnings = SinkWarnings(settings)
+        movedKeys = MovedKeys(settings)
+        truncations = DividedTruncations(settings)
+        removals = SinkRemovals(settings)
     }
 
     var keepsOffsets: Bool { true }
@@ -64,8 +74,9 @@ final class TableSink: SinkTask {
     func open(_ partitions: [EventPartition], _ context: any ConnectorContext) async throws
         -> [EventPartition: Int64]
     {
-        self.context = context
-        warnings.open(partitions, context)
+        self.context = context as? any SinkContext
+        warnings.open(context)
+        movedKeys = MovedKeys(settings)
         if database == nil {
             database = SinkTransactions(try await settings.address.connect(context.host))
         }
@@ -74,6 +85,7 @@ final class TableSink: SinkTask {
             throw error.tableError("cannot use \(settings.address.login.address)")
         }
         try await offsets.open(partitions, on: connection, context)
+        try await truncations.open(partitions, of: context.name, on: connection)
         resumed = Set(offsets.durable.filter { $0.value > 0 }.keys)
         lastContact = context.host.runtime.now
         return offsets.durable
@@ -98,7 +110,12 @@ final class TableSink: SinkTask {
             case .refused(let index, let error):
                 window = index ?? part.count / 2
                 if window > 0 { continue }
-                guard error.kind == .record, let record = rest.popFirst() else { throw error }
+                guard let record = rest.popFirst() else { throw error }
+                guard error.kind == .record else {
+                    let offset = record.origin?.raw.offset ?? next
+                    throw ConnectError(
+                        error.kind, "the record at offset \(offset) of \(partition): \(error)")
+                }
                 try await context.reject(record, because: error.description)
                 window = 1
             }
@@ -107,12 +124,15 @@ final class TableSink: SinkTask {
 
     /// A database that was restored while no records came must be noticed too.
     func flush() async throws -> [EventPartition: Int64] {
-        guard let now = context?.host.runtime.now, let connection = database?.connection else {
-            return [:]
-        }
+        guard let context, let connection = database?.connection else { return [:] }
+        let now = context.host.runtime.now
         if let lastContact, now.milliseconds(since: lastContact) >= Self.verifyMilliseconds {
             try await offsets.verify(on: connection)
             self.lastContact = now
+        }
+        do { try await movedKeys.review(on: connection, context) } catch let error as PostgresError
+        {
+            throw await SinkOwnTable.keys(settings.keysTable).explained(error, on: connection)
         }
         return offsets.durable
     }
@@ -126,7 +146,8 @@ final class TableSink: SinkTask {
     ) async throws -> Attempt {
         do {
             try await database?.tidy()
-            var batch = Batch()
+            var batch = Batch(
+                ledger: try await ledger(for: records, of: partition), truncations: truncations)
             for (index, record) in records.enumerated() {
                 if let stop = try await add(record, at: index, to: &batch) { return stop }
             }
@@ -138,54 +159,89 @@ final class TableSink: SinkTask {
         }
     }
 
+    private func ledger(for records: ArraySlice<ConnectRecord>, of partition: EventPartition)
+        async throws -> MovedKeys.Ledger?
+    {
+        guard settings.replacesRows, let context, let connection = database?.connection,
+            try await movedKeys.isWatching(partition.topic, on: connection, context)
+        else { return nil }
+        // A bad record is refused when it is added.
+        let changes = records.compactMap { record -> (change: SinkChange, table: String)? in
+            guard let change = try? SinkChange(record, settings), change.shape.keyCount > 0,
+                let table = try? tableName(for: change, topic: record.topic)
+            else { return nil }
+            return (change, table)
+        }
+        return try await movedKeys.ledger(for: changes, of: partition, on: connection, context)
+    }
+
     private func commit(_ batch: Batch, of partition: EventPartition, upTo next: Int64) async throws
         -> Attempt
     {
+        var own: [SinkTransactions.Call] = []
+        if let ledger = batch.ledger {
+            // It comes first, so that its locks order the rows' changes among instances.
+            let (text, values, rows) = movedKeys.storing(ledger)
+            guard let name = try await database?.prepared(text) else { throw notOpen }
+            own = [SinkTransactions.Call(name: name, values: values, leastRows: rows)]
+        }
+        for (text, values) in batch.notes {
+            guard let name = try await database?.prepared(text) else { throw notOpen }
+            own.append(SinkTransactions.Call(name: name, values: values))
+        }
         let advance = offsets.advance(partition, to: next)
-        switch try await database?.commit(batch.calls, advancing: advance, in: batch.tables) {
+        switch try await database?.commit(own + batch.calls, advancing: advance, in: batch.tables) {
         case nil: throw notOpen
         case .fenced?: throw offsets.lost
         case .altered?:
             for table in batch.tables { _ = try await hasChanged(table) }
             return .repeated
+        case .short(let call)?:
+            if call < own.count { return .repeated }
+            let (index, table, statement) = batch.sources[call - own.count]
+            return .refused(index, SinkRefusal.unavailable(in: statement.shape, table))
         case .refused(nil, let error)?:
+            let reason =
+                "the commit was refused: \(error)\(SinkRefusal.advice(for: error, settings))"
+            let isCaptured = batch.sources.contains { $0.statement.shape.isCaptured }
             return .refused(
-                nil, ConnectError(.record, "the commit was refused: \(error)\(advice(for: error))"))
+                nil, isCaptured ? settings.misfit(reason) : ConnectError(.record, reason))
         case .refused(let call?, let error)?:
-            let (index, table, _) = batch.sources[call]
+            if call < own.count { throw error }
+            let (index, table, statement) = batch.sources[call - own.count]
             if try await hasChanged(table) { return .repeated }
-            return .refused(index, refusal(error, by: table, isOfRecord: error.isOfRecord))
+            if index > 0 { return .divided(index) }
+            let values = batch.calls[call - own.count].values
+            return try await resolve(refusal(error, of: statement, values, in: table), in: table)
         case .committed(let counts)?:
             offsets[partition] = next
-            if !counts.isEmpty { resumed.remove(partition) }
-            for (rows, source) in zip(counts, batch.sources) {
-                warnings.note(rows, source.count, in: source.table.name)
+            truncations = batch.truncations
+            if !batch.calls.isEmpty { resumed.remove(partition) }
+            for (rows, source) in zip(counts.dropFirst(own.count), batch.sources) {
+                warnings.note(rows, source.statement.count, in: source.table.name)
             }
             return .committed
         }
     }
 
-    private func refusal(_ error: PostgresError, by table: SinkTable, isOfRecord: Bool)
-        -> ConnectError
-    {
-        let reason = "\(error)\(advice(for: error))"
-        return isOfRecord
-            ? ConnectError(.record, "the table \(table.name) refuses it: \(reason)")
-            : ConnectError(.failure, "cannot write to the table \(table.name): \(reason)")
+    private func refusal(
+        _ error: PostgresError, of statement: SinkTable.Statement, _ values: [String?],
+        in table: SinkTable
+    ) async throws -> SinkRefusal {
+        let casts = zip(statement.parameters, values).map {
+            (type: $0.value.column.declaration, value: $1)
+        }
+        if error.isOfRecord, let index = try await database?.firstRefused(of: casts) {
+            return SinkRefusal(statement.parameters[index], of: statement, in: table, cause: error)
+        }
+        return SinkRefusal(error, of: statement, values: values, in: table)
     }
 
-    private func advice(for error: PostgresError) -> String {
-        switch error.code {
-        case "42P10":
-            "; an upsert needs a primary key or a unique index on the columns of \(settings.keySetting).mode"
-        case "22001", "22003", "22P02":
-            "; if the type has changed at the source, alter the column too"
-        case "23505" where settings.mode == .insert:
-            "; to replace rows that are there, set insert.mode=upsert"
-        case "23503", "23505", "23P01":
-            "; topics and partitions are not ordered among each other, so if the table is a copy, drop that constraint"
-        default: ""
-        }
+    /// Alters the table if that helps the first record of a transaction.
+    private func resolve(_ refusal: SinkRefusal, in table: SinkTable) async throws -> Attempt {
+        guard let remedy = refusal.remedy else { return .refused(0, refusal.error) }
+        try await alter(table, by: remedy)
+        return .repeated
     }
 
     /// Returns nil unless the attempt ends here.
@@ -195,25 +251,35 @@ final class TableSink: SinkTask {
         var table: SinkTable?
         let problem: ConnectError
         do {
-            let change = try SinkChange(record, settings)
+            if try batch.truncations.skips(record, adding: &batch.notes) { return nil }
+            var change = try SinkChange(record, settings)
             // PostgreSQL does not truncate a table while it has deferred checks.
             if change.shape.action == .truncate, index > 0 { return .divided(index) }
-            warnings.note(change, of: record)
-            if change.omission != nil { return nil }
+            let isResumed =
+                index == 0 && record.origin.map { resumed.contains($0.partition) } == true
+            if try removals.skips(change, isResumed: isResumed) { return nil }
+            if change.shape.action == .truncate {
+                try await admitTruncation(change, of: record, to: &batch)
+            }
             let name = try tableName(for: change, topic: record.topic)
+            if change.shape.keyCount > 0, let raw = record.origin?.raw, raw.key != nil,
+                batch.ledger?.admit(&change, in: name, at: raw.timestamp) == false
+            {
+                return nil
+            }
             let found = if let known = tables[name] { known } else { try await load(name) }
             table = found
             guard let statement = try found.statement(for: change.shape) else {
                 if index > 0 { return .divided(index) }
                 return try await define(found, for: change.shape, record) ? .repeated : nil
             }
-            for column in statement.rounding {
-                warnings.warnOnce(
-                    "the column \(column) of \(found.name) rounds its values, which have more decimal places; alter its type"
-                )
+            if let misfit = try await add(statement, for: change, to: &batch) {
+                if try await hasChanged(found) { return .repeated }
+                if index > 0 { return .divided(index) }
+                return try await resolve(
+                    SinkRefusal(misfit, of: statement, in: found, cause: nil), in: found)
             }
-            try await add(statement, for: change, to: &batch)
-            batch.sources.append((index, found, statement.count))
+            batch.sources.append((index, found, statement))
             if batch.tables.last !== found, !batch.tables.contains(where: { $0 === found }) {
                 batch.tables.append(found)
             }
@@ -222,27 +288,55 @@ final class TableSink: SinkTask {
             problem = error
         } catch let error as PostgresError where !error.isOutage {
             guard let table else { throw error }
-            problem = refusal(error, by: table, isOfRecord: false)
+            let advice = SinkRefusal.advice(for: error, settings)
+            problem = ConnectError(
+                .failure, "cannot write to the table \(table.name): \(error)\(advice)")
         }
         if let table, try await hasChanged(table) { return .repeated }
         return .refused(index, problem)
     }
 
+    /// Returns a parameter whose column would change its value, and adds nothing then.
     private func add(
         _ statement: SinkTable.Statement, for change: SinkChange, to batch: inout Batch
-    )
-        async throws
-    {
-        let values = try statement.parameters.map { field, value throws(ConnectError) in
-            do throws(ConnectError) { return try value.text(of: change.values[field]) } catch {
-                throw error.within(field: change.shape.fields[field].name)
+    ) async throws -> SinkTable.Parameter? {
+        var values: [String?] = []
+        values.reserveCapacity(statement.parameters.count)
+        for parameter in statement.parameters {
+            do {
+                values.append(try parameter.value.text(of: change.values[parameter.field]))
+            } catch is SinkValue.Misfit {
+                return parameter
+            } catch let error as ConnectError {
+                let named = error.within(field: change.shape.fields[parameter.field].name)
+                throw change.shape.isCaptured ? settings.misfit(named.description) : named
             }
         }
         if batch.last?.text.exact != statement.text.exact {
             guard let name = try await database?.prepared(statement.text) else { throw notOpen }
             batch.last = (statement.text, name)
         }
-        batch.calls.append(SinkTransactions.Call(name: batch.last?.name ?? "", values: values))
+        batch.calls.append(
+            SinkTransactions.Call(
+                name: batch.last?.name ?? "", values: values,
+                leastRows: statement.count == .required ? 1 : 0))
+        return nil
+    }
+
+    private func admitTruncation(
+        _ change: SinkChange, of record: ConnectRecord, to batch: inout Batch
+    ) async throws {
+        guard let context, let connection = database?.connection,
+            let topic = record.origin?.partition.topic
+        else { throw notOpen }
+        let ends = try await context.ends(of: topic)
+        if let warning = try removals.check(truncation: change, of: record, partitions: ends.count)
+        {
+            warnings.warnOnce(warning)
+        } else if ends.count > 1 {
+            batch.notes += try await batch.truncations.begin(
+                record, ends: ends, offsets, on: connection)
+        }
     }
 
     // MARK: Tables
@@ -263,7 +357,9 @@ final class TableSink: SinkTask {
                 "\(text.prefix(300)) cannot be a table's name: \(error); set \(settings.formatSetting), "
                     + "or rename the topic with the transform RegexRouter")
         }
-        if name.mayBe(settings.offsetsTable) {
+        if [settings.offsetsTable, settings.keysTable, settings.truncationsTable].contains(
+            where: name.mayBe)
+        {
             throw ConnectError(
                 .failure,
                 "the sink keeps its own offsets in \(name); leave that topic out, or set offsets.table.name to another table"
@@ -304,20 +400,31 @@ final class TableSink: SinkTask {
             throw ConnectError(.failure, "the table \(table.name) does not exist; create it")
         }
         let definition = try table.definition(for: shape)
-        do { try await database?.connection.run(definition) } catch let error as PostgresError {
-            if !error.isLostRace {
-                throw error.tableError("cannot run \(definition.prefix(1000))")
-            }
+        try await alter(table, by: definition.text)
+        for column in definition.unfilled {
+            warnings.warnOnce(
+                "the new column \(column) of \(table.name) is NULL in rows that have not changed since, because no "
+                    + "record has their values; fill it from the source, or from its former name if it was renamed"
+            )
         }
-        guard try await hasChanged(table) else {
-            throw ConnectError(.failure, "\(definition.prefix(1000)) has had no effect")
-        }
-        context?.inform("ran \(definition.prefix(1000))")
         if !table.exists, let origin = record.origin, resumed.contains(origin.partition) {
             warnings.warnOnce(
                 "the new table \(table.name) begins at offset \(origin.raw.offset) of \(origin.partition); "
                     + "to write earlier records too, reset the connector's offsets")
         }
         return true
+    }
+
+    private func alter(_ table: SinkTable, by statement: String) async throws {
+        do {
+            // An interval that becomes text is spelled as it usually is at the source.
+            try await database?.connection.run("SET LOCAL IntervalStyle = 'postgres'; " + statement)
+        } catch let error as PostgresError {
+            if !error.isLostRace { throw error.tableError("cannot run \(statement.prefix(1000))") }
+        }
+        guard try await hasChanged(table) else {
+            throw ConnectError(.failure, "\(statement.prefix(1000)) has had no effect")
+        }
+        context?.inform("ran \(statement.prefix(1000))")
     }
 }

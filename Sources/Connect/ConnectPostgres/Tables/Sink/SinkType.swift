@@ -68,16 +68,18 @@ enum SinkType: Equatable {
         case .time: return "time"
         case .timestamp: return "timestamp"
         case .duration: return "interval"
-        case .bits:
-            // Each value is padded to this length in memory.
-            return number("length").flatMap { 1...8192 ~= $0 ? "bit(\($0))" : nil }
-                ?? "varbit"
+        case .bits: return bitCount(of: schema).map { "bit(\($0))" } ?? "varbit"
         case .point: return "point"
         case .geometry:
             return schema.name?.hasSuffix("Geography") == true ? "geography" : "geometry"
         case .text(let name): return name
         case .plain: return plainColumn(for: schema, isDebezium: isDebezium)
         }
+    }
+
+    /// nil unless the schema's bits have a fixed number. Each value is padded to it in memory.
+    static func bitCount(of schema: ConnectSchema?) -> Int? {
+        schema?.parameter("length").flatMap { Int($0) }.flatMap { 1...8192 ~= $0 ? $0 : nil }
     }
 
     private static func plainColumn(for schema: ConnectSchema, isDebezium: Bool) -> String {

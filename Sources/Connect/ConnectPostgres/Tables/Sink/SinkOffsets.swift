@@ -33,14 +33,8 @@ struct SinkOffsets {
     var lost: ConnectError {
         ConnectError(
             .outage,
-            "the offsets in \(table) have changed: another instance has taken over, or the database was restored"
+            "the offsets in \(table) have changed: another instance has taken over or has applied a truncation, or the database was restored"
         )
-    }
-
-    private var creation: String {
-        "CREATE TABLE IF NOT EXISTS \(table.quoted) (connector text, topic text, partition integer, "
-            + "topic_id text NOT NULL, tables text NOT NULL, epoch bigint NOT NULL, next_offset bigint, "
-            + "PRIMARY KEY (connector, topic, partition))"
     }
 
     /// Takes the partitions over. It waits for a transaction of their former owner.
@@ -51,19 +45,12 @@ struct SinkOffsets {
         connector = context.name
         claims = [:]
         do {
-            try await create(on: connection)
+            try await SinkOwnTable.offsets(table).create(on: connection)
             for partition in partitions {
                 claims[partition] = try await claim(partition, on: connection, context)
             }
-        } catch let error as PostgresError where ["42501", "3F000"].contains(error.code) {
-            throw ConnectError(
-                .failure,
-                "the sink keeps its offsets in the table \(table), but cannot: \(error); set offsets.table.name "
-                    + "to a table that it may create, or have the database's owner run: \(creation); "
-                    + "GRANT SELECT, INSERT, UPDATE ON \(table.quoted) TO \(await user(of: connection))"
-            )
         } catch let error as PostgresError {
-            throw error.tableError("cannot keep offsets in \(table)")
+            throw await SinkOwnTable.offsets(table).explained(error, on: connection)
         }
     }
 
@@ -76,6 +63,17 @@ struct SinkOffsets {
                 claims[partition]?.epoch, self[partition].map { "\($0)" }, "\(next)",
             ]
         )
+    }
+
+    /// The statement after which a partition's owner has to open it again. It waits for a transaction of that owner.
+    func fence(_ partition: EventPartition) -> (text: String, values: [String?]) {
+        (claiming, key(of: partition) + [partition.topicID, tableFormat])
+    }
+
+    private var claiming: String {
+        "INSERT INTO \(table.quoted) AS kept (connector, topic, partition, topic_id, tables, epoch) "
+            + "VALUES ($1, $2, $3, $4, $5, 1) ON CONFLICT (connector, topic, partition) "
+            + "DO UPDATE SET epoch = kept.epoch + 1 RETURNING epoch, next_offset, topic_id, tables"
     }
 
     /// Throws if the target no longer has the offsets that were committed.
@@ -100,34 +98,13 @@ struct SinkOffsets {
         [connector, partition.topic, "\(partition.partition)"]
     }
 
-    private func user(of connection: PostgresConnection) async -> String {
-        _ = try? await connection.run("ROLLBACK")
-        let row = try? await connection.run("SELECT quote_ident(current_user)").rows.first
-        return row?.first.flatMap(\.self) ?? "the connector's user"
-    }
-
-    /// Even with IF NOT EXISTS, creating needs the right to create.
-    private func create(on connection: PostgresConnection) async throws {
-        let found = try await connection.run("SELECT pg_catalog.to_regclass($1)", [table.quoted])
-        guard found.rows == [[nil]] else { return }
-        do { try await connection.run(creation) } catch let error as PostgresError {
-            if !error.isLostRace { throw error }
-        }
-    }
-
     private func claim(
         _ partition: EventPartition, on connection: PostgresConnection,
         _ context: any ConnectorContext
     ) async throws -> Claim {
         let identity = key(of: partition) + [partition.topicID, tableFormat]
         try await connection.run("BEGIN")
-        let row =
-            try await connection.run(
-                "INSERT INTO \(table.quoted) AS kept (connector, topic, partition, topic_id, tables, epoch) "
-                    + "VALUES ($1, $2, $3, $4, $5, 1) ON CONFLICT (connector, topic, partition) "
-                    + "DO UPDATE SET epoch = kept.epoch + 1 RETURNING epoch, next_offset, topic_id, tables",
-                identity
-            ).rows.first ?? []
+        let row = try await connection.run(claiming, identity).rows.first ?? []
         guard row.count == 4, let epoch = row[0] else { throw lost }
         let stored = row[1].flatMap { Int64($0) }
         let isOtherTopic = row[2] != partition.topicID

@@ -4,23 +4,34 @@ internal import ApusPrimitives
 
 /// Spells the values of one field as the text that one column reads. Its errors are those of the record.
 struct SinkValue {
+    /// The column would not keep the value as it is.
+    struct Misfit: Error {}
+
+    let column: SinkColumn
     private let schema: ConnectSchema?
-    private let column: SinkColumn
     /// Of the value, or of its elements if both it and the column are arrays.
     private let scalarSchema: ConnectSchema?
     private let type: SinkType
+    private let limits: [SinkLimit]
 
-    init(_ schema: ConnectSchema?, into column: SinkColumn) {
+    /// - Parameter evolves: whether the sink may widen the column.
+    init(
+        _ schema: ConnectSchema?, into column: SinkColumn, isCaptured: Bool = false,
+        evolves: Bool = false
+    ) {
         self.schema = schema
         self.column = column
         var inner = schema
         while column.isArray, inner?.kind == .array { inner = inner?.element }
         scalarSchema = inner
         type = SinkType(inner)
+        let isWidened =
+            evolves && schema.flatMap { column.widened(for: $0, isCaptured: isCaptured) } != nil
+        limits = SinkLimit.all(for: inner, in: column, isCaptured: isCaptured, isWidened: isWidened)
     }
 
-    /// nil is NULL.
-    func text(of value: ConnectValue) throws(ConnectError) -> String? {
+    /// nil is NULL. It throws `Misfit` or a `ConnectError`.
+    func text(of value: ConnectValue) throws -> String? {
         if value.isNull { return nil }
         let text: String
         if column.isArray, case .array(let elements) = value {
@@ -28,7 +39,7 @@ struct SinkValue {
         } else if column.isArray, let literal = value.text {
             text = literal
         } else {
-            text = try scalar(value)
+            text = try checked(value)
         }
         if text.utf8.contains(0) {
             throw ConnectError(.record, "PostgreSQL's text cannot have a NUL character")
@@ -48,10 +59,10 @@ struct SinkValue {
     }
 
     /// The converters limit the depth of values.
-    private func array(_ elements: [ConnectValue]) throws(ConnectError) -> String {
-        let texts = try elements.map { element throws(ConnectError) -> String in
+    private func array(_ elements: [ConnectValue]) throws -> String {
+        let texts = try elements.map { element -> String in
             if case .array(let inner) = element, column.kind != .json { return try array(inner) }
-            return element.isNull ? "NULL" : Self.quoted(try scalar(element))
+            return element.isNull ? "NULL" : Self.quoted(try checked(element))
         }
         return "{" + texts.joined(separator: ",") + "}"
     }
@@ -63,6 +74,12 @@ struct SinkValue {
             bytes.append(byte)
         }
         return String(decoding: bytes + [0x22], as: UTF8.self)
+    }
+
+    private func checked(_ value: ConnectValue) throws -> String {
+        let text = try scalar(value)
+        for limit in limits where !limit.admits(value, as: text) { throw Misfit() }
+        return text
     }
 
     private func scalar(_ value: ConnectValue) throws(ConnectError) -> String {
@@ -150,11 +167,16 @@ struct SinkValue {
                 String(256 + Int($0), radix: 2).utf8.dropFirst()
             }
             .drop { $0 == UInt8(ascii: "0") }
-            let zeros = max((column.bitCount ?? 1) - digits.count, 0)
+            let zeros = max(bitCount - digits.count, 0)
             return String(repeating: "0", count: zeros) + String(decoding: digits, as: UTF8.self)
         }
         if column.kind == .json, let text = bytes.text { return text }
         return "\\x" + Self.hexadecimal(bytes)
+    }
+
+    /// The length of the field's values, or else that of the column's.
+    private var bitCount: Int {
+        SinkType.bitCount(of: scalarSchema) ?? (column.typeName == "bit" ? column.modifier : 1)
     }
 
     private func text(of decimal: ConnectDecimal?) throws(ConnectError) -> String {
@@ -188,7 +210,6 @@ struct SinkValue {
     private func json(_ datum: ConnectDatum) throws(ConnectError) -> String {
         var encoding = JSONEncoding()
         encoding.writesDecimalsAsNumbers = true
-        encoding.replacesNullWithDefault = false
         return try encoding.bytes(of: datum).text ?? ""
     }
 
