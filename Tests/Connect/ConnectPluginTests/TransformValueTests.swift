@@ -164,6 +164,7 @@ private func envelope(_ fields: String, _ payload: String) -> String {
         ("caf\u{e9}", "{'cafe\u{301}':'4'}"), ("card", "{'a':[{'b':{'card':'4'}}]}"),
         ("after.card", "{'card':'4'}"), ("after.card", "{'after':{'card':'4'}}"),
         ("card", "{'after.card':'4'}"), ("Card", typed(card, "{'card':'4'}")),
+        ("\u{ff43}ard", "{'card':'4'}"), ("card.", "{'card':'4'}"),
         ("card", envelope(card, "{'op':'t'}")),
     ]
 

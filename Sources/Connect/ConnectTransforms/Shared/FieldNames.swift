@@ -135,8 +135,13 @@ struct FieldNames {
         )
     }
 
+    /// Full-width letters and signs, as East Asian keyboards type them, become those of ASCII.
     private static func start(of name: String) -> Substring {
-        String(decoding: name.utf8.prefix(longestName), as: UTF8.self)[...]
+        let scalars = name.unicodeScalars.prefix(longestName).map { scalar in
+            (0xff01...0xff5e).contains(scalar.value)
+                ? Unicode.Scalar(UInt8(scalar.value - 0xfee0)) : scalar
+        }
+        return String(String.UnicodeScalarView(scalars))[...]
     }
 }
 
