@@ -8,11 +8,13 @@ struct ErrorResponse {
     private static let months = [
         "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
     ]
-    /// They may pass although their status is 400 or 409. The digests fail if a body is damaged on its way.
+    /// They may pass although their status is 400 or 409. The digests fail if a body is damaged on its way. STS
+    /// refuses a good token while it cannot get its issuer's keys, and an old one until its file is renewed.
     private static let passingCodes: Set = [
         "RequestTimeout", "RequestTimeoutException", "PriorRequestNotComplete", "OperationAborted",
         "IncompleteBody", "BadDigest", "XAmzContentSHA256Mismatch", "SlowDown", "Throttling",
         "ThrottlingException", "RequestLimitExceeded", "IDPCommunicationError",
+        "InvalidIdentityToken", "ExpiredTokenException",
     ]
     private static let staleKeyCodes: Set = [
         "ExpiredToken", "TokenRefreshRequired", "InvalidToken", "InvalidTokenId",
@@ -46,8 +48,9 @@ struct ErrorResponse {
         date = reply.fields["date"].flatMap(Self.time)
     }
 
+    /// S3 itself refuses a key with 403. A 401 comes from a proxy, or from a service of credentials whose session has ended.
     var mayPass: Bool {
-        status == 408 || status == 429 || status >= 500 && status != 501
+        [401, 408, 429].contains(status) || status >= 500 && status != 501
             || Self.passingCodes.contains(code)
     }
 
