@@ -88,12 +88,13 @@ final class S3Bench: ConnectorContext {
     let time = Watched<Int64>(0)
     let messages = Watched<[String]>([])
 
-    init() {
+    init(variables: [String: String] = [:]) {
         let real = EventRuntime.system.world
         let world = World(
             clock: SetClock(time: time), random: real.random, files: real.files,
             background: real.background, log: real.log)
-        host = ConnectHost(runtime: EventRuntime(world: world, executor: nil) { _ in })
+        host = ConnectHost(
+            runtime: EventRuntime(world: world, executor: nil) { _ in }, variables: variables)
     }
 
     /// `PARTITIONER=Daily` is short for the setting with that class.

@@ -130,21 +130,58 @@ import Testing
         }
     }
 
-    @Test("an object has at most 16 MiB, and all buffers at most 32 MiB", arguments: [1, 5])
-    func bounds(count: Int) async throws {
-        let (bench, link) = (S3Bench(), S3Link())
-        let sink = bench.sink(
-            "format.class=io.confluent.connect.s3.format.bytearray.ByteArrayFormat", link)
-        let partitions = (0..<count).map { EventPartition(topic: "t", partition: $0) }
-        _ = try await sink.open(partitions, bench)
-        let value = ConnectDatum(nil, .bytes(Bytes([UInt8](repeating: 0, count: (1 << 20) - 1))))
-        for index in 0..<40 {
-            try await sink.take([value], of: partitions[index % count], from: Int64(index))
-            #expect(sink.bytes <= 32 << 20)
+    @Test(
+        "a date or a timestamp gives its own folder in any zone, and a doubtful number is refused")
+    func foldersOfDates() throws {
+        let cases: [(String?, ConnectValue, String?)] = [
+            ("Date", .integer(19783), "03/day=01"),
+            ("IsoDate", .string("2024-03-01Z"), "03/day=01"),
+            ("Timestamp", .integer(1_709_285_400_000), "03/day=01"),
+            ("MicroTimestamp", .integer(1_709_251_200_000_000), "02/day=29"),
+            ("NanoTimestamp", .integer(1_709_285_400_000_000_000), "03/day=01"),
+            ("NanoTimestamp", .integer(.max), nil), ("Date", .integer(0x7fff_ffff), nil),
+            ("MicroTime", .integer(50_000_000_000), nil), ("IsoDate", .string("infinity"), nil),
+            (nil, .integer(19783), nil), (nil, .integer(1_709_285_400), nil),
+        ]
+        let lines = "PARTITIONER=Daily\ntimestamp.extractor=RecordField\ntimezone=America/Denver"
+        var layout = ObjectLayout(
+            SettingsReader(ConnectSettings(lines: S3Bench.expanded(lines)), host: ConnectHost()))
+        for (name, value, folder) in cases {
+            let field = ConnectSchema(.int64, name: name.map { "io.debezium.time." + $0 })
+            let schema = ConnectSchema(.structure, fields: [.init("timestamp", field)])
+            let record = ConnectRecord(topic: "t", value: ConnectDatum(schema, .structure([value])))
+            let time = try? layout.times.time(of: record)
+            let found = try time.map { try layout.folder(of: record, from: Self.partition, at: $0) }
+            #expect(found == folder.map { "topics/t/year=2024/month=\($0)/" }, "\(value)")
         }
-        try await sink.drain()
-        let sizes = link.objects.value.filter { $0.key.hasSuffix(".bin") }.map(\.value.count)
-        #expect(sizes.reduce(0, +) == 40 << 20 && sizes.allSatisfy { $0 <= 16 << 20 })
+    }
+
+    @Test("a null stays one, and a placeholder is refused unless a setting says otherwise")
+    func standIns() throws {
+        let text = ConnectSchema(.string, isOptional: true, defaultValue: .string("paid"))
+        let row = ConnectSchema(.structure, fields: [.init("a", text), .init("b", text)])
+        let event = ConnectDatum(
+            ConnectSchema(.structure, fields: [.init("after", row)]),
+            .structure([.structure([.null, .string(UnavailableValue.usual)])]))
+        func stored(_ behavior: String) throws -> String? {
+            let lines = S3Bench.expanded("behavior.on.unavailable.values=" + behavior)
+            let reader = SettingsReader(ConnectSettings(lines: lines), host: ConnectHost())
+            return try ObjectFormat(reader).bytes(of: event).text
+        }
+        let error = #expect(throws: ConnectError.self) { try stored("") }
+        #expect(error?.description.hasPrefix("its field after.b has") == true)
+        #expect(try stored("omit") == #"{"after":{"a":null}}"#)
+        #expect(try stored("keep") == #"{"after":{"a":null,"b":"__debezium_unavailable_value"}}"#)
+    }
+
+    @Test("a request that does not end by its deadline is an outage")
+    func deadline() async {
+        let link = S3Link()
+        link.callsLeft.update { $0 = 0 }
+        // The bench's sleep returns at once.
+        let bucket = Bucket(store: link, runtime: S3Bench().host.runtime) { link.resume() }
+        let error = await #expect(throws: ConnectError.self) { try await bucket.delete("key") }
+        #expect(error?.kind == .outage && error?.description.hasSuffix("within 45 s") == true)
     }
 
     @Test("a new topic's records and an operator's move replace no object, and are warned of")

@@ -8,10 +8,14 @@ import os
 import re
 import shutil
 import signal
+import threading
 import time
 import unittest
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
 from urllib.parse import quote
 
+import confluent_kafka
 import requests
 from lab import PASSWORD, PLAIN_JSON, Broker, Lab, Process, free_port, until
 
@@ -61,6 +65,19 @@ class Minio(Process):
         return {key: self.request("GET", key).content for key in self.keys()}
 
 
+class RefusedToken(BaseHTTPRequestHandler):
+    """An STS that cannot get the keys of the token's issuer."""
+
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_response(400)
+        self.end_headers()
+        self.wfile.write(b"<ErrorResponse><Error><Code>InvalidIdentityToken</Code></Error></ErrorResponse>")
+
+    def log_message(self, *_):
+        pass
+
+
 @unittest.skipUnless(shutil.which("minio"), "minio is not on PATH")
 class S3Sink(Lab):
     def setUp(self):
@@ -94,6 +111,45 @@ class S3Sink(Lab):
         self.broker.produce("events", [(None, b"new")], partition=1)
         self.assertIn("created again", self.run_to_end())
         self.assertEqual(self.minio.objects(), expected | {stem + "0+2.bin": b"new\n"})
+
+    def test_a_refused_identity_token_is_tried_again(self):
+        sts = HTTPServer(("127.0.0.1", 0), RefusedToken)
+        threading.Thread(target=sts.serve_forever, args=(0.02,), daemon=True).start()
+        self.addCleanup(sts.server_close)
+        self.addCleanup(sts.shutdown)
+        variables = {"AWS_ENDPOINT_URL_STS": f"http://127.0.0.1:{sts.server_port}", "AWS_ROLE_ARN": "own-role",
+                     "AWS_WEB_IDENTITY_TOKEN_FILE": str(self.file("own-token")), "AWS_EC2_METADATA_DISABLED": "true"}
+        settings = {name: value for name, value in self.settings.items() if not name.startswith("aws.")}
+        sink = self.broker.connect(settings, env=variables)
+        sink.says("InvalidIdentityToken")
+        self.assertRegex(sink.output, "keeps trying: .*InvalidIdentityToken")
+
+    def test_many_partitions_get_whole_objects_from_files_without_names(self):
+        count, spill = 48, self.folder()
+        self.assertEqual(self.broker.apus("topics", "create", "events", "--partitions", count).returncode, 0)
+        self.settings |= {"format.class": "io.confluent.connect.s3.format.bytearray.ByteArrayFormat", "flush.size": "11",
+                          "value.converter": "org.apache.kafka.connect.converters.ByteArrayConverter"}
+        values = [[b"%02d%03d" % (partition, n) * 20_000 for n in range(11)] for partition in range(count)]
+        producer = confluent_kafka.Producer({"bootstrap.servers": self.broker.address, "enable.idempotence": True})
+
+        def produce(part):
+            for partition in range(count):
+                for value in values[partition][part]:
+                    producer.produce("events", value, partition=partition)
+            self.assertEqual(producer.flush(60), 0)
+
+        def spilled():
+            return [name for name in map(os.path.realpath, Path(f"/proc/{sink.process.pid}/fd").iterdir())
+                    if name.startswith(f"{spill}/apus-spill-")]
+
+        produce(slice(10))
+        sink = self.broker.connect(self.settings, env=os.environ | {"TMPDIR": str(spill)})
+        until(lambda: any(name.endswith("(deleted)") for name in spilled()) or self.minio.keys(), sink.tail)
+        self.assertEqual(self.minio.keys(), [])
+        produce(slice(10, 11))
+        until(lambda: len(self.minio.keys()) >= count and not spilled(), sink.tail)
+        self.assertEqual(list(spill.glob("apus-spill-*")), [])
+        self.assertTrue(sorted(self.minio.objects().values()) == [b"\n".join(own) + b"\n" for own in values])
 
     def test_each_record_is_stored_once_through_kills_and_an_outage(self):
         self.settings |= {"partitioner.class": "io.confluent.connect.storage.partitioner.HourlyPartitioner",

@@ -1,4 +1,5 @@
 internal import ApusConnectData
+internal import ApusEvents
 internal import ApusObjectStorage
 internal import ApusPrimitives
 
@@ -6,20 +7,27 @@ internal import ApusPrimitives
 struct Bucket: Sendable {
     private static let mostNames = 100
     private static let mostListed = 10_000
+    /// The store gives up after 30 s of silence. A server that trickles gets this long, and more for a large object.
+    private static let deadlineMilliseconds = 45_000
+    private static let leastBytesPerMillisecond = 16
 
     let store: any ObjectStore
+    /// It times the calls. Without it they have no deadline.
+    var runtime: EventRuntime?
     /// Fails the calls that are under way, and later ones.
     var close: @Sendable () -> Void = {}
+    /// Why a deadline has closed the store.
+    let expiry = Watched<ConnectError?>(nil)
 
     func put(_ key: String, _ data: ObjectData) async throws {
-        guard try await call({ store.put(key, data, then: $0) }) != nil else {
+        guard try await call(bytes: data.count, { store.put(key, data, then: $0) }) != nil else {
             throw ConnectError(.failure, "\(store.location) has no place for \(key)")
         }
     }
 
     /// The first bytes of an object, or nil if there is none.
     func get(_ key: String, limit: Int) async throws -> Bytes? {
-        try await call { store.get(key, range: 0..<limit, then: $0) }?.bytes
+        try await call(bytes: limit) { store.get(key, range: 0..<limit, then: $0) }?.bytes
     }
 
     func delete(_ key: String) async throws { _ = try await call { store.delete(key, then: $0) } }
@@ -57,8 +65,17 @@ struct Bucket: Sendable {
 
     /// Returns nil for a missing object.
     private func call<Value: Sendable>(
+        bytes: Int = 0,
         _ start: (@escaping @Sendable (Result<Value, ObjectStoreError>) -> Void) -> Void
     ) async throws -> Value? {
+        let limit = Self.deadlineMilliseconds + bytes / Self.leastBytesPerMillisecond
+        let timer = runtime?.task { [self] in
+            try await runtime?.sleep(milliseconds: Int64(limit))
+            let problem = "\(store.location) has not completed a request within \(limit / 1000) s"
+            expiry.update { $0 = $0 ?? ConnectError(.outage, problem) }
+            close()
+        }
+        defer { timer?.cancel() }
         let outcome = await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 start { continuation.resume(returning: $0) }
@@ -67,6 +84,7 @@ struct Bucket: Sendable {
             close()
         }
         try Task.checkCancellation()
+        if let expired = expiry.value { throw expired }
         switch outcome {
         case .success(let value): return value
         case .failure(let error) where error.kind == .missing: return nil

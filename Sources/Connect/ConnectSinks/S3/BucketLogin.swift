@@ -92,7 +92,7 @@ struct BucketLogin: Sendable {
             let store = try await runtime.offloading {
                 try S3Store(url: url, options: options, network: nil, world: runtime.world)
             }
-            return Bucket(store: store) { store.close() }
+            return Bucket(store: store, runtime: runtime) { store.close() }
         } catch let error as ObjectStoreError {
             throw ConnectError(.failure, error.description)
         }

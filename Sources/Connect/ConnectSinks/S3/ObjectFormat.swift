@@ -20,6 +20,7 @@ struct ObjectFormat: Sendable {
     private let isJSON: Bool
     private let isCompressed: Bool
     private let level: Int
+    private let standIns: StandIns
     private var encoding = JSONEncoding()
 
     init(_ settings: SettingsReader) {
@@ -31,6 +32,7 @@ struct ObjectFormat: Sendable {
                 "Apus writes no Parquet or Avro objects; use \(Self.jsonClass) or \(Self.bytesClass), "
                     + "or run this connector in Kafka Connect")
         }
+        standIns = StandIns(settings)
         isCompressed =
             settings.choice("s3.compression.type", default: Packing.none, "How objects are packed.")
             == .gzip
@@ -59,7 +61,7 @@ struct ObjectFormat: Sendable {
     }
 
     func bytes(of value: ConnectDatum) throws(ConnectError) -> Bytes {
-        if isJSON { return try encoding.bytes(of: value) }
+        if isJSON { return try encoding.bytes(of: standIns.checked(value)) }
         guard case .bytes(let bytes) = value.value else {
             throw ConnectError(
                 .record,

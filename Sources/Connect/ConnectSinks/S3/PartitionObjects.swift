@@ -22,14 +22,16 @@ struct PartitionObjects: Sendable {
     /// For the first of `closed`, the plans that are in the journal already.
     private var repeated: [Cut.Plan] = []
     private var journal: PartitionJournal
+    private let files: SpillFiles
     /// When the journal was last written, by the wall clock.
     private var written: Int64
 
     init(
         claiming partition: EventPartition, under root: String, in bucket: Bucket,
-        _ context: any ConnectorContext
+        _ files: SpillFiles, _ context: any ConnectorContext
     ) async throws {
         self.partition = partition
+        self.files = files
         let (journal, found) = try await PartitionJournal.claim(
             "\(root)\(partition.topic)+\(partition.partition)/", in: bucket,
             chance: context.host.runtime.world.random.next())
@@ -98,7 +100,7 @@ struct PartitionObjects: Sendable {
         }
         if let end = repeated.last?.end {
             let cuts = Array(closed.prefix(repeated.count))
-            if cuts.map({ $0.plan(suffix: format.suffix) }) != repeated {
+            if try await plans(of: cuts, format) != repeated {
                 context.warn(
                     "the records or the settings have changed since writing \(partition) was interrupted, so records "
                         + "before offset \(end) may repeat")
@@ -109,10 +111,16 @@ struct PartitionObjects: Sendable {
             if inherited.isEmpty { try await complete(at: end) }
         }
         guard let end = closed.last?.end, let start = durable ?? first else { return }
-        let plans = closed.map { $0.plan(suffix: format.suffix) }
-        try await journal.propose(.init(topicID: partition.topicID, next: start, planned: plans))
+        let planned = try await plans(of: closed, format)
+        try await journal.propose(.init(topicID: partition.topicID, next: start, planned: planned))
         try await write(exchange(&closed, with: []), format, bucket, context)
         try await complete(at: end)
+    }
+
+    private func plans(of cuts: [Cut], _ format: ObjectFormat) async throws -> [Cut.Plan] {
+        var plans: [Cut.Plan] = []
+        for cut in cuts { plans.append(try await cut.plan(suffix: format.suffix, files)) }
+        return plans
     }
 
     private mutating func complete(at end: Int64) async throws {
@@ -123,9 +131,10 @@ struct PartitionObjects: Sendable {
     private func write(
         _ cuts: [Cut], _ format: ObjectFormat, _ bucket: Bucket, _ context: any ConnectorContext
     ) async throws {
-        let moved = try await cuts.flatMap(\.objects).mapConcurrently { object -> String? in
-            let key = try await bucket.create(
-                object.stem, format.suffix, format.packed(object.data))
+        let moved = try await cuts.flatMap(\.objects).mapConcurrently { [files] object -> String? in
+            let key = try await object.withData(from: files) {
+                try await bucket.create(object.stem, format.suffix, format.packed($0))
+            }
             return key.exact == (object.stem + format.suffix).exact ? nil : key
         }
         guard let key = moved.compactMap(\.self).min() else { return }

@@ -11,9 +11,9 @@ struct RecordTimes {
         case field = "RecordField"
     }
 
-    static let day: Int64 = 86_400_000
-    /// The years 1 to 9999.
-    private static let range: Range<Int64> = -62_135_596_800_000..<253_402_300_800_000
+    static let day = CalendarTime.day
+    /// Numbers without a unit that are far more likely days or seconds than milliseconds in the first months of 1970.
+    private static let doubtful: [Range<UInt64>] = [1..<3_000_000, 100_000_000..<10_000_000_000]
 
     let zone: String
     private let extractor: Extractor
@@ -39,29 +39,53 @@ struct RecordTimes {
     var usesWallClock: Bool { extractor == .wallclock }
 
     /// nil if records get the time of the wall clock.
-    func time(of record: ConnectRecord) throws(ConnectError) -> Int64? {
+    mutating func time(of record: ConnectRecord) throws(ConnectError) -> Int64? {
         if usesWallClock { return nil }
-        let time = extractor == .record ? record.timestamp : timeInField(of: record.value)
-        guard let time, Self.range ~= time else {
+        let time = extractor == .record ? record.timestamp : try timeInField(of: record.value)
+        guard let time, CalendarTime.range ~= time else {
             throw ConnectError(
                 .record,
                 extractor == .record
                     ? "it has no usable timestamp"
-                    : "its field \(field) must have milliseconds since 1970, or a time in ISO 8601")
+                    : "its field \(field) must have a date or a timestamp in the years 1 to 9999: with a schema, in ISO 8601, "
+                        + "or as milliseconds since 1970")
         }
         return time
     }
 
-    private func timeInField(of value: ConnectDatum) -> Int64? {
+    private mutating func timeInField(of value: ConnectDatum) throws(ConnectError) -> Int64? {
         let datum = field.split(separator: ".").reduce(value) { $0[String($1)] ?? .null }
-        if let number = datum.value.integer {
-            guard datum.schema?.logical == .date else { return number }
-            return Int32(exactly: number).map { Int64($0) * Self.day }
+        if let text = datum.value.text { return time(in: text) }
+        guard let number = datum.value.integer else { return nil }
+        if let meaning = TimeMeaning(datum.schema) {
+            guard let time = CalendarTime(number, meaning)?.milliseconds else { return nil }
+            return meaning == .date ? midnight(of: time) : time
         }
-        guard let text = datum.value.text, text.utf8.count < 60 else { return nil }
+        guard Self.doubtful.contains(where: { $0 ~= number.magnitude }) else { return number }
+        throw ConnectError(
+            .record,
+            "its field \(field) has no unit, and \(number) seems to count days or seconds rather than milliseconds; use "
+                + "a converter with schemas, or the transform TimestampConverter")
+    }
+
+    private mutating func time(in text: String) -> Int64? {
+        guard text.utf8.count < 60 else { return nil }
+        guard text.contains("T") else {
+            let date = text.dropFirst().contains("-") ? UTCTime.parse(text) : nil
+            return date.map { midnight(of: $0.rawValue) }
+        }
         // The fraction has any length, and no period is shorter than a second.
         let rest = text.drop { $0 != "." }.dropFirst().drop(while: \.isNumber)
         return iso?.time(of: String(text.prefix { $0 != "." } + rest))
+    }
+
+    /// A date has no zone, so it begins when the zone's clocks show it.
+    ///
+    /// - Parameter utc: its start in UTC.
+    private mutating func midnight(of utc: Int64) -> Int64 {
+        let noon = utc + Self.day / 2
+        let near = offset(at: noon)
+        return start(ofPeriod: Self.day, at: noon - offset(at: noon - near))
     }
 
     /// The start of the period that has the time. Periods count from 1970 on the zone's clocks.

@@ -7,8 +7,8 @@ internal import LogCore
 
 /// Confluent's S3 sink. It collects each partition's records in a cut, and writes that when it is full or due.
 ///
-/// Bound: a cut has 16 MiB, unless one record has more. Cuts are closed early, the largest first, to keep all within 32 MiB.
-/// Only a cut that repeats a former owner's cannot be closed early.
+/// Bound: the cuts have 32 MiB in memory, and `s3.spill.max.bytes` in files. Beyond that they are closed early. A cut that
+/// repeats a former owner's cannot be closed early, so it may take as much of the disk as it did then.
 final class S3Sink: SinkTask {
     private enum OnNull: String, CaseIterable { case fail, ignore }
 
@@ -27,12 +27,15 @@ final class S3Sink: SinkTask {
     private let interval: Int64?
     private let schedule: Int64?
     private let onNull: OnNull
+    private let mostSpilledBytes: Int
+    let files: SpillFiles
     private let runtime: EventRuntime
     private var context: (any ConnectorContext)?
     private var partitions: [EventPartition: PartitionObjects] = [:]
-    /// The bytes of all cuts.
+    /// What all cuts take of memory.
     private(set) var bytes = 0
     private var isLastFlush = false
+    private var hasWarnedOfSpilling = false
 
     let keepsOffsets = true
 
@@ -54,6 +57,10 @@ final class S3Sink: SinkTask {
             "rotate.schedule.interval.ms", "Closes objects at its multiples since midnight.")
         onNull = settings.choice(
             "behavior.on.null.values", default: .fail, "What becomes of tombstones.")
+        mostSpilledBytes = settings.integer(
+            "s3.spill.max.bytes", default: 2 << 30, in: 0...(16 << 30),
+            "The most bytes of open objects in temporary files.")
+        files = SpillFiles(settings.host)
         runtime = settings.host.runtime
     }
 
@@ -68,8 +75,8 @@ final class S3Sink: SinkTask {
         let root = "\(layout.root)_apus-sinks/\(HTTPAddress.escaped(context.name))/"
         // A wrong address or key shows at once.
         if assigned.isEmpty { _ = try await bucket.keys(in: root + "+/") }
-        let claimed = try await assigned.mapConcurrently {
-            try await PartitionObjects(claiming: $0, under: root, in: bucket, context)
+        let claimed = try await assigned.mapConcurrently { [files] in
+            try await PartitionObjects(claiming: $0, under: root, in: bucket, files, context)
         }
         for each in claimed { partitions[each.partition] = each }
         return partitions.compactMapValues(\.durable)
@@ -117,7 +124,10 @@ final class S3Sink: SinkTask {
         try await store()
     }
 
-    func close() async { bucket?.close() }
+    func close() async {
+        partitions = [:]
+        bucket?.close()
+    }
 
     private func reject(_ record: ConnectRecord, because error: ConnectError) async throws {
         do { try await context?.reject(record, because: error.description) } catch let stop
@@ -139,13 +149,14 @@ final class S3Sink: SinkTask {
         }
         let value = try format.bytes(of: record.value)
         let time = layout.isByTime || interval != nil ? try layout.times.time(of: record) : nil
-        let size = value.count + format.separator.count + Cut.objectBytes
+        let size = value.count + format.separator.count
         if let cut = partitions[partition]?.open,
-            cut.bytes + size > Cut.mostBytes || isDue(cut, now: now) || spans(cut, to: time)
+            cut.largestObjectBytes + size > Cut.mostObjectBytes || isDue(cut, now: now)
+                || spans(cut, to: time)
         {
             partitions[partition]?.close()
         }
-        if bytes + size > Self.mostBytes { try await makeRoom() }
+        if bytes + size + Cut.objectBytes > Self.mostBytes { try await makeRoom() }
         begin(partition, at: offset, now: now)
         // The cut is taken out, so that appending does not copy it.
         guard var cut = partitions[partition]?.open.take() else { return }
@@ -189,18 +200,70 @@ final class S3Sink: SinkTask {
         return time - first >= interval
     }
 
-    /// Writes the largest cuts, until half of the memory is free.
+    // MARK: Making room
+
+    /// Frees half of the memory. It spills the largest cuts, and closes them only if that fails or is not enough.
     private func makeRoom() async throws {
-        let open = partitions.values.filter(\.inherited.isEmpty).map {
-            (partition: $0.partition, bytes: $0.open?.bytes ?? 0)
-        }
-        var staying = partitions.values.reduce(0) { $0 + ($1.open?.bytes ?? 0) }
-        for cut in open.sorted(by: { $0.bytes > $1.bytes }) where staying > Self.mostBytes / 2 {
-            partitions[cut.partition]?.close()
-            staying -= cut.bytes
-        }
         try await store()
+        try await closeOldestIfFull()
+        var problem =
+            files.bytes + bytes > mostSpilledBytes
+            ? "s3.spill.max.bytes is too low" : "they are in too many folders"
+        do { try await spill() } catch let error as FileError {
+            problem = "\(error); give the process a TMPDIR with room"
+        }
+        let early = largest(by: \.bytes) { $0.inherited.isEmpty }
+        if !early.isEmpty, mostSpilledBytes > 0, !exchange(&hasWarnedOfSpilling, with: true) {
+            context?.warn("objects are closed early, as records cannot be spilled: \(problem)")
+        }
+        for partition in early { partitions[partition]?.close() }
+        try await store()
+        let repeating = partitions.values.filter { !$0.inherited.isEmpty }
+        guard repeating.reduce(0, { $0 + $1.bytes }) > 3 * Self.mostBytes else { return }
+        throw ConnectError(
+            .outage,
+            "an interrupted write must be repeated, and its records cannot be spilled: \(problem)")
     }
+
+    /// The partitions with the largest open cuts, as many as it takes to free half of the memory.
+    private func largest(by size: (Cut) -> Int, where isChosen: (PartitionObjects) -> Bool)
+        -> [EventPartition]
+    {
+        let sizes = partitions.values.filter(isChosen).map {
+            ($0.partition, $0.open.map(size) ?? 0)
+        }
+        var staying = bytes
+        return sizes.sorted { $0.1 > $1.1 }.prefix { _, size in
+            defer { staying -= size }
+            return size > 0 && staying > Self.mostBytes / 2
+        }.map(\.0)
+    }
+
+    /// A file stays until all cuts in it are written, so the oldest cuts go first.
+    private func closeOldestIfFull() async throws {
+        while files.bytes + bytes > mostSpilledBytes {
+            let free = partitions.values.filter(\.inherited.isEmpty).compactMap { each in
+                each.open?.oldestFile.map { (partition: each.partition, file: $0) }
+            }
+            guard let oldest = free.map(\.file).min() else { return }
+            context?.warn("objects are closed early, as the open ones fill s3.spill.max.bytes")
+            for each in free where each.file == oldest { partitions[each.partition]?.close() }
+            try await store()
+        }
+    }
+
+    private func spill() async throws {
+        let isAllowed = files.bytes + bytes <= mostSpilledBytes
+        let chosen = largest(by: \.spillableBytes) { isAllowed || !$0.inherited.isEmpty }
+        let parts = chosen.flatMap { partitions[$0]?.open?.objects.map(\.inMemory) ?? [] }
+        // Each file takes a descriptor, so none is small.
+        guard parts.reduce(0, { $0 + $1.count }) >= Self.mostBytes / 8 else { return }
+        var extents = try await files.write(parts)[...]
+        for partition in chosen { partitions[partition]?.open?.replaceMemory(with: &extents) }
+        countBytes()
+    }
+
+    private func countBytes() { bytes = partitions.values.reduce(0) { $0 + $1.bytes } }
 
     private func store() async throws {
         let now = runtime.wallTime
@@ -212,6 +275,6 @@ final class S3Sink: SinkTask {
             return each
         }
         for each in stored { partitions[each.partition] = each }
-        bytes = partitions.values.reduce(0) { $0 + $1.bytes }
+        countBytes()
     }
 }
