@@ -1,5 +1,4 @@
 internal import ApusConnectData
-internal import ApusHTTP
 internal import ApusJSONText
 internal import ApusPrimitives
 
@@ -10,10 +9,11 @@ struct IndexMapping {
 
     func mapping(of schema: ConnectSchema?) -> JSONValue {
         guard let schema else { return ["type": "object"] }
+        if schema.isAnyDecimal { return Self.mapping(ofDecimal: schema) }
+        if case .time? = TimeMeaning(schema) { return ["type": "keyword"] }
+        if TimeMeaning(schema) != nil { return ["type": "date"] }
         let type: String
         switch schema.kind {
-        case _ where schema.logical == .decimal: type = "double"
-        case _ where schema.logical != nil: type = "date"
         case .int8: type = "byte"
         case .int16: type = "short"
         case .int32: type = "integer"
@@ -33,10 +33,32 @@ struct IndexMapping {
             let fields = schema.fields.map { ($0.name, mapping(of: $0.schema)) }
             return ["properties": .object(JSONMembers(fields))]
         }
-        guard let preset = schema.parts.defaultValue, !preset.isNull,
-            let json = try? JSONValue(bytes(of: ConnectDatum(schema, preset)))
-        else { return ["type": .string(type)] }
-        return ["type": .string(type), "null_value": json]
+        return ["type": .string(type)]
+    }
+
+    /// A double has any number of 15 digits. Longer ones can be searched in the field `exact`.
+    private static func mapping(ofDecimal schema: ConnectSchema) -> JSONValue {
+        let precision = schema.parameter("connect.decimal.precision").flatMap { Int($0) } ?? .max
+        if precision <= 15 { return ["type": "double"] }
+        return ["type": "double", "fields": ["exact": ["type": "keyword", "ignore_above": 1024]]]
+    }
+
+    /// The properties of the dates and decimals that an object's mapping lacks. It is nil if there are none, or if that
+    /// mapping has its own rules for new fields.
+    func additions(to stored: JSONValue, for schema: ConnectSchema) -> JSONValue? {
+        guard ["dynamic", "dynamic_templates", "enabled", "type"].allSatisfy({ stored[$0] == nil })
+        else { return nil }
+        var added = JSONMembers()
+        for field in schema.fields where field.schema.hasDatesOrDecimals {
+            guard let inner = stored.mapping(of: field.name) else {
+                added[field.name] = mapping(of: field.schema)
+                continue
+            }
+            if let more = additions(to: inner, for: field.schema.element ?? field.schema) {
+                added[field.name] = ["properties": more]
+            }
+        }
+        return added.isEmpty ? nil : .object(added)
     }
 
     func bytes(of datum: ConnectDatum) throws(ConnectError) -> Bytes {
@@ -58,13 +80,6 @@ struct IndexMapping {
             return writer.write(json: try JSONEncoding().bytes(of: ConnectDatum(nil, value)))
         }
         switch value {
-        case .null where schema.parts.defaultValue?.isNull == false:
-            try write(schema.parts.defaultValue ?? .null, as: schema, into: &writer)
-        case .bytes where schema.logical == .decimal:
-            guard let number = ConnectDatum(schema, value).decimal else {
-                throw ConnectError(.record, "a decimal is empty or too long, or has no valid scale")
-            }
-            try write(.double(number.double), as: nil, into: &writer)
         case .array(let elements):
             writer.beginArray()
             for element in elements { try write(element, as: schema.element, into: &writer) }
@@ -98,31 +113,5 @@ struct IndexMapping {
             writer.endObject()
         default: writer.write(json: try JSONEncoding().bytes(of: ConnectDatum(schema, value)))
         }
-    }
-
-    /// Creates the index if it is missing, and gives it the schema's mapping unless it has one, as from a template.
-    func ensure(_ index: String, for schema: ConnectSchema, on servers: SearchServers) async throws
-    {
-        let path = "/" + HTTPAddress.escaped(index)
-        func require(_ response: SearchServers.Response) throws {
-            if response.isSuccess { return }
-            throw ConnectError(
-                .failure,
-                "cannot set up the index \(index): \(response.summary); to leave that to the server, set "
-                    + "schema.ignore=true")
-        }
-        var found = try await servers.call("GET", path + "/_mapping")
-        if found.status == 404 {
-            let created = try await servers.call("PUT", path)
-            if created.errorType != "resource_already_exists_exception" { try require(created) }
-            found = try await servers.call("GET", path + "/_mapping")
-        }
-        try require(found)
-        let isMapped = found.json.members?.contains {
-            $0.value["mappings"]?.members?.isEmpty == false
-        }
-        guard isMapped != true, let fields = mapping(of: schema)["properties"] else { return }
-        let body: JSONValue = ["properties": fields]
-        try require(try await servers.call("PUT", path + "/_mapping", body: body.bytes()))
     }
 }

@@ -9,46 +9,11 @@ internal import ApusPrimitives
 ///
 /// A call goes to the node that responded last, and then to each of the others. If none responds, that is an outage.
 final class SearchServers {
-    struct Response {
-        private static let documentFaults = [
-            "action_request_validation_exception", "document_parsing_exception", "mapper_exception",
-            "mapper_parsing_exception", "parse_exception", "strict_dynamic_mapping_exception",
-            "x_content_parse_exception",
-        ]
-
-        let status: Int
-        /// Null if the body is not JSON.
-        let json: JSONValue
-
-        var isSuccess: Bool { (200..<300).contains(status) }
-        var errorType: String? { json["error"]?["type"]?.text }
-
-        /// Such as `400 mapper_parsing_exception: failed to parse`.
-        var summary: String {
-            let error = json["error"]
-            let texts = [errorType, error?["reason"]?.text, error?["caused_by"]?["reason"]?.text]
-            let words = texts.compactMap { $0.map { String($0.prefix(400)) } }
-            return "status \(status) \(words.joined(separator: ": "))".printable
-        }
-
-        var mayPass: Bool { status == 408 || status == 429 || status >= 500 }
-
-        /// Whether an item was refused for its own document. The server also uses status 400 for faults of the index, which
-        /// meet every document.
-        var blamesDocument: Bool {
-            guard status == 400, let type = errorType else { return false }
-            guard type == "illegal_argument_exception" else {
-                return Self.documentFaults.contains(type)
-            }
-            let reason = json["error"]?["reason"]?.text ?? ""
-            return !["no write index", "pipeline with id", "only write ops", "Validation Failed"]
-                .contains { reason.hasPrefix($0) }
-        }
-    }
-
     private static let tlsPrefix = "elastic.https."
     private static let tlsFiles = ["ssl.truststore.location", "ssl.keystore.location"]
     private static let responseBytes = 32 << 20
+    /// A request may take `read.timeout.ms`, and as long again as its body needs at this rate.
+    private static let leastBytesPerMillisecond = 64
 
     private let urls: [String]
     private let authorization: String?
@@ -86,7 +51,7 @@ final class SearchServers {
             ?? key.map { "ApiKey " + ConfigurationText.trim($0) }
         silence = settings.integer(
             "read.timeout.ms", default: 30_000, in: 1...Int(Int32.max),
-            "For how long a node may be silent.")
+            "For how long a node may take to respond.")
         readTLS(settings.scoped(Self.tlsPrefix))
         settings.allowOnly("elastic.security.protocol", "PLAINTEXT", "SSL")
         if settings.peek("elastic.security.protocol")?.lowercased() == "ssl", !usesOnlyTLS {
@@ -138,9 +103,45 @@ final class SearchServers {
         network.shutdown(drainMilliseconds: 0)
     }
 
-    /// Returns a response that is not about an outage or the login. Each request must be safe to repeat.
+    /// Returns a response that is not about an outage. Each request must be safe to repeat.
     func call(_ method: String, _ target: String, body: Bytes? = nil) async throws -> Response {
+        let (response, problem) = try await askNodes(method, target, body: body)
+        guard let response, !response.mayPass else { throw ConnectError(.outage, problem) }
+        return response
+    }
+
+    /// Like `call`, but it returns status 500, which one document may have caused.
+    ///
+    /// - Parameter fields: those that each item's result is to have.
+    func bulk(_ body: Bytes, fields: [String]) async throws -> Response {
+        let target = "/_bulk?filter_path=error" + fields.map { ",items.*." + $0 }.joined()
+        let (response, problem) = try await askNodes("POST", target, body: body)
+        guard let response, !response.mayPass || response.status == 500 else {
+            throw ConnectError(.outage, problem)
+        }
+        return response
+    }
+
+    /// Sends items that are safe to repeat, in as many requests as the server needs, and returns their results.
+    func results(of items: ArraySlice<Bytes>, fields: [String]) async throws -> [Response] {
+        if items.isEmpty { return [] }
+        var body = ByteWriter()
+        for item in items { body.write(raw: item) }
+        let response = try await bulk(body.finish(), fields: fields)
+        guard response.status == 413, items.count > 1 else {
+            return try response.items(count: items.count)
+        }
+        let half = items.count / 2
+        let first = try await results(of: items.prefix(half), fields: fields)
+        return try await first + results(of: items.dropFirst(half), fields: fields)
+    }
+
+    /// Returns the first response that is not about an outage, or else the last response and the last problem.
+    private func askNodes(_ method: String, _ target: String, body: Bytes?) async throws
+        -> (response: Response?, problem: String)
+    {
         let client = try await connect()
+        var last: Response?
         var problem = ""
         for _ in urls {
             let url = urls[current]
@@ -148,25 +149,28 @@ final class SearchServers {
                 method, try HTTPAddress(url + target), body: body.map { [.bytes($0)] } ?? [],
                 byteLimit: Self.responseBytes)
             call.isRepeatable = true
+            call.timeoutMilliseconds = Int64(
+                silence + (body?.count ?? 0) / Self.leastBytesPerMillisecond)
             let kind = target.hasPrefix("/_bulk") ? "x-ndjson" : "json"
             if body != nil { call.fields.append(("Content-Type", "application/" + kind)) }
             if let authorization { call.fields.append(("Authorization", authorization)) }
             switch try await Self.send(call, by: client) {
             case .failure(let failure):
-                problem = "cannot reach \(url): \(failure)"
-                if failure.cause != .connection { throw ConnectError(.failure, problem) }
+                let text = "cannot reach \(url): \(failure)"
+                if failure.cause != .connection { throw ConnectError(.failure, text) }
+                // What a node has responded says more.
+                if last == nil { problem = text }
             case .success(let reply):
                 let json = try? JSONValue(reply.body, limits: JSONLimits(bytes: Self.responseBytes))
                 let response = Response(status: reply.status, json: json ?? .null)
                 problem = "\(url) responds with \(response.summary)"
-                if reply.status == 401 {
-                    throw ConnectError(.failure, problem + "; check the login or the API key")
-                }
-                if !response.mayPass { return response }
+                if reply.status == 401 { problem += "; check the login or the API key" }
+                if !response.mayPass { return (response, problem) }
+                last = response
             }
             current = (current + 1) % urls.count
         }
-        throw ConnectError(.outage, problem)
+        return (last, problem)
     }
 
     private static func send(_ call: HTTPCall, by client: HTTPClient) async throws
