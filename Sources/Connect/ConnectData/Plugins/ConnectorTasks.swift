@@ -29,7 +29,8 @@ package protocol SourceOutput: AnyObject {
     /// Adds a record, which counts from the next `send` on. A bad one is set aside, or ends the call of `read`.
     nonisolated(nonsending) func add(_ record: ConnectRecord) async throws
     /// Adds a record that concerns all keys, such as a truncation, to each partition of its topic. A compacted topic takes
-    /// no record without a key, so there it gets an empty one.
+    /// no record without a key, so there it gets an empty one. If there are several partitions, the header
+    /// `__apus.truncation.partitions` has their number, so that a sink knows when it has all copies.
     nonisolated(nonsending) func addToEachPartition(_ record: ConnectRecord) async throws
     /// Adds a record that nothing depends on, such as a heartbeat. A bad one is left out, and the reason is returned.
     nonisolated(nonsending) func offer(_ record: ConnectRecord) async throws -> String?

@@ -106,6 +106,10 @@ private final class SourcePipeline: SourceOutput {
                 }
             }
             if toEachPartition, limits.needsKeys, encoded.key == nil { encoded.key = RecordBytes() }
+            if toEachPartition, limits.partitions > 1 {
+                encoded.headers.append(
+                    LogHeader("__apus.truncation.partitions", RecordBytes("\(limits.partitions)")))
+            }
             // An operator may have changed the topic meanwhile.
             if Self.misfit(of: encoded, record, limits) != nil,
                 let misfit = Self.misfit(of: encoded, record, try await create(record.topic))
