@@ -105,7 +105,7 @@ extension EventLogError {
             }
         }
         if isPlain, (1...limit).contains(name.utf8.count), name != ".", name != "..",
-            !name.hasPrefix("__")
+            !name.hasPrefix("__") || name.hasPrefix("__debezium-")  // Connectors' heartbeats.
         {
             return nil
         }
