@@ -29,7 +29,7 @@ import Testing
         #expect(ConnectSettings(lines: Self.usual + leftovers).problems() == [])
         for line in [
             "slot.name=A", "skipped.operations=x", "message.key.columns=a", "snapshot.mode=custom",
-            "table.include.list=(", "signal.data.collection=a", "topic.prefix=a b",
+            "table.include.list=(", "column.exlude.list=a", "topic.prefix=a b",
             "column.mask.with.3.chars=a",
         ] {
             let problems = ConnectSettings(lines: Self.usual + line).problems()
@@ -50,13 +50,13 @@ import Testing
     func values() throws {
         let cases: [(setting: String, type: String, text: String, expected: ConnectValue)] = [
             ("", "date", "infinity", .integer(2_147_483_647)),
-            ("", "timestamp", "294276-12-31 23:59:59", .integer(.max)),
             (
                 "", "timestamptz", "0044-03-15 12:00:00+00 BC",
                 .string("-0043-03-15T12:00:00.000000Z")
             ),
-            ("", "timetz", "01:00:00+05:30", .string("19:30:00Z")),
-            ("", "interval", "P-178000000Y", .integer(.min)),
+            ("", "timetz", "01:00:00+05", .string("01:00:00+05:00")),
+            ("stand.ins.enabled=true", "timetz", "01:00:00+05:30", .string("19:30:00Z")),
+            ("interval.handling.mode=numeric", "interval", "P-178000000Y", .integer(.min)),
             ("", "numeric", "NaN", .null),
             ("", "money", "($1.28)", .bytes(Bytes([0x80]))),
             ("", "hstore", #""a\""=>NULL, "b"=>"1""#, .string(#"{"a\"":null,"b":"1"}"#)),
@@ -81,11 +81,42 @@ import Testing
         }
     }
 
+    @Test("a reader reports what its field cannot hold")
+    func losses() throws {
+        let cases: [(CapturedType, String, CaptureCodec.Loss?)] = [
+            (CapturedType(name: "timestamp"), "294276-12-31 23:59:59", .value),
+            (CapturedType(name: "timestamp"), "infinity", nil),
+            (CapturedType(name: "interval"), "P1M", .months),
+            (CapturedType(name: "interval"), "P40DT1M", nil),
+            (CapturedType(name: "varbit"), "01", .length),
+            (CapturedType(name: "varbit"), "10", nil),
+            (CapturedType(name: "int4", isArray: true), "[2:3]={1,2}", .bounds),
+            (CapturedType(name: "int4", isArray: true), "{{1},{2}}", .dimensions),
+        ]
+        for (type, text, expected) in cases {
+            let codec = try #require(CaptureCodec(type, settings().format, moneyDigits: 2))
+            var loss: CaptureCodec.Loss?
+            _ = try codec.read(Bytes(text), &loss)
+            #expect(loss == expected, "\(text)")
+        }
+    }
+
+    @Test("a setting that Debezium ignores is a warning")
+    func foreignSettings() {
+        let lines = "database.server.timezone=UTC\nsignal.enabled.channels=source\ncolour=red"
+        #expect(ConnectSettings(lines: Self.usual + lines).problems() == [])
+        let warnings = settings(lines).warnings
+        #expect(warnings.count == 1 && warnings.allSatisfy { $0.contains("colour") })
+    }
+
     @Test("a position survives its offsets, and a damaged one is refused")
     func position() throws {
         var position = CapturePosition(lsn: 1 << 40)
         position.partial = (commit: 1 << 41, changes: 3)
         position.tables = CopiedTables([16400: 0, 16390: .max, .max: 7])
+        position.snapshots.queue = [
+            .init(store: 7, filter: "a", key: ["b"], after: ["1"], end: ["9"])
+        ]
         var offsets = position.offsets(prefix: "shop")
         let read = try #require(try CapturePosition(offsets, prefix: "shop"))
         #expect(

@@ -16,6 +16,10 @@ from pathlib import Path
 import confluent_kafka
 import lab
 
+DEBEZIUMS_DEFAULTS = {"stand.ins.enabled": "true", "skipped.operations": "t",
+                      "key.converter": "org.apache.kafka.connect.json.JsonConverter",
+                      "value.converter": "org.apache.kafka.connect.json.JsonConverter",
+                      "key.converter.replace.null.with.default": "true", "value.converter.replace.null.with.default": "true"}
 MODES = {
     "usual": {},
     "text": {"decimal.handling.mode": "string", "time.precision.mode": "connect", "binary.handling.mode": "hex",
@@ -224,7 +228,7 @@ def typed_rows(first):
 
 def settings_of(server, mode, who):
     return server.capture() | {"name": mode, "topic.prefix": mode, "slot.name": f"{who}_{mode}",
-                               "publication.name": f"{who}_{mode}"} | MODES[mode]
+                               "publication.name": f"{who}_{mode}"} | DEBEZIUMS_DEFAULTS | MODES[mode]
 
 
 def start_debezium(test, server, modes):

@@ -22,7 +22,7 @@ SAMPLE = [
     ("time(3)", "24:00", "io.debezium.time.Time", 86400000),
     ("timestamp", "infinity", "io.debezium.time.MicroTimestamp", 9223372036825200000),
     ("timestamptz", "2024-02-29 12:34:56.789+02", "io.debezium.time.ZonedTimestamp", "2024-02-29T10:34:56.789000Z"),
-    ("interval", "1 year 2 months 3 days 04:05:06.78", "io.debezium.time.MicroDuration", 37091106780000),
+    ("interval", "3 days 04:05:06.78", "io.debezium.time.MicroDuration", 273906780000),
     ("jsonb", '{"a":1}', "io.debezium.data.Json", '{"a": 1}'),
     ("mood", "ok", "io.debezium.data.Enum", "ok"),
     ("price", "1.5", "org.apache.kafka.connect.data.Decimal", "Bdw="),
@@ -42,6 +42,7 @@ class Capturing(lab.Lab):
         shared = lab.Lab()
         unittest.addModuleCleanup(shared.doCleanups)
         Capturing.server = lab.Postgres(shared, "--max_replication_slots=40", "--max_wal_senders=40")
+        shared.addCleanup(delattr, Capturing, "server")
         Capturing.broker = lab.Broker(shared)
 
     def setUp(self):
@@ -117,11 +118,11 @@ class Records(Capturing):
         connector = self.streaming()
         self.sql("""UPDATE orders SET id = 2; ALTER TABLE orders REPLICA IDENTITY FULL; UPDATE orders SET id = id;
             TRUNCATE orders; INSERT INTO orders VALUES (3, '')""")
-        self.assertEqual(self.changes(6, connector)[1:], [
+        self.assertEqual(self.changes(7, connector)[1:], [
             ("d", None), None, ("c", {"id": 2, "note": "__debezium_unavailable_value"}),
-            ("u", {"id": 2, "note": "x" * 3000}), ("c", {"id": 3, "note": ""})])
+            ("u", {"id": 2, "note": "x" * 3000}), ("t", None), ("c", {"id": 3, "note": ""})])
         deletion = self.records(6, connector)[1]
-        self.assertEqual(lab.payload(deletion.value())["before"], {"id": 1, "note": ""})
+        self.assertEqual(lab.payload(deletion.value())["before"], {"id": 1, "note": None})
         self.assertEqual(deletion.headers()[0][0], "__debezium.newkey")
 
     def test_excluded_columns_stay_out_of_partitions_and_masked_ones_out_of_dead_letters(self):
@@ -285,8 +286,8 @@ class Records(Capturing):
             CREATE PUBLICATION dbz_publication FOR TABLE orders (id) WHERE (id % 2 = 0), parts WITH (publish_via_partition_root)""")
         connector = self.streaming()
         self.sql("INSERT INTO orders VALUES (3), (4); TRUNCATE orders; ALTER PUBLICATION dbz_publication ADD TABLE keyless")
-        self.assertEqual(self.changes(2, connector), [("r", {"id": 2}), ("c", {"id": 4})])
-        for text in ["orders has been truncated", "some rows twice", "fleeting is not captured"]:
+        self.assertEqual(self.changes(3, connector), [("r", {"id": 2}), ("c", {"id": 4}), ("t", None)])
+        for text in ["some rows twice", "fleeting is not captured"]:
             connector.says(text, 20)
 
 
@@ -346,7 +347,8 @@ class Refusals(Capturing):
     def test_what_would_be_missed_or_broken_is_refused_before_there_is_a_slot(self):
         self.sql(ORDERS + f"""CREATE TABLE keyless (n int); CREATE ROLE reader LOGIN PASSWORD '{lab.PASSWORD}';
             CREATE PUBLICATION inserts FOR TABLE orders WITH (publish = 'insert'); CREATE PUBLICATION empty""")
-        self.fails('ALTER TABLE "public"."keyless" REPLICA IDENTITY FULL')
+        self.fails('ALTER TABLE "public"."keyless" REPLICA IDENTITY FULL', {"table.include.list": r"public\.keyless"})
+        self.sql("DROP PUBLICATION dbz_publication")
         orders = {"table.include.list": "public.orders"}
         self.fails("does not publish update and delete", orders | {"publication.name": "inserts"})
         self.fails('ALTER PUBLICATION "empty" ADD TABLE', orders | {"publication.name": "empty"})

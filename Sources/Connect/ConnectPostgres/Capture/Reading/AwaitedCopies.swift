@@ -6,7 +6,8 @@ internal import ApusConnectData
 /// changes from before then must not follow the copy, because the later ones would never come.
 ///
 /// States of a table: it waits for the transactions that were writing to it when it was found; then it waits until the
-/// stream has reached where the log ended after them; then it is due. A new entry in the publication starts that over.
+/// stream has reached where the log ended after them; then it is due, unless it is locked. A new entry in the publication
+/// starts that over.
 struct AwaitedCopies {
     private struct Wait {
         let entry: UInt32
@@ -24,12 +25,11 @@ struct AwaitedCopies {
         let earlier = waits
         waits = [:]
         if orders.isEmpty { return [] }
-        let locks = try await connection.catalogRows(
-            """
-            SELECT relation, virtualtransaction FROM pg_locks WHERE relation = ANY ($1::oid[]) AND mode = 'RowExclusiveLock'
-                AND granted AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
-            """, "{\(orders.map { "\($0.store.id)" }.joined(separator: ","))}")
-        let locksByTable = Dictionary(grouping: locks) { $0.number("relation") }
+        let locks = try await connection.locks(on: orders.map(\.store.id))
+        let writing = locks.filter { $0["mode"] == "RowExclusiveLock" && $0.flag("granted") }
+        let locksByTable = Dictionary(grouping: writing) { $0.number("relation") }
+        let locked = Set(
+            locks.filter { $0["mode"] == "AccessExclusiveLock" }.map { $0.id("relation") })
         let end = try await connection.catalogRow("SELECT pg_current_wal_flush_lsn() AS lsn")
         var hasNewWriters = false
         var due: [CopyOrder] = []
@@ -46,7 +46,11 @@ struct AwaitedCopies {
             if wait.writers.isEmpty, wait.lsn == nil {
                 wait.lsn = CaptureLSN.parse(end.text("lsn"))
             }
-            if let goal = wait.lsn, lsn >= goal { due.append(order) } else { waits[id] = wait }
+            if let goal = wait.lsn, lsn >= goal, !locked.contains(id) {
+                due.append(order)
+            } else {
+                waits[id] = wait
+            }
         }
         if hasNewWriters {
             context.inform("waits for open transactions before it copies tables")

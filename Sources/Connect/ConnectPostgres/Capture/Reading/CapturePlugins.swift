@@ -37,6 +37,19 @@ private final class CaptureTask: SourceTask {
         _ = try CapturePosition(offsets, prefix: settings.prefix)
     }
 
+    func retainedBytes(_ host: ConnectHost) async throws -> Int64? {
+        if settings.snapshotMode == .initialOnly { return nil }
+        let connection = try await PostgresConnection(settings.login, host)
+        do {
+            let bytes = try await CaptureServer(connection, settings).retainedBytes()
+            await connection.close()
+            return bytes
+        } catch {
+            await connection.close()
+            throw error
+        }
+    }
+
     func read(
         after offsets: SourceOffsets, into output: any SourceOutput, _ context: any ConnectorContext
     )
@@ -44,6 +57,7 @@ private final class CaptureTask: SourceTask {
     {
         let stored = try CapturePosition(offsets, prefix: settings.prefix)
         let progress = CaptureProgress(settings, output, context)
+        for warning in settings.warnings { context.warn(warning) }
         var login = settings.login
         login.sendsLittle = true
         let connection = try await PostgresConnection(login, context.host)
@@ -61,8 +75,14 @@ private final class CaptureTask: SourceTask {
                     hasClaim: offsets[CapturePosition.claim(of: settings.slot)] != nil)
             }
         } catch { failure = error }
+        // The stream's process would keep the slot until it notices that we have gone.
+        if (failure as? PostgresError)?.isSilence == true { await stream?.endProcess() }
         await stream?.close()
         await connection.close()
+        // Closing the stream interrupts a read that has just begun.
+        if failure is CancellationError, !Task.isCancelled {
+            throw ConnectError(.outage, "\(settings.login.address) is shutting down")
+        }
         if let failure { throw (failure as? PostgresError).map(explained) ?? failure }
     }
 
@@ -76,7 +96,9 @@ private final class CaptureTask: SourceTask {
         let orders = choice.targets.flatMap { target in
             target.stores.map { CopyOrder(target: target.table, store: $0) }
         }
-        .filter { stored?.tables?.entries[$0.store.id] == nil }
+        .filter {
+            (stored?.tables?.entries[$0.store.id] ?? CopiedTables.uncopied) == CopiedTables.uncopied
+        }
         let hollow = choice.hollow.map {
             "\($0.name) is partitioned; choose its partitions, or set publish.via.partition.root=true"
         }
@@ -88,7 +110,8 @@ private final class CaptureTask: SourceTask {
     private func explained(_ error: PostgresError) -> ConnectError {
         // The stream has reached a change from before the publication.
         if error.code == "42704" {
-            return settings.gap("the slot \(settings.slot) is older than its publication: \(error)")
+            return settings.gap(
+                "the slot \(settings.slot) is older than its publication: \(error)", slot: .useless)
         }
         // The catalog's functions fail if a table is dropped while they run.
         if error.code == "42P01"

@@ -8,9 +8,9 @@ internal import ApusPrimitives
 /// States: *preparing*, when it checks the server, the slot and the publication, or creates them; *copying*; *streaming*.
 /// While streaming it reviews the tables, and goes back to copying for new ones. It holds the slot in both states.
 ///
-/// A task of its own confirms committed positions, which also keeps the stream alive while a copy or a send takes long.
+/// Its `StreamKeeper` confirms committed positions, which also keeps the stream alive while a copy or a send takes long.
 final class CaptureRun {
-    private static let confirmMilliseconds: Int64 = 250
+    private static let readBytes = 256 << 10
 
     private let server: CaptureServer
     private let slot: CaptureSlot
@@ -44,14 +44,19 @@ final class CaptureRun {
         progress.position.system = identity.system
         progress.position.timeline = identity.timeline
         progress.position.publication = findings.id
+        progress.hidesGenerated = findings.isOwn
         if settings.snapshotMode == .always || stored == nil && settings.snapshotMode.copies {
             progress.position.tables = CopiedTables()
         }
-        let orders = uncopied(findings.orders)
+        let orders = progress.adopt(
+            findings, role: server.role, isFirst: stored == nil || settings.snapshotMode == .always)
         var firstCopy: TableCopy?
         if confirmed == nil {
             let (lsn, snapshot) = try await createSlot()
             progress.position.lsn = lsn
+            // From here on, a new partition of a published table needs no copy.
+            let later = try await publication.review(continuing: progress.position, hasSlot: true)
+            _ = progress.adopt(later, role: server.role)
             if !orders.isEmpty {
                 firstCopy = try await TableCopy(server, progress, snapshot: snapshot)
             }
@@ -61,47 +66,62 @@ final class CaptureRun {
                     + "may use it")
         }
         try await slot.beginStream(at: progress.position.lsn)
-        let confirming = runtime.task { [slot, runtime, committed = progress.output.committed] in
-            try await Self.keepConfirming(committed, slot, runtime)
-        }
-        defer { confirming.cancel() }
+        let keeper = StreamKeeper(slot, context.host)
+        let tasks = [
+            runtime.task { [committed = progress.output.committed] in
+                try await keeper.keepConfirming(committed)
+            }, runtime.task { try await keeper.yieldToShutdown() },
+        ]
+        defer { for task in tasks { task.cancel() } }
         try await progress.send()
         try await firstCopy?.run(orders)
-        try await stream()
+        try await stream(keeper)
     }
 
-    private nonisolated(nonsending) func stream() async throws {
+    private nonisolated(nonsending) func stream(_ keeper: StreamKeeper) async throws {
         context.inform("streams changes from \(CaptureLSN.text(progress.position.lsn))")
-        context.noteRetained(bytes: try await slot.retainedBytes())
+        context.noteRetained(bytes: try await server.retainedBytes() ?? 0)
         let changes = ChangeStream(server, progress)
+        let snapshot = IncrementalSnapshot(server, progress)
+        let heartbeat = CaptureHeartbeat(server, progress)
         var awaited = AwaitedCopies()
         var lastReview = runtime.now
         var pause: Int64 = 500
         var hasNews = true
         while true {
+            keeper.noteRead()
+            let patience: Int64 = snapshot.hasWork && changes.isBetweenTransactions ? 0 : 100
             let copied = try await slot.stream.perform {
-                try $0.readCopy(upTo: 256 << 10, withinMilliseconds: 100)
+                try $0.readCopy(upTo: Self.readBytes, withinMilliseconds: patience)
             }
-            try await changes.handle(copied.messages)
-            if copied.hasEnded { throw PostgresError(message: "the server has ended the stream") }
             // Whatever changes the catalog also moves the log, of which the server tells.
-            hasNews = hasNews || !copied.messages.isEmpty
+            if try await changes.handle(copied.messages) { hasNews = true }
+            if copied.hasEnded { throw PostgresError(message: "the server has ended the stream") }
+            try await heartbeat.beatIfDue()
+            // A backlog of changes goes first.
+            if snapshot.hasWork, changes.isBetweenTransactions,
+                copied.messages.reduce(0, { $0 + $1.count }) < Self.readBytes
+            {
+                try await snapshot.readChunk(after: changes.latestTransactions)
+            }
             let start = runtime.now
             guard start.milliseconds(since: lastReview) >= (hasNews ? pause : max(pause, 10_000))
             else { continue }
             let findings = try await publication.review(
                 continuing: progress.position, hasSlot: true)
-            context.noteRetained(bytes: try await slot.retainedBytes())
+            context.noteRetained(bytes: try await server.retainedBytes() ?? 0)
             // Reviews take about a fiftieth of the time, however many tables there are.
             pause = min(max(runtime.now.milliseconds(since: start) * 50, 500), 30_000)
-            let known = progress.position.tables?.text
-            let orders = uncopied(findings.orders)
-            if progress.position.tables?.text != known { try await progress.send() }
+            let known = progress.position.offsets(prefix: settings.prefix)
+            let orders = progress.adopt(findings, role: server.role)
+            if progress.position.offsets(prefix: settings.prefix) != known {
+                try await progress.send()
+            }
             let due = try await awaited.due(
                 of: orders, at: progress.position.lsn, on: server.connection, context)
             if !due.isEmpty { try await TableCopy(server, progress, snapshot: nil).run(due) }
             lastReview = runtime.now
-            hasNews = due.count < orders.count
+            hasNews = !orders.isEmpty
         }
     }
 
@@ -128,65 +148,6 @@ final class CaptureRun {
         var offsets = SourceOffsets()
         let claim = CapturePosition.claim(of: settings.slot)
         if isClaimed { offsets[claim] = [:] }
-        try await progress.output.send(upTo: offsets)
-        while (progress.output.committed()?[claim] != nil) != isClaimed {
-            try await runtime.sleep(milliseconds: 10)
-        }
-    }
-
-    /// Returns the tables to copy now. The position forgets those that are no longer captured.
-    private func uncopied(_ published: [CopyOrder]) -> [CopyOrder] {
-        progress.published = published
-        var entries: [UInt32: UInt32] = [:]
-        var orders: [CopyOrder] = []
-        for order in published {
-            if !order.store.isLogged {
-                progress.warnings.warn(
-                    "\(order.store.name) is not captured, because it is unlogged")
-                continue
-            }
-            if let entry = progress.position.tables?.entries[order.store.id], entry != order.entry {
-                progress.warnings.warn(
-                    "\(order.target.name) has been out of the publication, so its topic may lack deletions"
-                )
-            }
-            if progress.position.tables.map({ $0.entries[order.store.id] == order.entry }) != false
-            {
-                entries[order.store.id] = order.entry
-            } else if !settings.snapshotMode.copies {
-                entries[order.store.id] = order.entry
-                context.warn(
-                    "\(order.store.name) is captured from now on; snapshot.mode leaves out the rows that it has"
-                )
-            } else if let obstacle = order.obstacle(role: server.role) {
-                progress.warnings.warn(obstacle)
-            } else {
-                orders.append(order)
-            }
-        }
-        if entries != progress.position.tables?.entries {
-            progress.position.tables = CopiedTables(entries)
-        }
-        return orders
-    }
-
-    /// It ends with the connection, whose reader gets the error too.
-    private static func keepConfirming(
-        _ committed: @Sendable () -> SourceOffsets?, _ slot: CaptureSlot, _ runtime: EventRuntime
-    ) async throws {
-        let partition = CapturePosition.partition(slot.server.settings.prefix)
-        var last: (lsn: Int64, time: MonotonicTime)?
-        while true {
-            let lsn = committed()?[partition]?["lsn"]?.int64 ?? 0
-            if last.map({ $0.lsn != lsn || runtime.now.milliseconds(since: $0.time) >= 1000 })
-                != false
-            {
-                let status = ReplicationMessage.status(
-                    confirming: lsn, wallMilliseconds: runtime.wallTime)
-                try await slot.stream.perform(isInterruptible: false) { try $0.writeCopy(status) }
-                last = (lsn, runtime.now)
-            }
-            try await runtime.sleep(milliseconds: confirmMilliseconds)
-        }
+        try await progress.commit(upTo: offsets)
     }
 }

@@ -17,11 +17,19 @@ final class ChangeStream {
     }
 
     private static let mostTables = 100_000
+    private static let mostTransactions = 4096
 
+    /// The IDs of the last transactions, at least half of `mostTransactions` once there have been so many.
+    private(set) var latestTransactions: [UInt32] = []
     private let catalog: CaptureCatalog
     private let progress: CaptureProgress
     /// A table that is not chosen has nil.
     private var tables: [UInt32: CapturedTable?] = [:]
+    /// The tables that are not chosen, until the position has noted that a change was left out.
+    private var unnoted: [UInt32: (relation: CapturedRelation, isPartition: Bool)] = [:]
+    private var signalTable: UInt32?
+    /// Whether the current read has had more than replies to our own requests.
+    private var hasNews = false
     private var typeNames: [UInt32: String] = [:]
     private var rows = ReplicationMessage.Rows()
     private var transaction: Transaction?
@@ -32,13 +40,16 @@ final class ChangeStream {
     private var nextQuietSend: MonotonicTime
 
     init(_ server: CaptureServer, _ progress: CaptureProgress) {
-        catalog = CaptureCatalog(server: server, warnings: progress.warnings)
+        catalog = progress.catalog(server)
         self.progress = progress
         nextQuietSend = progress.context.host.runtime.now
     }
 
-    /// Handles what one read has returned, which may be nothing.
-    nonisolated(nonsending) func handle(_ messages: [Bytes]) async throws {
+    var isBetweenTransactions: Bool { transaction == nil && progress.position.partial == nil }
+
+    /// Handles what one read has returned, which may be nothing. Returns whether the log has moved, or the server waits.
+    nonisolated(nonsending) func handle(_ messages: [Bytes]) async throws -> Bool {
+        hasNews = false
         for bytes in messages {
             try await handle(ReplicationMessage(bytes, rows: &rows))
             if progress.output.isFull { try await send() }
@@ -46,6 +57,7 @@ final class ChangeStream {
         if hasMoved, isUrgent || progress.context.host.runtime.now >= nextQuietSend {
             try await send()
         }
+        return hasNews
     }
 
     private nonisolated(nonsending) func send() async throws {
@@ -59,10 +71,12 @@ final class ChangeStream {
     private nonisolated(nonsending) func handle(_ message: ReplicationMessage) async throws {
         switch message {
         case .keepAlive(let lsn, let wantsReply):
-            if transaction == nil, progress.position.partial == nil, lsn > progress.position.lsn {
+            if isBetweenTransactions, lsn > progress.position.lsn {
                 progress.position.lsn = lsn
                 hasMoved = true
+                hasNews = true
             }
+            if wantsReply { hasNews = true }
             // A server that is shutting down waits until all that it has sent is confirmed.
             if wantsReply, hasMoved { isUrgent = true }
         case .begin(let lsn, let commit, let micros, let id):
@@ -73,23 +87,36 @@ final class ChangeStream {
                 transaction: Int64(id), micros: micros, lsn: lsn,
                 lastCommit: progress.position.lastCommit)
             transaction = Transaction(commit: commit, source: source)
+            if latestTransactions.count >= Self.mostTransactions {
+                latestTransactions.removeFirst(Self.mostTransactions / 2)
+            }
+            latestTransactions.append(id)
         case .origin(let name, let lsn): transaction?.source.origin = (name, lsn)
         case .commit(let end): try await commit(at: end)
         case .type(let id, let name): typeNames[id] = name
         case .relation(let relation): try await describe(relation)
         case .change(let operation, let id, let lsn):
             let source = try await beginChange(at: lsn)
-            if let table = try table(id, for: operation) { try await add(operation, table, source) }
-            endChange()
-        case .truncate(let ids, let lsn):
-            let source = try await beginChange(at: lsn)
-            for id in ids {
-                if let table = try table(id, for: .truncate) {
-                    try await progress.records.add(.truncate, table, source)
-                }
+            if let table = try table(id, for: operation), !isLeftToCopy(id) {
+                try await add(operation, table, source)
+            }
+            if id == signalTable, operation == .create, !progress.records.isReplaying {
+                CaptureSignal(rows.new).apply(to: progress)
             }
             endChange()
+        case .truncate(let ids, let lsn): try await truncate(ids, at: lsn)
         }
+    }
+
+    /// Within a commit, a record that names its partition has no order with those that leave the choice to their keys. So
+    /// a truncation gets a commit of its own.
+    private nonisolated(nonsending) func truncate(_ ids: [UInt32], at lsn: Int64) async throws {
+        let chosen = try ids.compactMap { try table($0, for: .truncate) }
+        if !chosen.isEmpty { try await progress.commit() }
+        let source = try await beginChange(at: lsn)
+        for table in chosen { try await progress.records.add(.truncate, table, source) }
+        endChange()
+        if !chosen.isEmpty { try await progress.commit() }
     }
 
     private nonisolated(nonsending) func describe(_ relation: CapturedRelation) async throws {
@@ -98,10 +125,25 @@ final class ChangeStream {
             throw ConnectError(
                 .outage, "the stream starts again, to forget tables that have been dropped")
         }
-        guard progress.settings.chooses(relation.name) else {
-            tables[relation.id] = .some(nil)
-            progress.noteUnchosen(relation)
-            return
+        if progress.settings.isSignalTable(relation.name) {
+            signalTable = relation.id
+        } else if signalTable == relation.id {
+            signalTable = nil
+        }
+        unnoted[relation.id] = nil
+        if !progress.settings.chooses(relation.name) {
+            let ancestors = try await catalog.ancestors(of: relation.id)
+            let inherits = ancestors.contains {
+                !$0.isPartitioned && progress.settings.chooses($0.name)
+            }
+            // The catalog no longer knows the parent of a table that has been dropped.
+            let wasChosen =
+                tables[relation.id]??.shape.name.quoted.exact == relation.name.quoted.exact
+            guard inherits || wasChosen, !progress.settings.excludes(relation.name) else {
+                tables[relation.id] = .some(nil)
+                unnoted[relation.id] = (relation, ancestors.contains { $0.isPartitioned })
+                return
+            }
         }
         let shape = try await catalog.shape(
             of: relation, earlier: tables[relation.id]??.shape, typeNames: typeNames)
@@ -113,14 +155,17 @@ final class ChangeStream {
         -> CapturedTable?
     {
         guard let table = tables[id] else { throw Self.disorder }
-        guard progress.settings.skipped.contains(where: { $0 == operation })
-        else { return table }
-        if operation == .truncate, let table, !progress.settings.namesSkipped {
-            progress.warnings.warn(
-                "\(table.shape.name) has been truncated, which its topic does not show; for a record of each truncation, set skipped.operations=none"
-            )
+        if table == nil, let skipped = unnoted.removeValue(forKey: id) {
+            progress.noteSkipped(skipped.relation, isPartition: skipped.isPartition)
         }
-        return nil
+        return progress.settings.skipped.contains(operation) ? nil : table
+    }
+
+    /// Whether the change is an update that lacks a large value, of a row that the topic may not have yet. A sink could not
+    /// apply it, and the copy brings the whole row.
+    private func isLeftToCopy(_ id: UInt32) -> Bool {
+        !rows.hasOld && rows.new.contains { if case .unchanged = $0 { true } else { false } }
+            && progress.awaitsCopy(of: id)
     }
 
     private nonisolated(nonsending) func add(
@@ -167,6 +212,7 @@ final class ChangeStream {
         progress.position.lsn = max(progress.position.lsn, end)
         progress.position.lastCommit = end
         progress.position.partial = nil
+        hasNews = true
         hasMoved = true
     }
 
@@ -176,6 +222,7 @@ final class ChangeStream {
 
     private var differentTransaction: ConnectError {
         progress.settings.gap(
-            "the server has not sent again the transaction in which the connector stopped")
+            "the server has not sent again the transaction in which the connector stopped",
+            slot: .useful)
     }
 }

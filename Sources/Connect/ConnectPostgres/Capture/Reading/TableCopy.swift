@@ -48,13 +48,20 @@ final class TableCopy {
         source.lsn = progress.position.lsn
     }
 
-    /// Ends the transaction.
+    /// Ends the transaction. A table that stays locked is left for a later copy.
     nonisolated(nonsending) func run(_ orders: [CopyOrder]) async throws {
         let names = orders.prefix(5).map { "\($0.store.name)" }.joined(separator: ", ")
         progress.context.inform(
             "copies \(orders.count.counted("table")): \(names)\(orders.count > 5 ? ", …" : "")")
         for order in orders {
-            do { try await copy(order) } catch let error as PostgresError {
+            do {
+                try await copy(order)
+            } catch let error as PostgresError where error.code == TableRows.lockTimeout {
+                try await server.connection.run(TableRows.ending)
+                progress.warnings.warn(
+                    "\(order.store.name) is locked, and is copied once it is free")
+                continue
+            } catch let error as PostgresError {
                 // The tables before it need not be copied again.
                 try await release(before: order.target.id)
                 try await send()
@@ -72,50 +79,26 @@ final class TableCopy {
     }
 
     private nonisolated(nonsending) func copy(_ order: CopyOrder) async throws {
-        let store = order.store.name.quoted
-        // Leaving the savepoint gives up the lock, so that only the table being read cannot be altered.
-        try await server.connection.run("SAVEPOINT copying; SELECT FROM ONLY \(store) LIMIT 0")
-        // A table that was rewritten after the snapshot would look empty in it.
-        let unchanged = try await server.connection.catalogRows(
-            "SELECT FROM pg_class WHERE oid = $1 AND oid = $2::regclass AND relfilenode = pg_relation_filenode(oid)",
-            "\(order.store.id)", store)
-        if unchanged.isEmpty {
-            throw PostgresError(message: "it has been rewritten since the copy began")
-        }
-        let catalog = CaptureCatalog(server: server, warnings: progress.warnings)
-        let shape = try await catalog.shape(
-            of: catalog.relation(order.target.id, order.target.name, published: order.columns))
-        let table = try CapturedTable(shape, progress.settings, progress.warnings)
-        if mayRepeat, table.keySchema == nil {
+        // The stream waits meanwhile, but a table that misses the slot's snapshot may have some rows twice.
+        let patience = mayRepeat ? 200 : progress.settings.snapshotMode == .initialOnly ? 0 : 10_000
+        let rows = try await TableRows(order, server, progress, patience: patience)
+        if mayRepeat, rows.table.keySchema == nil {
             progress.warnings.warn(
                 "\(order.target.name) is copied after its stream began, so its topic may have some rows twice, and "
                     + "it has no key to tell which")
         }
-        let used = table.usedColumns
-        let columns = shape.columns.enumerated().map {
-            used.contains($0) ? PostgresName.quoted($1.name) : "NULL"
-        }
-        let filter = order.rowFilter.map { " WHERE \($0)" } ?? ""
-        try await server.connection.run(
-            "COPY (SELECT \(columns.joined(separator: ", ")) FROM ONLY \(store)\(filter)) TO STDOUT"
-        )
-        var cells: [CapturedCell] = []
-        while true {
-            let copied = try await server.connection.perform {
-                try $0.readCopy(upTo: 256 << 10, withinMilliseconds: 1000)
-            }
-            for line in copied.messages {
-                if !columns.isEmpty { CapturedCell.split(copied: line, into: &cells) }
+        try await rows.begin()
+        while let lines = try await rows.next() {
+            for line in lines {
                 let isFirst = held?.target != order.target.id
                 try await release(before: order.target.id)
                 held = Held(
-                    table: table, row: try table.row(cells), target: order.target.id,
+                    table: rows.table, row: try rows.row(line), target: order.target.id,
                     isFirstOfTable: isFirst)
                 if progress.output.isFull { try await send() }
             }
-            if copied.hasEnded { break }
         }
-        try await server.connection.run("ROLLBACK TO copying; RELEASE copying")
+        try await server.connection.run(TableRows.ending)
     }
 
     /// Adds the held row.

@@ -14,6 +14,11 @@ enum CaptureSchemas {
             ])
     }
 
+    static let heartbeatKey = structure(
+        "io.debezium.connector.common.ServerNameKey", ["serverName": .string])
+
+    static let heartbeatValue = structure("io.debezium.connector.common.Heartbeat", ["ts_ms": long])
+
     static let transactionKey = structure(
         "io.debezium.connector.common.TransactionMetadataKey", ["id": .string])
 

@@ -14,4 +14,10 @@ final class CaptureWarnings {
         if given.count >= 10_000 { given = [] }
         if given.insert(sentence).inserted { report(sentence) }
     }
+
+    /// One warning for several tables, because the status has room for only a few.
+    func warn(_ sentence: String, tables: [CapturedName]) {
+        if tables.isEmpty { return }
+        warn("\(sentence): \(tables.map(\.description).joined(separator: ", "))")
+    }
 }

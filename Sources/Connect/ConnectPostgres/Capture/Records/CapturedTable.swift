@@ -1,26 +1,6 @@
 internal import ApusConnectData
 internal import ApusPrimitives
 
-/// A table as it was when its rows were written, as far as that is known.
-struct CapturedShape {
-    struct Column {
-        let name: String
-        let type: CapturedType
-        /// Whether the old row of an update or a deletion has it.
-        var isIdentity = false
-        var isOptional = true
-        var defaultExpression: String?
-    }
-
-    let name: CapturedName
-    var columns: [Column]
-    /// The names of the key's columns, in its order.
-    var key: [String]
-    var moneyDigits = 2
-    /// The tables that it is a partition of.
-    var ancestors: [String] = []
-}
-
 /// Turns the rows of one shape into keys and values. Used by one task.
 ///
 /// The catalog may be newer than a row. So a required field becomes optional when a row has no value for it.
@@ -29,8 +9,10 @@ final class CapturedTable {
     struct Row {
         var key = ConnectValue.null
         var value = ConnectValue.null
-        /// Why a field is null although its column is not.
+        /// Why a field does not have its column's value.
         var problem: String?
+        /// Whether it is an old row with nulls for required columns, and so needs `partialEnvelopeSchema`.
+        var isPartial = false
     }
 
     private struct Field {
@@ -47,6 +29,7 @@ final class CapturedTable {
     let topic: String
     private(set) var keySchema: ConnectSchema?
     private(set) var envelopeSchema = ConnectSchema.string
+    private(set) var partialEnvelopeSchema = ConnectSchema.string
     /// Those of the value come first, and then those that only the key has.
     private var fields: [Field] = []
     private var valueCount = 0
@@ -54,31 +37,38 @@ final class CapturedTable {
     private var key: [Int] = []
     private let schemaName: String
     private let warnings: CaptureWarnings
+    private let format: CaptureFormat
+    /// The tables whose settings for columns apply: itself, or the chosen ones that it inherits from.
+    private let owners: [String]
 
     init(_ shape: CapturedShape, _ settings: CaptureSettings, _ warnings: CaptureWarnings) throws {
         self.shape = shape
         self.warnings = warnings
+        format = settings.format
+        owners = ["\(shape.name)"] + (settings.chooses(shape.name) ? [] : shape.ancestors)
         topic = settings.topic(shape.name.schema, shape.name.table)
         schemaName = settings.format.schemaNames.adjusted(topic, keepsDots: true)
         var unknown: [String] = []
+        let keyColumns = findKey(settings)
+        let spelled = format.spellsUnknownTypes ? CaptureCodec.text(.string, format) : nil
         for (index, column) in shape.columns.enumerated()
-        where allows(column, settings) {
-            if let codec = CaptureCodec(
-                column.type, settings.format, moneyDigits: shape.moneyDigits)
+        where allows(column, settings) && (!column.isHidden || keyColumns.contains(index)) {
+            if let codec = CaptureCodec(column.type, format, moneyDigits: shape.moneyDigits)
+                ?? spelled
             {
-                fields.append(field(index, codec, settings))
+                fields.append(field(index, codec, settings, isKey: keyColumns.contains(index)))
             } else {
                 unknown.append(
                     "\(column.name) (\(column.type.name)\(column.type.isArray ? "[]" : ""))")
             }
         }
         valueCount = fields.count
-        for index in keyColumns(settings) {
+        for index in keyColumns {
             if !fields.contains(where: { $0.column == index }) {
                 let codec = CaptureCodec(
                     shape.columns[index].type, settings.format, moneyDigits: shape.moneyDigits)
                 fields.append(
-                    field(index, codec ?? .text(.string, settings.format), settings))
+                    field(index, codec ?? .text(.string, settings.format), settings, isKey: true))
                 if !allows(shape.columns[index], settings) {
                     warn(
                         of: fields.count - 1,
@@ -124,12 +114,11 @@ final class CapturedTable {
             if key.contains(index) {
                 problem =
                     "the server has not sent \(shape.columns[column].name), which is in its key; run ALTER TABLE \(shape.name.quoted) REPLICA IDENTITY FULL"
-            }
-            if fields[index].codec.placeholder.isNull {
-                warn(
-                    of: index,
-                    "is null in updates that leave its large value unchanged; to get the value, run "
-                        + "ALTER TABLE \(shape.name.quoted) REPLICA IDENTITY FULL")
+            } else if fields[index].codec.placeholder.isNull {
+                noteLoss(
+                    in: index,
+                    "is missing from an update that leaves its large value unchanged; \(fullIdentityAdvice)",
+                    &problem)
             }
             return fields[index].codec.placeholder
         }
@@ -137,17 +126,26 @@ final class CapturedTable {
 
     /// Reads an old row, which may have only the replica identity.
     func oldRow(_ cells: [CapturedCell]) throws -> Row {
-        try row(cells) { index, _ in
+        var unsent: [Int] = []
+        var old = try row(cells) { index, problem in
             let field = fields[index]
-            if !field.isIdentity, key.contains(index) {
-                warn(
-                    of: index,
-                    "is in the key, but deletions lack it; run ALTER TABLE \(shape.name.quoted) REPLICA IDENTITY FULL"
-                )
+            if field.isIdentity { return .null }
+            let isKey = key.contains(index)
+            if isKey {
+                noteLoss(
+                    in: index, "is in the key, but an old row lacks it; \(fullIdentityAdvice)",
+                    &problem)
             }
-            if field.isIdentity || field.schema.isOptional { return .null }
+            if field.schema.isOptional { return .null }
+            if !isKey, !format.fillsOldRows { unsent.append(index) }
             return field.schema.parts.defaultValue ?? field.codec.zero
         }
+        if !unsent.isEmpty, case .structure(var values) = old.value {
+            for index in unsent { values[index] = .null }
+            old.value = .structure(values)
+            old.isPartial = true
+        }
+        return old
     }
 
     /// Whether an update has changed the key, as far as its old row shows.
@@ -211,21 +209,24 @@ final class CapturedTable {
         var loss: CaptureCodec.Loss?
         do {
             let value = try fields[index].codec.read(text, &loss)
-            switch loss {
-            case .dimensions?:
-                warn(of: index, "has arrays of several dimensions, which are written as flat ones")
-            case .value?:
-                warn(
-                    of: index,
-                    "has values that its field cannot hold, such as NaN, which are written as null; another "
-                        + "decimal.handling.mode or time.precision.mode keeps them")
-            case nil: break
-            }
+            if let loss { noteLoss(in: index, loss.rawValue, &problem) }
             return value
         } catch {
             problem = "the column \(shape.columns[fields[index].column].name): \(error)"
             return .null
         }
+    }
+
+    private var fullIdentityAdvice: String {
+        "for later changes to have it, run ALTER TABLE \(shape.name.quoted) REPLICA IDENTITY FULL"
+    }
+
+    /// Makes the row a bad record, unless stand-ins are allowed.
+    private func noteLoss(in index: Int, _ predicate: String, _ problem: inout String?) {
+        if format.allowsStandIns { return warn(of: index, predicate) }
+        problem =
+            "the column \(shape.columns[fields[index].column].name) \(predicate); stand.ins.enabled=true writes "
+            + "what Debezium writes in its place"
     }
 
     private func warn(of index: Int, _ predicate: String) {
@@ -235,16 +236,25 @@ final class CapturedTable {
 
     // MARK: Schemas
 
-    private func field(_ index: Int, _ codec: CaptureCodec, _ settings: CaptureSettings) -> Field {
+    private func field(
+        _ index: Int, _ codec: CaptureCodec, _ settings: CaptureSettings, isKey: Bool
+    ) -> Field {
         let column = shape.columns[index]
         let source = column.type.sourceParameters(column: column.name)
         let isDescribed =
             settings.describedColumns.matches("\(shape.name).\(column.name)")
             || settings.describedTypes.matches("\(shape.name).\(source[0].value)")
+        // A key always has its own value. Its schema stays Debezium's, because its bytes choose the partition.
+        let computed = isKey || format.allowsStandIns ? codec.computedDefault : column.existingValue
         let schema = codec.schema.with {
             if isDescribed { $0.parameters += source }
             $0.isOptional = column.isOptional
-            $0.defaultValue = column.defaultExpression.flatMap(codec.defaultValue)
+            $0.defaultValue = column.defaultExpression.flatMap {
+                codec.defaultValue(of: $0, computed: computed)
+            }
+            if !isKey, let existing = column.existingValue.flatMap(codec.json) {
+                $0.parameters.append(.init("__apus.existing.value", existing))
+            }
         }
         return Field(
             column: index, name: settings.format.fieldNames.adjusted(column.name, keepsDots: false),
@@ -253,17 +263,17 @@ final class CapturedTable {
             needsElements: schema.kind == .array && schema.element?.isOptional == false)
     }
 
-    /// A column that is excluded in a partitioned table is excluded in its partitions.
+    /// A column that is excluded in a table is excluded in its partitions, and in the tables that inherit from it.
     private func allows(_ column: CapturedShape.Column, _ settings: CaptureSettings) -> Bool {
-        settings.columns.allows("\(shape.name).\(column.name)")
-            && !shape.ancestors.contains {
+        owners.contains { settings.columns.allows("\($0).\(column.name)") }
+            && !(owners + shape.ancestors).contains {
                 settings.columns.excluded.matches("\($0).\(column.name)")
             }
     }
 
-    private func keyColumns(_ settings: CaptureSettings) -> [Int] {
+    private func findKey(_ settings: CaptureSettings) -> [Int] {
         var chosen: [Int] = []
-        for patterns in settings.keyPatterns(of: shape.name) {
+        for patterns in owners.flatMap(settings.keyPatterns) {
             let matching = shape.columns.indices.filter { patterns.matches(shape.columns[$0].name) }
             if matching.isEmpty {
                 warnings.warn("message.key.columns names a column that \(shape.name) does not have")
@@ -296,5 +306,14 @@ final class CapturedTable {
             .structure, isOptional: true, name: schemaName + ".Value",
             fields: Array(all.prefix(valueCount)))
         envelopeSchema = CaptureSchemas.envelope(schemaName + ".Envelope", of: value)
+        let partial = value.with { parts in
+            for index in 0..<valueCount where !fields[index].isIdentity && !key.contains(index) {
+                parts.fields[index].schema = fields[index].schema.with {
+                    if !$0.isOptional { $0.defaultValue = nil }
+                    $0.isOptional = true
+                }
+            }
+        }
+        partialEnvelopeSchema = CaptureSchemas.envelope(schemaName + ".Envelope", of: partial)
     }
 }

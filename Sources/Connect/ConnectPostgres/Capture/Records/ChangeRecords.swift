@@ -75,11 +75,15 @@ final class ChangeRecords {
         var record = ConnectRecord(
             topic: table.topic,
             key: (after ?? before).map { ConnectDatum(table.keySchema, $0.key) } ?? .null,
-            value: ConnectDatum(table.envelopeSchema, .structure(envelope)),
+            value: ConnectDatum(
+                before?.isPartial == true ? table.partialEnvelopeSchema : table.envelopeSchema,
+                .structure(envelope)),
             headers: header.map { [$0] + headers } ?? headers)
         if let problem = after?.problem ?? before?.problem {
             return try await output.reject(record, because: problem)
         }
+        // Partitions have no order among each other, so each must show where its earlier rows end.
+        if operation == .truncate { return try await output.addToEachPartition(record) }
         try await output.add(record)
         guard operation == .delete, settings.writesTombstones else { return }
         record.value = .null
@@ -124,6 +128,18 @@ final class ChangeRecords {
                 topic: settings.topic("transaction"),
                 key: ConnectDatum(CaptureSchemas.transactionKey, .structure([id])),
                 value: ConnectDatum(CaptureSchemas.transactionValue, .structure(value))))
+    }
+
+    /// Returns why the transforms or the converters have not taken it.
+    nonisolated(nonsending) func addHeartbeat(to topic: String) async throws -> String? {
+        try await output.offer(
+            ConnectRecord(
+                topic: topic,
+                key: ConnectDatum(
+                    CaptureSchemas.heartbeatKey, .structure([.string(settings.prefix)])),
+                value: ConnectDatum(
+                    CaptureSchemas.heartbeatValue, .structure([.integer(runtime.wallTime)])),
+                headers: headers))
     }
 
     private static func id(of source: ChangeSource) -> ConnectValue {

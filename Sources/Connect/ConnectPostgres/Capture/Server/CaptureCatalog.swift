@@ -20,29 +20,32 @@ struct CapturedRelation {
 /// Adds to a relation what only the catalog knows: types, defaults, NOT NULL, and the key. Used by one task.
 ///
 /// The catalog may be newer than the relation, or no longer have the table. The relation decides where they differ.
+/// No query locks a table, so a locked one does not hold up the stream.
 struct CaptureCatalog {
     private struct Attribute {
         let column: CapturedRelation.Column
         let isOptional: Bool
         let isGenerated: Bool
+        let isVirtual: Bool
         let defaultExpression: String?
+        let existingValue: String?
     }
 
     let server: CaptureServer
     let warnings: CaptureWarnings
+    /// Whether generated columns are sent only for the sake of keys and replica identities.
+    let hidesGenerated: Bool
 
     /// The columns that the stream has for a table.
-    ///
-    /// - Parameter published: the names that the publication lists, if the server can say.
-    nonisolated(nonsending) func relation(_ id: UInt32, _ name: CapturedName, published: [String]?)
-        async throws -> CapturedRelation
-    {
-        let sendsGenerated = published != nil && server.version >= 180_000
-        let sent = try await attributes(id).filter {
-            (sendsGenerated || !$0.isGenerated)
-                && published?.contains(exactly: $0.column.name) != false
+    nonisolated(nonsending) func relation(_ order: CopyOrder) async throws -> CapturedRelation {
+        let sent = try await attributes(order.target.id).filter {
+            guard let listed = order.columns else {
+                return !$0.isGenerated || order.sendsGenerated && !$0.isVirtual
+            }
+            return listed.contains(exactly: $0.column.name)
         }
-        var relation = CapturedRelation(id: id, name: name, columns: sent.map(\.column))
+        var relation = CapturedRelation(
+            id: order.target.id, name: order.target.name, columns: sent.map(\.column))
         relation.isIdentifiedByIndex = relation.columns.contains(where: \.isIdentity)
         return relation
     }
@@ -58,15 +61,13 @@ struct CaptureCatalog {
     {
         let attributes = try await attributes(relation.id)
         let types = try await types(of: relation)
-        let stored = attributes.filter { !$0.isGenerated }
+        let sentNames = relation.columns.map(\.name)
+        let stored = attributes.filter {
+            !$0.isGenerated || sentNames.contains(exactly: $0.column.name)
+        }
         var shape = CapturedShape(
             name: relation.name, columns: [], key: [], moneyDigits: server.moneyDigits)
-        shape.ancestors = try await server.connection.catalogRows(
-            """
-            SELECT nspname || '.' || relname AS name FROM pg_partition_ancestors($1::oid::regclass)
-            JOIN pg_class c ON c.oid = relid JOIN pg_namespace n ON n.oid = relnamespace
-            """, "\(relation.id)"
-        ).map { $0.text("name") }
+        shape.ancestors = try await ancestors(of: relation.id).map { "\($0.name)" }
         shape.ancestors +=
             earlier?.ancestors.filter { !shape.ancestors.contains(exactly: $0) } ?? []
         if attributes.isEmpty, earlier == nil, !server.settings.columns.excluded.isEmpty {
@@ -91,18 +92,43 @@ struct CaptureCatalog {
                 oldNames[attribute.column.name] = sent.name
                 if attribute.column.name.exact == sent.name.exact {
                     column.isOptional = attribute.isOptional
-                    column.defaultExpression =
-                        attribute.column.type == sent.type ? attribute.defaultExpression : nil
+                    column.isHidden = hidesGenerated && attribute.isGenerated
+                    if attribute.column.type == sent.type {
+                        column.defaultExpression = attribute.defaultExpression
+                        column.existingValue = attribute.existingValue
+                    }
                 }
             } else if let known = earlier?.columns.first(where: { $0.name.exact == sent.name.exact }
             ) {
                 column.isOptional = known.isOptional
                 column.defaultExpression = known.defaultExpression
+                column.existingValue = known.existingValue
+                column.isHidden = known.isHidden
             }
             if relation.isIdentifiedByIndex, sent.isIdentity { column.isOptional = false }
             shape.columns.append(column)
         }
-        let listed = try await key(of: relation.id).map { oldNames[$0] }
+        let keyNames = try await key(of: relation.id)
+        let unsent = attributes.first {
+            $0.isGenerated && keyNames.contains(exactly: $0.column.name)
+                && !sentNames.contains(exactly: $0.column.name)
+        }
+        if let unsent,
+            !relation.isIdentifiedByIndex
+                || relation.columns.allSatisfy({
+                    !$0.isIdentity || keyNames.contains(exactly: $0.name)
+                })
+        {
+            // Several rows would share what is left of the key.
+            if server.settings.keyPatterns(of: "\(relation.name)").isEmpty {
+                warnings.warn(
+                    "the records of \(relation.name) have no key, because the server does not send the generated column "
+                        + "\(unsent.column.name); name other columns in message.key.columns, with REPLICA IDENTITY FULL"
+                )
+            }
+            return shape
+        }
+        let listed = keyNames.map { oldNames[$0] }
         shape.key =
             attributes.isEmpty || listed.contains(nil)
             ? earlier?.key ?? [] : listed.compactMap(\.self)
@@ -118,14 +144,40 @@ struct CaptureCatalog {
         return shape
     }
 
+    /// The tables that it is a partition of, or inherits from.
+    nonisolated(nonsending) func ancestors(of table: UInt32) async throws
+        -> [(name: CapturedName, isPartitioned: Bool)]
+    {
+        try await server.connection.catalogRows(
+            """
+            WITH RECURSIVE line (id) AS (SELECT inhparent FROM pg_inherits WHERE inhrelid = $1
+                UNION SELECT inhparent FROM pg_inherits JOIN line ON inhrelid = id)
+            SELECT nspname, relname, relkind = 'p' AS partitioned
+            FROM line JOIN pg_class c ON c.oid = id JOIN pg_namespace n ON n.oid = relnamespace
+            """, "\(table)"
+        ).map {
+            (
+                CapturedName(schema: $0.text("nspname"), table: $0.text("relname")),
+                $0.flag("partitioned")
+            )
+        }
+    }
+
+    /// A default names no column, so `pg_get_expr` does without the table, which it would lock. A partitioned table has no
+    /// rows, so one of its partitions says what they have in an added column.
     private nonisolated(nonsending) func attributes(_ table: UInt32) async throws -> [Attribute] {
         try await server.connection.catalogRows(
             """
-            SELECT attname, atttypid, atttypmod, attnotnull, attgenerated <> '' AS generated,
-                CASE WHEN attgenerated = '' THEN pg_get_expr(adbin, adrelid) END AS expression,
+            WITH RECURSIVE family (id) AS (SELECT $1::oid UNION SELECT inhrelid FROM family
+                JOIN pg_class ON oid = id AND relkind = 'p' JOIN pg_inherits ON inhparent = id)
+            SELECT attname, atttypid, atttypmod, attnotnull, attgenerated,
+                CASE WHEN attgenerated = '' THEN pg_get_expr(adbin, 0) END AS expression,
+                (SELECT array_to_string(m.attmissingval, '') FROM pg_attribute m
+                    WHERE m.attrelid = ANY (ARRAY(SELECT id FROM family)) AND m.attname = a.attname AND m.atthasmissing
+                    LIMIT 1) AS existing,
                 EXISTS (SELECT FROM pg_index i WHERE indrelid = attrelid AND attnum = ANY (indkey[:indnkeyatts - 1])
                     AND (indisreplident OR indisprimary AND relreplident = 'd')) AS identifies
-            FROM pg_attribute JOIN pg_class c ON c.oid = attrelid
+            FROM pg_attribute a JOIN pg_class c ON c.oid = attrelid
                 LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum
             WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped ORDER BY attnum
             """, "\(table)"
@@ -135,13 +187,14 @@ struct CaptureCatalog {
                     name: $0.text("attname"), type: $0.id("atttypid"),
                     modifier: Int32(clamping: $0.number("atttypmod")),
                     isIdentity: $0.flag("identifies")),
-                isOptional: !$0.flag("attnotnull"), isGenerated: $0.flag("generated"),
-                defaultExpression: $0["expression"])
+                isOptional: !$0.flag("attnotnull"), isGenerated: $0["attgenerated"] != "",
+                isVirtual: $0["attgenerated"] == "v", defaultExpression: $0["expression"],
+                existingValue: $0["existing"])
         }
     }
 
     /// The columns of the identity's index, or else of the primary key, or else of a unique index without nulls.
-    private nonisolated(nonsending) func key(of table: UInt32) async throws -> [String] {
+    nonisolated(nonsending) func key(of table: UInt32) async throws -> [String] {
         try await server.connection.catalogRows(
             """
             SELECT ARRAY(SELECT attname FROM unnest(indkey[:indnkeyatts - 1]) WITH ORDINALITY k (number, place)

@@ -35,6 +35,9 @@ struct CapturePosition {
     var publication: Int64?
     /// The tables that need no copy. If it is nil, none that is published needs one.
     var tables: CopiedTables?
+    /// The `layout` of each captured table.
+    var layouts: CopiedTables?
+    var snapshots = RequestedSnapshots()
 
     init(lsn: Int64) { self.lsn = lsn }
 
@@ -65,6 +68,8 @@ struct CapturePosition {
         timeline = try number("timeline")
         publication = try number("publication")
         tables = try offset["tables"]?.text.map(CopiedTables.init(parsing:))
+        layouts = try offset["layouts"]?.text.map(CopiedTables.init(parsing:))
+        snapshots = try offset["snapshots"].map(RequestedSnapshots.init) ?? RequestedSnapshots()
     }
 
     static func partition(_ prefix: String) -> JSONValue { ["server": .string(prefix)] }
@@ -82,6 +87,8 @@ struct CapturePosition {
         for (name, number) in numbers { members[name] = number.map { .integer($0) } }
         members["system"] = system.map(JSONValue.string)
         members["tables"] = tables.map { .string($0.text) }
+        members["layouts"] = layouts.map { .string($0.text) }
+        members["snapshots"] = snapshots.json
         var offsets = SourceOffsets()
         offsets[Self.partition(prefix)] = .object(members)
         return offsets
@@ -92,6 +99,9 @@ struct CapturePosition {
 ///
 /// A table that has left the publication and come back has another entry, and so is copied again.
 struct CopiedTables {
+    /// The number of a table that is known, and whose topic lacks its rows.
+    static let uncopied = UInt32.max
+
     let entries: [UInt32: UInt32]
     /// It is in every commit, so it has only each pair's difference from the pair before.
     let text: String

@@ -25,6 +25,15 @@ extension PostgresConnection {
         return result.rows.map { CatalogRow(columns: result.columns, values: $0) }
     }
 
+    /// The locks that are held or awaited on these tables.
+    func locks(on tables: [UInt32]) async throws -> [CatalogRow] {
+        try await catalogRows(
+            """
+            SELECT relation, mode, granted, virtualtransaction FROM pg_locks WHERE relation = ANY ($1::oid[])
+                AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+            """, "{\(tables.map { "\($0)" }.joined(separator: ","))}")
+    }
+
     /// For a statement that always has a row.
     func catalogRow(_ text: String) async throws -> CatalogRow {
         guard let row = try await catalogRows(text).first else {
@@ -79,6 +88,14 @@ struct CaptureServer: Sendable {
 
     var role: String { PostgresName.quoted(settings.login.user) }
 
+    /// How much of its log the server keeps for the slot; nil if there is none.
+    func retainedBytes() async throws -> Int64? {
+        try await connection.catalogRows(
+            "SELECT pg_current_wal_lsn() - restart_lsn AS bytes FROM pg_replication_slots WHERE slot_name = $1",
+            settings.slot
+        ).first?.number("bytes")
+    }
+
     /// Opens the connection for the stream. The caller closes it.
     func connectForReplication(_ host: ConnectHost) async throws -> PostgresConnection {
         if isStandby {
@@ -95,7 +112,7 @@ struct CaptureServer: Sendable {
         }
         let stream: PostgresConnection
         do {
-            stream = try await PostgresConnection(settings.login, host, isReplication: true)
+            stream = try await PostgresConnection(connection.login, host, isReplication: true)
         } catch let error
             as ConnectError where !mayReplicate
         {

@@ -22,7 +22,7 @@ struct CaptureSlot: Sendable {
         if let system = position.system, system != identity.system {
             throw settings.gap(
                 "\(address) is another database system than the connector has read so far; if that is a mistake, "
-                    + "correct database.hostname", hasSlot: false)
+                    + "correct database.hostname", slot: .missing)
         }
         var end = CaptureLSN.parse(row.text("xlogpos"))
         if let timeline = position.timeline, timeline != identity.timeline {
@@ -35,7 +35,8 @@ struct CaptureSlot: Sendable {
             throw settings.gap(
                 "the history of \(address) does not have the connector's position \(CaptureLSN.text(reached)): it was "
                     + "restored from a backup, or is a standby that was promoted while it lagged, so the topics may "
-                    + "have changes that it lacks", hasSlot: try await describe() != nil)
+                    + "have changes that it lacks",
+                slot: try await describe() == nil ? .missing : .useful)
         }
         return identity
     }
@@ -61,7 +62,7 @@ struct CaptureSlot: Sendable {
             guard lsn != nil else { return nil }
             throw settings.gap(
                 "\(title) is gone, and with it the changes since the connector stopped: it was dropped, slot.name "
-                    + "has changed, or a failover has not kept it", hasSlot: false)
+                    + "has changed, or a failover has not kept it", slot: .missing)
         }
         let remedy = "give this connector a slot.name of its own"
         guard slot.flag("here"), slot["plugin"] == "pgoutput" else {
@@ -73,7 +74,7 @@ struct CaptureSlot: Sendable {
         if slot["status"] == "lost" || slot["invalidation"] != nil {
             throw settings.gap(
                 "the server has invalidated \(title), and removed changes that the connector has not read; see "
-                    + "max_slot_wal_keep_size")
+                    + "max_slot_wal_keep_size", slot: .useless)
         }
         guard let confirmed = CaptureLSN.parse(slot.text("confirmed_flush_lsn")) else {
             throw ConnectError(
@@ -94,8 +95,9 @@ struct CaptureSlot: Sendable {
         if let lsn, confirmed > lsn {
             throw settings.gap(
                 "\(title) is at \(CaptureLSN.text(confirmed)), ahead of the connector's \(CaptureLSN.text(lsn)), so "
-                    + "changes would be skipped: it was created again, another connector with the same slot.name has "
-                    + "read from it, or the topics have lost their last records")
+                    + "the changes between are lost: the cluster was restored from a backup, or the slot was created "
+                    + "again. If instead another connector has the same slot.name, first \(remedy)",
+                slot: .useful)
         }
         return confirmed
     }
@@ -133,15 +135,12 @@ struct CaptureSlot: Sendable {
         try await check(continuing: lsn, isHeld: true)
     }
 
-    /// How much of its log the server keeps for the slot.
-    func retainedBytes() async throws -> Int64 { try await describe()?.number("retained") ?? 0 }
-
     private func describe() async throws -> CatalogRow? {
         // Older servers lack the columns that are read through JSON.
         try await server.connection.catalogRows(
             """
             SELECT plugin, database = current_database() AS here, active_pid, confirmed_flush_lsn,
-                pg_current_wal_lsn() - restart_lsn AS retained, to_jsonb(s) ->> 'wal_status' AS status,
+                to_jsonb(s) ->> 'wal_status' AS status,
                 to_jsonb(s) ->> 'invalidation_reason' AS invalidation
             FROM pg_replication_slots s WHERE slot_name = $1
             """, settings.slot

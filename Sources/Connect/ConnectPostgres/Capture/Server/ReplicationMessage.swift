@@ -26,12 +26,13 @@ enum ReplicationMessage {
     private static let epochMicros: Int64 = 946_684_800_000_000
 
     /// Tells the server that it may forget what commits before the position. Zero says nothing but that we are there.
+    /// It asks for a reply, by which a quiet server differs from a lost one.
     static func status(confirming lsn: Int64, wallMilliseconds: Int64) -> Bytes {
         var writer = ByteWriter()
         writer.write(UInt8(ascii: "r"))
         for _ in 0..<3 { writer.write(lsn) }
         writer.write(wallMilliseconds &* 1000 &- epochMicros)
-        writer.write(false)
+        writer.write(true)
         return writer.finish()
     }
 

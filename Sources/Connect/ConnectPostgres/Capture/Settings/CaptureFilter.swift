@@ -19,6 +19,13 @@ struct CapturePatterns: Sendable {
 
     func matches(_ name: String) -> Bool { all.contains { $0.pattern.matches(name) } }
 
+    /// Whether one of them is this name itself, apart from backslashes and anchors.
+    func spells(_ name: String) -> Bool {
+        all.contains { source, _ in
+            source.filter { !"\\^$".contains($0) }.lowercased().exact == name.lowercased().exact
+        }
+    }
+
     /// A comma within brackets, or after a backslash, is part of its expression.
     private static func split(_ text: String) -> [String] {
         var parts = [""]

@@ -60,6 +60,14 @@ struct CaptureFormat: Sendable {
     let placeholder: String
     let schemaNames: Adjustment
     let fieldNames: Adjustment
+    /// Whether a value that is unknown, or that its field cannot hold, is replaced as Debezium replaces it.
+    let allowsStandIns: Bool
+    /// Whether a column of an unknown type is a string with PostgreSQL's text.
+    let spellsUnknownTypes: Bool
+    /// Whether the user has chosen a mode in which a month is a number of microseconds.
+    let averagesMonths: Bool
+    /// Whether an old row has zeros for the required columns that the server has not sent.
+    let fillsOldRows: Bool
 
     init(_ settings: SettingsReader) {
         decimals = settings.choice(
@@ -89,6 +97,14 @@ struct CaptureFormat: Sendable {
         fieldNames = settings.choice(
             "field.name.adjustment.mode", default: sanitizes ? .avro : .none,
             "How fields' names are made fit Avro.")
+        allowsStandIns = settings.flag(
+            "stand.ins.enabled", default: false,
+            "Whether values that are unknown or do not fit are replaced, as in Debezium.")
+        spellsUnknownTypes = !allowsStandIns && !settings.has("include.unknown.datatypes")
+        averagesMonths = settings.has("interval.handling.mode")
+        // Once a registry has a schema in which a field is optional, it refuses each new one that requires the field.
+        fillsOldRows =
+            allowsStandIns || settings.peek("value.converter")?.hasSuffix("AvroConverter") == true
     }
 }
 

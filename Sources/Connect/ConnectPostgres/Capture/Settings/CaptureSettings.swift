@@ -28,6 +28,21 @@ struct CaptureSettings: Sendable {
         case truncate = "t"
     }
 
+    private enum Truncations: String, CaseIterable {
+        case skip, include
+    }
+
+    /// What the slot is worth after a gap.
+    enum SlotFate {
+        case missing, useless, useful
+    }
+
+    struct Heartbeat {
+        let milliseconds: Int64
+        let topic: String
+        let statement: String?
+    }
+
     let login: PostgresLogin
     let format: CaptureFormat
     let prefix: String
@@ -54,6 +69,13 @@ struct CaptureSettings: Sendable {
     let skipsUnchanged: Bool
     /// The least time between two stored positions that come with no change.
     let quietMilliseconds: Int64
+    let heartbeat: Heartbeat?
+    /// The table whose new rows are signals, as `SCHEMA.TABLE`.
+    let signalTable: String?
+    /// How many rows an incremental snapshot reads at a time.
+    let chunkRows: Int
+    /// Sentences about settings, for the status.
+    let warnings: [String]
     private let schemas: CaptureFilter
     private let keys: [(tables: CapturePatterns, columns: [CapturePatterns])]
 
@@ -112,11 +134,14 @@ struct CaptureSettings: Sendable {
         skipsUnchanged = settings.flag(
             "skip.messages.without.change", default: false,
             "Whether an update is left out if its old row equals the new one.")
-        let heartbeat = settings.integer(
-            "heartbeat.interval.ms", default: 0, in: 0...Int.max,
-            "How often the position moves while the tables are quiet; at least every 5 s.")
-        quietMilliseconds = heartbeat == 0 ? 5000 : Int64(min(max(heartbeat, 100), 5000))
-        Self.readNeedless(settings)
+        heartbeat = Self.heartbeat(settings, prefix: delimiter + prefix)
+        quietMilliseconds = min(heartbeat?.milliseconds ?? 5000, 5000)
+        signalTable = settings.optionalText(
+            "signal.data.collection", "The SCHEMA.TABLE whose new rows ask for snapshots.")
+        chunkRows = settings.integer(
+            "incremental.snapshot.chunk.size", default: 1024, in: 1...Int(Int32.max),
+            "How many rows an incremental snapshot reads at a time.")
+        warnings = UnusedCaptureSettings.read(settings)
         if snapshotMode == .whenNeeded {
             settings.notice(
                 "snapshot.mode=when_needed works as initial, because a new copy would hide lost deletions"
@@ -129,9 +154,18 @@ struct CaptureSettings: Sendable {
         name.table != "spatial_ref_sys" && schemas.allows(name.schema) && tables.allows("\(name)")
     }
 
+    /// Whether a table that inherits from a chosen one is left out all the same.
+    func excludes(_ name: CapturedName) -> Bool {
+        schemas.excluded.matches(name.schema) || tables.excluded.matches("\(name)")
+    }
+
+    func isSignalTable(_ name: CapturedName) -> Bool {
+        signalTable.map { $0.filter { $0 != "\"" }.exact == "\(name)".exact } == true
+    }
+
     /// The patterns that `message.key.columns` has for the table, in the key's order.
-    func keyPatterns(of name: CapturedName) -> [CapturePatterns] {
-        keys.filter { $0.tables.matches("\(name)") }.flatMap(\.columns)
+    func keyPatterns(of name: String) -> [CapturePatterns] {
+        keys.filter { $0.tables.matches(name) }.flatMap(\.columns)
     }
 
     func topic(_ parts: String...) -> String {
@@ -143,12 +177,18 @@ struct CaptureSettings: Sendable {
     var slotRemoval: String { "SELECT pg_drop_replication_slot('\(slot)')" }
 
     /// An error after which the stream cannot be continued without a gap.
-    func gap(_ cause: String, hasSlot: Bool = true) -> ConnectError {
-        ConnectError(
+    func gap(_ cause: String, slot fate: SlotFate) -> ConnectError {
+        let advice =
+            switch fate {
+            case .missing: ""
+            case .useless: " Before it runs again, run \(slotRemoval)."
+            case .useful: " Keep the slot: the connector goes on with the changes that it has."
+            }
+        return ConnectError(
             .failure,
-            "\(cause). To start over, \(hasSlot ? "run \(slotRemoval), and " : "")reset the connector's offsets "
-                + "(DELETE /connectors/NAME/offsets, or apus connect run --reset); a new copy does not show "
-                + "which rows were deleted meanwhile")
+            "\(cause). To start over, reset the connector's offsets (PUT /connectors/NAME/stop, DELETE "
+                + "/connectors/NAME/offsets and PUT /connectors/NAME/resume, or apus connect run --reset).\(advice) "
+                + "A new copy does not show which rows were deleted in the gap")
     }
 
     private static func fitsTopic(_ unit: UInt16) -> Bool {
@@ -193,54 +233,33 @@ struct CaptureSettings: Sendable {
 
     private static func skipped(_ settings: SettingsReader) -> [Operation] {
         let name = "skipped.operations"
+        let older = settings.choice(
+            "truncate.handling.mode", default: Truncations.include,
+            "The older way to skip truncations.")
         let text = settings.text(
-            name, default: "t", "Which of c, u, d and t are left out, or none.")
+            name, default: "none", "Which of c, u, d and t are left out, or none.")
         let words = ConfigurationText.list(text.lowercased()).filter { !["", "none"].contains($0) }
         let operations = words.compactMap(Operation.init).filter { $0 != .read }
         if operations.count < words.count {
             settings.refuse(name, "it may list c, u, d and t, or be none")
         }
-        return operations
+        return older == .skip && !settings.has(name) ? [.truncate] : operations
     }
 
-    /// Those that tune Debezium, that its connector for PostgreSQL ignores too, or that ask for what Apus does anyway.
-    private static func readNeedless(_ settings: SettingsReader) {
-        settings.allowOnly(
-            "plugin.name", "pgoutput", "decoderbufs", "wal2json", "wal2json_rds",
-            "wal2json_streaming",
-            "wal2json_rds_streaming")
-        if let plugin = settings.peek("plugin.name"), plugin.lowercased() != "pgoutput" {
-            settings.notice(
-                "plugin.name has no effect here: changes are read with PostgreSQL's own pgoutput")
-        }
-        settings.allowOnly("topic.naming.strategy", "io.debezium.schema.SchemaTopicNamingStrategy")
-        settings.allowOnly("topic.transaction", "transaction")
-        settings.allowOnly("source.struct.version", "v2")
-        settings.allowOnly("table.ignore.builtin", "true")
-        settings.allowOnly("truncate.handling.mode", "skip", advice: "set skipped.operations=none")
-        settings.allowOnly(
-            "event.processing.failure.handling.mode", "fail", advice: "set errors.tolerance=all")
-        settings.allowOnly(
-            "replica.identity.autoset.values", advice: "run ALTER TABLE … REPLICA IDENTITY once")
-        settings.ignore(
-            "schema.history.*", "database.history", "database.history.*", "heartbeat.*",
-            "topic.heartbeat.*",
-            "poll.interval.ms", "max.batch.size", "max.queue.size", "max.queue.size.in.bytes",
-            "snapshot.fetch.size", "snapshot.max.threads", "snapshot.delay.ms",
-            "snapshot.lock.timeout.ms",
-            "snapshot.locking.mode", "snapshot.isolation.mode", "streaming.delay.ms",
-            "query.fetch.size",
-            "incremental.snapshot.*", "slot.max.retries", "slot.retry.delay.ms",
-            "slot.drop.on.stop",
-            "slot.drop_on_stop", "status.update.interval.ms", "retriable.restart.connector.wait.ms",
-            "errors.max.retries", "schema.refresh.mode", "include.schema.changes", "include.query",
-            "custom.metric.tags", "topic.cache.size", "database.tcpKeepAlive", "database.server.id",
-            "database.include.list", "database.whitelist", "database.exclude.list",
-            "database.schema",
-            "database.allowPublicKeyRetrieval", "database.connectionTimeZone",
-            "database.serverTimezone",
-            "database.query.timeout.ms", "connect.timeout.ms", "connect.keep.alive",
-            "offset.storage",
-            "offset.storage.*", "message.prefix.exclude.list", "bigint.unsigned.handling.mode")
+    /// - Parameter prefix: `topic.prefix`, after the delimiter.
+    private static func heartbeat(_ settings: SettingsReader, prefix: String) -> Heartbeat? {
+        let interval = settings.integer(
+            "heartbeat.interval.ms", default: 0, in: 0...Int(Int32.max),
+            "How often a heartbeat record is written; 0 for never.")
+        let name = settings.spelling("topic.heartbeat.prefix", old: "heartbeat.topics.prefix")
+        let start = settings.text(
+            name, default: "__debezium-heartbeat", "What the heartbeats' topic begins with.")
+        let whole = settings.optionalText("topic.heartbeat.name", "The heartbeats' whole topic.")
+        let statement = settings.optionalText(
+            "heartbeat.action.query", "A statement that is run with each heartbeat.")
+        if interval == 0 { return nil }
+        return Heartbeat(
+            milliseconds: Int64(max(interval, 100)), topic: whole ?? start + prefix,
+            statement: statement)
     }
 }

@@ -158,10 +158,7 @@ extension CaptureCodec {
                 named(.string, "time.ZonedTimestamp"), zero: .string("1970-01-01T00:00:00Z"),
                 computedDefault: epoch
             ) { try Moment($0).text(digits: digits) }
-        case "timetz":
-            return Self(named(.string, "time.ZonedTime"), zero: .string("00:00:00Z")) {
-                try Moment($0, hasDate: false).text(hasDate: false)
-            }
+        case "timetz": return zonedTime(keepsOffset: !format.allowsStandIns)
         case "interval" where format.intervals == .string:
             return Self(
                 named(.string, "time.Interval"), zero: .string("P0Y0M0DT0H0M0S"),
@@ -170,12 +167,28 @@ extension CaptureCodec {
                 .string(try IntervalParts($0).text)
             }
         case "interval":
-            return Self(
+            let codec = Self(
                 named(.int64, "time.MicroDuration"), zero: .integer(0), computedDefault: "PT0S"
             ) {
                 .integer(try IntervalParts($0).totalMicros)
             }
+            if format.averagesMonths { return codec }
+            return codec.reporting(.months) { text, value in
+                let parts = try IntervalParts(text)
+                return parts.years != 0 || parts.months != 0
+                    || parts.infinity == 0 && (value == .integer(.max) || value == .integer(.min))
+            }
         default: return nil
+        }
+    }
+
+    private static func zonedTime(keepsOffset: Bool) -> Self {
+        Self(named(.string, "time.ZonedTime"), zero: .string("00:00:00Z")) {
+            guard keepsOffset else { return try Moment($0, hasDate: false).text(hasDate: false) }
+            // The server leaves out an offset's minutes if they are zero.
+            let text = try CapturedText.string($0)
+            if text.hasSuffix("+00") { return .string(String(text.dropLast(3)) + "Z") }
+            return .string(text.dropLast(2).last == ":" ? text : text + ":00")
         }
     }
 
@@ -219,7 +232,7 @@ extension CaptureCodec {
 
     private static func timestamp(_ mode: CaptureFormat.Times, digits: Int) -> Self {
         func counted(_ schema: ConnectSchema, perSecond: Int64) -> Self {
-            Self(schema, zero: .integer(0), computedDefault: epoch) {
+            let codec = Self(schema, zero: .integer(0), computedDefault: epoch) {
                 let moment = try Moment($0)
                 let isNano = perSecond > 1_000_000
                 if moment.infinity == 0 {
@@ -231,6 +244,9 @@ extension CaptureCodec {
                 let millis: Int64 =
                     moment.infinity > 0 ? 9_223_372_036_825_200 : -9_223_372_036_832_400
                 return .integer(millis * (perSecond / 1000))
+            }
+            return codec.reporting(.value) { text, value in
+                value.integer == Int64.max && text[0] != UInt8(ascii: "i")
             }
         }
         switch mode {

@@ -29,9 +29,15 @@ struct CapturedType {
 
 /// How the values of one type become those of a field, as Debezium has it.
 struct CaptureCodec {
-    /// What a reader gives up of a value. The table warns of each once.
-    enum Loss {
-        case dimensions, value
+    /// What a reader gives up of a value. The raw values follow the column's name in a message.
+    enum Loss: String {
+        case dimensions = "has an array of several dimensions, and its field is a flat one"
+        case bounds = "has an array whose first index is not 1, which its field cannot say"
+        case length = "has a string of bits whose length its field cannot say"
+        case months =
+            "has an interval with months, or a very long one, which is no number of microseconds; interval.handling.mode=string keeps it"
+        case value =
+            "has a value that its field cannot hold, such as NaN; another decimal.handling.mode or time.precision.mode may keep it"
     }
 
     typealias Reader = (Bytes, inout Loss?) throws -> ConnectValue
@@ -40,7 +46,7 @@ struct CaptureCodec {
     var schema: ConnectSchema
     /// It stands for a required column that a deletion does not have.
     var zero: ConnectValue
-    /// The text of the default that a column gets if a function computes its own. Without it the type has no defaults.
+    /// The text that stands for a default that a function computes. Without it the type has no defaults.
     var computedDefault: String?
     /// It stands for a large value that the server has not sent.
     var placeholder = ConnectValue.null
@@ -61,7 +67,19 @@ struct CaptureCodec {
         }
     }
 
-    /// nil if the column is left out.
+    /// A copy whose reader also reports a loss, if a text and its value meet the condition.
+    func reporting(_ kind: Loss, if isLost: @escaping (Bytes, ConnectValue) throws -> Bool) -> Self
+    {
+        var codec = self
+        codec.read = { [read] text, loss in
+            let value = try read(text, &loss)
+            if try isLost(text, value) { loss = kind }
+            return value
+        }
+        return codec
+    }
+
+    /// nil if the type is unknown, unless `include.unknown.datatypes` is true.
     ///
     /// - Parameter moneyDigits: how many of money's digits follow the point in the server's locale.
     init?(_ type: CapturedType, _ format: CaptureFormat, moneyDigits: Int) {
@@ -147,7 +165,10 @@ struct CaptureCodec {
                 .bytes(CapturedText.bits($0))
             }
             codec.placeholder = .bytes(Bytes(format.placeholder))
-            return codec
+            if type.name == "bit" { return codec }
+            return codec.reporting(.length) { text, _ in
+                type.modifier < 0 ? text.isEmpty || text[0] == 0x30 : text.count != Int(length)
+            }
         case "hstore": return hstore(format)
         case "point": return point
         default: return nil
@@ -237,6 +258,7 @@ struct CaptureCodec {
         codec.computedDefault = nil
         codec.read = { [read] text, loss in
             let (elements, isNested) = try CapturedText.array(text)
+            if text[0] == UInt8(ascii: "[") { loss = .bounds }
             if isNested { loss = .dimensions }
             return .array(try elements.map { try $0.map { try read($0, &loss) } ?? .null })
         }
@@ -255,9 +277,18 @@ struct CaptureCodec {
 
     // MARK: Defaults
 
-    /// The schema's default for a column's expression: a constant, or the type's zero for a function's result.
-    func defaultValue(of expression: String) -> ConnectValue? {
-        guard let computedDefault else { return nil }
+    /// The field's value for the server's text, as JSON; nil if the field cannot hold it.
+    func json(of text: String) -> String? {
+        var loss: Loss?
+        guard let value = try? read(Bytes(text), &loss), loss == nil else { return nil }
+        return try? JSONEncoding().bytes(of: ConnectDatum(schema, value)).text
+    }
+
+    /// The schema's default for a column's expression.
+    ///
+    /// - Parameter computed: the text to take if a function computes the default.
+    func defaultValue(of expression: String, computed: String?) -> ConnectValue? {
+        if computedDefault == nil { return nil }
         let bytes = Array(expression.utf8)
         let quote = UInt8(ascii: "'")
         var text: [UInt8] = []
@@ -273,10 +304,11 @@ struct CaptureCodec {
             let word = expression.drop { $0 == "(" }.prefix { $0 != " " && $0 != ":" }
             let isComputed =
                 word.contains("(") || word.hasPrefix("CURRENT_") || word.hasPrefix("LOCAL")
-            guard isComputed, word.first != "'" else { return nil }
-            text = Array(computedDefault.utf8)
+            guard isComputed, word.first != "'", let computed else { return nil }
+            text = Array(computed.utf8)
         }
         var loss: Loss?
-        return (try? read(Bytes(text), &loss)).flatMap { $0.isNull ? nil : $0 }
+        let value = try? read(Bytes(text), &loss)
+        return loss == nil ? value : nil
     }
 }
