@@ -130,7 +130,7 @@ import Testing
 
     @Test("the placeholder is recognised in each type's form, and nothing else is")
     func placeholders() {
-        let text = SinkPlaceholder.usual
+        let text = UnavailableValue.usual
         let forms: [ConnectValue] = [
             .string(text), .bytes(Bytes(text)), .string(Base64.encode(Array(text.utf8))),
             .array(text.utf8.map { .float(Float($0)) }), .array([.bytes(Bytes(text))]),
@@ -141,7 +141,9 @@ import Testing
         let others: [ConnectValue] = [
             .string(text + "s"), .array([]), .array([.string(text), .null]), .null,
         ]
-        let found = (forms + others).filter { SinkPlaceholder(text).matches(ConnectDatum(nil, $0)) }
+        let found = (forms + others).filter {
+            UnavailableValue(text).matches(ConnectDatum(nil, $0))
+        }
         #expect(found == forms)
     }
 

@@ -4,9 +4,8 @@ internal import ApusPrimitives
 
 /// Keeps a key's older changes from replacing its newer ones after added partitions have moved the key. Used by one task.
 ///
-/// While a topic is *watched*, a table in the target has the partition and the time of each key's last change, committed
-/// with the rows. A topic of several partitions is watched from each `open`, and from each change of their number. That ends
-/// once all instances have committed what the topic had when its producers must have learnt of its partitions.
+/// While `RepartitionWatch` watches a topic, a table in the target has the partition and the time of each key's last change,
+/// committed with the rows.
 ///
 /// Bound: the table has a row for each key that was written during a watch, and loses them at its end.
 struct MovedKeys {
@@ -22,6 +21,7 @@ struct MovedKeys {
     struct Ledger {
         fileprivate let connector: String
         fileprivate let partition: EventPartition
+        fileprivate let mergesFields: Bool
         fileprivate var latest: [String: Latest] = [:]
         fileprivate var touched: Set<String> = []
 
@@ -30,16 +30,16 @@ struct MovedKeys {
             func hash(_ field: SinkChange.Field) -> Int64 { Int64(Bytes(field.name).murmur2) }
             let key = identity(of: change, in: table)
             let last = latest[key]
-            let isWrite = change.shape.action == .write
+            let merges = mergesFields && change.shape.action == .write
             let isSame = last?.partition == partition.partition
             if let last, !isSame, time < last.time {
-                guard let written = last.fields, isWrite else { return false }
+                guard let written = last.fields, merges else { return false }
                 change.withhold { written.contains(hash($0)) || $0.presence != .given }
                 touched.insert(key)
                 return true
             }
             var fields: Set<Int64>?
-            if isWrite,
+            if merges,
                 change.shape.fields.contains(where: { $0.presence != .given || $0.schema == nil })
             {
                 let earlier: Set<Int64>? = isSame ? last?.fields : []
@@ -52,60 +52,29 @@ struct MovedKeys {
             return true
         }
 
-        /// FNV-1a with 128 bits, as the digits of a UUID.
         fileprivate func identity(of change: SinkChange, in table: String) -> String {
-            var hash: UInt128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d
             let key = zip(change.shape.fields.prefix(change.shape.keyCount), change.values)
-            let texts = key.map { ConnectDatum($0.schema, $1).javaText }
-            for text in [connector, partition.topic, table] + texts {
-                // No text has the byte that ends it.
-                for byte in [Array(text.utf8), [0xff]].joined() {
-                    hash = (hash ^ UInt128(byte)) &* 0x100_0000_0000_0000_0000_013b
-                }
-            }
-            let digits = String(hash, radix: 16)
-            return String(repeating: "0", count: 32 - digits.utf8.count) + digits
+            return RepartitionWatch.identity(
+                of: [connector, partition.topic, table]
+                    + key.map { ConnectDatum($0.schema, $1).javaText })
         }
     }
 
-    private struct Watch {
-        let partitions: Int
-        let began: MonotonicTime
-        var counted: MonotonicTime
-        var reviewed: MonotonicTime
-        var ends: [Int64]?
-        var isOver: Bool
-    }
-
-    /// Twice the time after which Kafka's producers ask for a topic's partitions again.
-    private static let learningMilliseconds: Int64 = 600_000
-    private static let countMilliseconds: Int64 = 1000
-    private static let reviewMilliseconds: Int64 = 10_000
-
     private let table: TableName
-    private var watches: [String: Watch] = [:]
+    private let mergesFields: Bool
+    private var watch = RepartitionWatch()
     private var exists = false
 
-    init(_ settings: SinkSettings) { table = settings.keysTable }
+    init(_ settings: SinkSettings) {
+        table = settings.keysTable
+        mergesFields = settings.mode != .insert
+    }
 
     /// Whether the topic is watched. It creates the table if that is needed.
     mutating func isWatching(
         _ topic: String, on connection: PostgresConnection, _ context: any SinkContext
     ) async throws -> Bool {
-        let now = context.host.runtime.now
-        // Keys also move between old partitions, which may come before a rebalance. A single one has no such moves.
-        let isDue = watches[topic].map {
-            $0.partitions > 1 && now.milliseconds(since: $0.counted) >= Self.countMilliseconds
-        }
-        if isDue ?? true {
-            let count = try await context.partitionCount(of: topic)
-            if count > watches[topic]?.partitions ?? 0 {
-                watches[topic] = Watch(
-                    partitions: count, began: now, counted: now, reviewed: now, isOver: count == 1)
-            }
-            watches[topic]?.counted = now
-        }
-        guard watches[topic]?.isOver == false else { return false }
+        guard try await watch.isWatching(topic, context) else { return false }
         if !exists {
             try await SinkOwnTable.keys(table).create(on: connection)
             exists = true
@@ -118,7 +87,8 @@ struct MovedKeys {
         for changes: [(change: SinkChange, table: String)], of partition: EventPartition,
         on connection: PostgresConnection, _ context: any SinkContext
     ) async throws -> Ledger {
-        var ledger = Ledger(connector: context.name, partition: partition)
+        var ledger = Ledger(
+            connector: context.name, partition: partition, mergesFields: mergesFields)
         let keys = changes.map { ledger.identity(of: $0.change, in: $0.table) }
         let found = try await connection.run(
             "SELECT replace(given::text, '-', ''), kept.* FROM unnest($1::uuid[]) AS given, LATERAL "
@@ -153,20 +123,10 @@ struct MovedKeys {
         )
     }
 
-    /// Ends the watches that are no longer needed.
+    /// Forgets the keys of topics whose watch has ended.
     mutating func review(on connection: PostgresConnection, _ context: any SinkContext) async throws
     {
-        let now = context.host.runtime.now
-        for (topic, var watch) in watches
-        where !watch.isOver && now.milliseconds(since: watch.began) >= Self.learningMilliseconds
-            && now.milliseconds(since: watch.reviewed) >= Self.reviewMilliseconds
-        {
-            if watch.ends == nil { watch.ends = try await context.ends(of: topic) }
-            let positions = try await context.positions(in: topic)
-            watch.isOver = (watch.ends ?? []).enumerated().allSatisfy { positions[$0] ?? 0 >= $1 }
-            watch.reviewed = now
-            watches[topic] = watch
-            guard watch.isOver else { continue }
+        for topic in try await watch.takeEnded(context) {
             try await connection.run(
                 "DELETE FROM \(table.quoted) WHERE connector = $1 AND topic = $2",
                 [context.name, topic])

@@ -79,7 +79,7 @@ struct SinkChange {
                 return
             }
             row = record.key
-        } else if let operation = Self.operation(ofEnvelope: row) {
+        } else if let operation = row.changeOperation {
             isEnvelope = true
             shape.isCaptured = true
             source = row["source"]
@@ -177,15 +177,6 @@ struct SinkChange {
                 "${source.\(field)}", with: String(decoding: bytes, as: UTF8.self))
         }
         return settings.foldsNames ? TableName.folded(name) : name
-    }
-
-    private static func operation(ofEnvelope value: ConnectDatum) -> String? {
-        if name(of: value, endsWith: "Envelope") { return value["op"]?.value.text }
-        // A row may have columns of these names, but hardly a nested source.
-        guard let operation = value["op"]?.value.text, value["source"]?["connector"] != nil,
-            value["after"] != nil || value["before"] != nil
-        else { return nil }
-        return operation
     }
 
     /// nil unless it is a struct, or a map whose keys are strings.

@@ -48,7 +48,7 @@ struct SinkSettings: Sendable {
     private(set) var included: [String] = []
     private(set) var excluded: [String] = []
     private(set) var offsetsTable = TableName(schema: nil, table: usualOffsetsTable)
-    private(set) var placeholder = SinkPlaceholder(SinkPlaceholder.usual)
+    private(set) var placeholder = UnavailableValue(UnavailableValue.usual)
 
     var formatSetting: String { isDebezium ? "collection.name.format" : "table.name.format" }
     var keySetting: String { isDebezium ? "primary.key" : "pk" }
@@ -138,10 +138,10 @@ struct SinkSettings: Sendable {
             settings.optionalText(formatSetting, "The table's name. The default is ${topic}.")
             ?? tableFormat
         namesTablesBySource = tableFormat.contains("${source.")
-        placeholder = SinkPlaceholder(
+        placeholder = UnavailableValue(
             settings.optionalText(
                 "unavailable.value.placeholder", "What the source writes for an unchanged value.")
-                ?? SinkPlaceholder.usual)
+                ?? UnavailableValue.usual)
         if let name = settings.optionalText(
             "offsets.table.name", "The sink's own table. The default is apus_connect_offsets.")
         {

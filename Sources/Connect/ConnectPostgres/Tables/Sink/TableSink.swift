@@ -132,6 +132,7 @@ final class TableSink: SinkTask {
         }
         do { try await movedKeys.review(on: connection, context) } catch let error as PostgresError
         {
+            if error.code == "42P01" { throw offsets.lost }
             throw await SinkOwnTable.keys(settings.keysTable).explained(error, on: connection)
         }
         return offsets.durable
