@@ -161,8 +161,6 @@ class Waits(Lab):
     def says_why(self, case):
         task = self.task(case.name)
         self.assertNotEqual(task["state"], "FAILED", f"{case.name}: {task}")
-        if IS_LONG and task.get("trace"):
-            print(f"{case.name}: {task['trace']}")
         return task["state"] == "RESTARTING" and task.get("trace")
 
     def test_each_connector_recovers_or_says_why_not(self):
@@ -172,7 +170,7 @@ class Waits(Lab):
         failover = Source(self, "failover")
         silent = socket.create_server(("127.0.0.1", 0))
         self.addCleanup(silent.close)
-        self.put(failover.name, failover.polling(f"127.0.0.1:{silent.getsockname()[1]},127.0.0.1:{self.postgres.port}"))
+        self.put(failover.name, failover.polling(f"127.0.0.1:{silent.getsockname()[1]},localhost:{self.postgres.port}"))
         failover.feed()
         for case in cases:
             settings = case.settings()
@@ -187,11 +185,13 @@ class Waits(Lab):
                 case.proxy.fault = case.fault
         for case in cases:
             case.feed()
-        self.all_come_to(lambda case: case.is_done() or case.fault != FILLING and self.says_why(case), cases, 60)
+        self.all_come_to(lambda case: case.fault in (FILLING, HALF_OPEN) and case.is_done() or self.says_why(case), cases, 60)
 
         for case in cases:
             case.proxy.fault = None
         self.all_come_to(lambda case: case.is_done() and self.task(case.name)["state"] == "RUNNING", [*cases, failover], 60)
+        # These were idle for most of the time, which is no fault.
+        self.assertNotIn(f"_{FILLING} keeps trying", self.gateway.output)
 
     def test_a_paused_connector_reports_what_its_slot_retains(self):
         case = Capture(self, "paused")
