@@ -71,6 +71,9 @@ struct CaptureSignal {
             }
         }
         progress.position.snapshots = snapshots
+        if snapshots.isPaused {
+            progress.context.warn("the signal \(id) waits for a signal resume-snapshot")
+        }
     }
 
     /// The captured tables that `data-collections` names.

@@ -20,7 +20,8 @@ final class IncrementalSnapshot {
     init(_ server: CaptureServer, _ progress: CaptureProgress) {
         self.server = server
         self.progress = progress
-        nextTry = progress.context.host.runtime.now
+        // A signal that stops a failing snapshot must get its turn first.
+        nextTry = progress.context.host.runtime.now.adding(milliseconds: 1000)
     }
 
     var hasWork: Bool {
