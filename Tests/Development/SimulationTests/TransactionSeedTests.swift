@@ -5,7 +5,7 @@ import Testing
 struct TransactionSeedTests {
     @Test(
         "transactions are whole, once, and end, whatever goes wrong",
-        arguments: [1, 2, 4, 5, 10] as [UInt64])
+        arguments: [1, 2, 4, 5, 10, 270_105_001_650] as [UInt64])
     func legal(seed: UInt64) throws {
         #expect(try TransactionSeed(seed: seed).run().batches > 0)
     }

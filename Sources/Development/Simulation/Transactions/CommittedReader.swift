@@ -18,6 +18,8 @@ final class CommittedReader: @unchecked Sendable {
     private var awaited = 0
     /// Responses in a row that called its position out of range.
     private var refusals = 0
+    /// An excuse counts once for each record, though a run may have several audits.
+    private var excused: Set<TransactionMark> = []
 
     private static let mostRefusals = 20
 
@@ -49,13 +51,13 @@ final class CommittedReader: @unchecked Sendable {
     /// Requires that it has read all of these that lie below its position.
     func requireRecords(_ all: [TransactionLedger.Found]) {
         let own = Set(records.map(\.mark))
-        let skipped = all.first {
-            $0.offset < next && !own.contains($0.mark)
-                && !ledger.excuses(skipping: $0.offset, in: partition)
+        for record in all where record.offset < next && !own.contains(record.mark) {
+            if !excused.insert(record.mark).inserted { continue }
+            if ledger.excuses(skipping: record.offset, in: partition) { continue }
+            return judge.accuse(
+                "partition \(partition) offset \(record.offset): a reader has skipped \(record.mark)"
+            )
         }
-        guard let skipped else { return }
-        judge.accuse(
-            "partition \(partition) offset \(skipped.offset): a reader has skipped \(skipped.mark)")
     }
 
     private func fetch() {
