@@ -72,6 +72,23 @@ struct DiskTests {
         #expect(content.last == 0x79 && content.contains(0))
     }
 
+    @Test("a truncation outlasts a failed sync, and the next sync makes it durable")
+    func truncationAfterFailedSync() throws {
+        let file = try disk.open("/data/a", .create)
+        try disk.synchronizeDirectory("/data")
+        try file.write(Bytes("abcdefghijklmnop"), at: 0)
+        // Each failure draws anew whether the change has arrived.
+        for size in (0..<16).reversed() {
+            try file.synchronize()
+            try file.truncate(to: size)
+            disk.faults.failingSyncs = 1
+            #expect(throws: FileError.self) { try file.synchronize() }
+            disk.faults = DiskFaults()
+            try file.synchronize()
+            #expect(disk.state.after(.nothing).content("/data/a")?.count == size)
+        }
+    }
+
     @Test("a full disk takes the beginning of a write and refuses the rest")
     func full() throws {
         let file = try disk.open("/data/a", .create)

@@ -86,6 +86,7 @@ struct ScheduleTests {
         "random lives of a log keep what they were promised",
         arguments: Array(1...40 as ClosedRange<UInt64>) + [
             8_509_857, 10_507_838, 10_510_810, 10_519_200, 11_002_937, 11_014_425,
+            270_106_002_763, 270_106_004_691,
         ])
     func seeds(seed: UInt64) throws {
         var run = LogSeed(seed: seed)

@@ -16,6 +16,7 @@ internal import ApusPrimitives
 /// - The death of the process loses nothing, and makes nothing durable either.
 /// - A failed sync writes some of the changes and forgets the others, as Linux does: whoever reads
 ///   still sees them until the file's pages are dropped, and no later sync brings them to the disk.
+///   A truncation is in no page, so the next sync that succeeds makes it durable.
 ///
 /// Renames stay within one directory. Changes have numbers, from 1 on, in the order of the calls.
 package struct DiskState: Sendable {
@@ -160,7 +161,9 @@ package struct DiskState: Sendable {
         for entry in file.unsynced where arrives(entry.number) {
             file.durable.apply(entry.change)
         }
-        file.unsynced = []
+        let isCut = file.current.size < file.durable.size
+        file.unsynced =
+            isCut ? [.init(number: changeCount, change: .resize(file.current.size))] : []
         file.hasForgotten = true
         files[id] = file
     }
