@@ -17,6 +17,7 @@ from confluent_kafka.admin import (
 )
 from lab import (
     BIN,
+    DEBEZIUM,
     PASSWORD,
     Broker,
     Gateway,
@@ -157,7 +158,9 @@ class Routes(Lab):
             path = f"PUT /connector-plugins/{each['class']}/config/validate"
             result = self.ask(200, path, {"connector.class": each["class"], "unheard.of": "1"})
             wrong = {one["definition"]["name"] for one in result["configs"] if one["value"]["errors"]}
-            self.assertLessEqual({"name", "unheard.of"}, wrong)
+            self.assertIn("name", wrong)
+            # Debezium ignores it, so for change capture it is a warning.
+            self.assertEqual("unheard.of" in wrong, each["class"] != DEBEZIUM)
         for body in (self.source(name="x"), json.dumps(self.source(name="x"))):
             result = self.ask(200, "PUT /connector-plugins/FileStreamSource/config/validate", body)
             self.assertEqual(result["error_count"], 0)
