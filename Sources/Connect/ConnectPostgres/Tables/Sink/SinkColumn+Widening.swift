@@ -22,7 +22,7 @@ extension SinkColumn {
         switch (typeName, wanted.typeName) {
         case _ where wanted.isArray: return nil
         case ("varchar", _), ("bpchar", _), ("name", _), ("char", _): return "text"
-        case ("int2", "integer"): return "int4"
+        case ("int2", "integer"), ("bool", "integer"): return "int4"
         case ("int2", "bigint"), ("int4", "bigint"): return "int8"
         case ("int2", "double precision"), ("int4", "double precision"),
             ("float4", "double precision"):

@@ -174,9 +174,11 @@ struct SinkValue {
         return "\\x" + Self.hexadecimal(bytes)
     }
 
-    /// The length of the field's values, or else that of the column's.
+    /// The length of the field's values. The column's stands in only if the schema names none, not even a varying one.
     private var bitCount: Int {
-        SinkType.bitCount(of: scalarSchema) ?? (column.typeName == "bit" ? column.modifier : 1)
+        if let count = SinkType.bitCount(of: scalarSchema) { return count }
+        let isVarying = scalarSchema?.parameter("length") == "\(Int32.max)"
+        return column.typeName == "bit" && !isVarying ? column.modifier : 1
     }
 
     private func text(of decimal: ConnectDecimal?) throws(ConnectError) -> String {
