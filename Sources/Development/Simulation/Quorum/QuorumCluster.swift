@@ -283,6 +283,8 @@ extension QuorumCluster {
     func takeSnapshot(on id: BrokerID, trimming: Bool) {
         guard let node = nodes[id], let end = node.machine?.highWatermark, end > .zero,
             node.waiting == nil, !node.disk.isFull,
+            // A node applies what is in its log. The machine is ahead while its effects wait for an election state.
+            end <= node.disk.end,
             end > node.disk.snapshots.last?.stored.id.endOffset ?? .zero,
             let epoch = rules.epoch(before: end)
         else { return }

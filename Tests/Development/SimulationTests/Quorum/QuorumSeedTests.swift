@@ -5,7 +5,7 @@ import Testing
 struct QuorumSeedTests {
     @Test("keeps its rules through any faults, and works again after them")
     func legal() {
-        for seed in 1...40 as ClosedRange<UInt64> {
+        for seed in Array(1...40 as ClosedRange<UInt64>) + [270_106_008_798] {
             #expect(throws: Never.self, "seed \(seed)") { try QuorumSeed(seed: seed).run() }
         }
     }
