@@ -78,6 +78,13 @@ class RefusedToken(BaseHTTPRequestHandler):
         pass
 
 
+class RefusedLogin(RefusedToken):
+    """A proxy in front of the bucket whose own session has ended."""
+
+    def do_GET(self):
+        self.send_error(401)
+
+
 @unittest.skipUnless(shutil.which("minio"), "minio is not on PATH")
 class S3Sink(Lab):
     def setUp(self):
@@ -94,6 +101,13 @@ class S3Sink(Lab):
         sink = self.broker.connect(self.settings | more, "--until-end")
         self.assertEqual(sink.wait(), code, sink.tail())
         return sink.output
+
+    def serve(self, handler, port=0):
+        server = HTTPServer(("127.0.0.1", port), handler)
+        threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
+        self.addCleanup(server.server_close)
+        self.addCleanup(server.shutdown)
+        return server
 
     def test_objects_have_confluents_names_and_outlive_their_topic(self):
         self.settings |= {"format.class": "io.confluent.connect.s3.format.bytearray.ByteArrayFormat",
@@ -113,16 +127,25 @@ class S3Sink(Lab):
         self.assertEqual(self.minio.objects(), expected | {stem + "0+2.bin": b"new\n"})
 
     def test_a_refused_identity_token_is_tried_again(self):
-        sts = HTTPServer(("127.0.0.1", 0), RefusedToken)
-        threading.Thread(target=sts.serve_forever, args=(0.02,), daemon=True).start()
-        self.addCleanup(sts.server_close)
-        self.addCleanup(sts.shutdown)
+        sts = self.serve(RefusedToken)
         variables = {"AWS_ENDPOINT_URL_STS": f"http://127.0.0.1:{sts.server_port}", "AWS_ROLE_ARN": "own-role",
                      "AWS_WEB_IDENTITY_TOKEN_FILE": str(self.file("own-token")), "AWS_EC2_METADATA_DISABLED": "true"}
         settings = {name: value for name, value in self.settings.items() if not name.startswith("aws.")}
         sink = self.broker.connect(settings, env=variables)
         sink.says("InvalidIdentityToken")
         self.assertRegex(sink.output, "keeps trying: .*InvalidIdentityToken")
+
+    def test_status_401_from_the_bucket_is_waited_out(self):
+        self.broker.produce("events", [(None, {"n": 1})], partition=0)
+        self.minio.stop()
+        proxy = self.serve(RefusedLogin, int(self.minio.host.split(":")[1]))
+        sink = self.broker.connect(self.settings, "--until-end")
+        sink.says("401")
+        self.assertRegex(sink.output, "keeps trying: .*401")
+        proxy.shutdown()
+        proxy.server_close()
+        self.minio.start()
+        self.assertEqual((sink.wait(), list(self.minio.objects().values())), (0, [b'{"n":1}\n']), sink.tail())
 
     def test_many_partitions_get_whole_objects_from_files_without_names(self):
         count, spill = 48, self.folder()
