@@ -72,6 +72,8 @@ class Mock(Server):
     def __init__(self, lab):
         super().__init__(lab)
         self.mappings, self.documents, self.ledger, self.versions, self.numbers = {}, {}, {}, {}, {}
+        # The mappings of indices that a bulk request creates.
+        self.templates = {}
         self.blocked, self.closed, self.forbidden = set(), set(), set()
         # The statuses of the next bulk requests, and the results of the next writes. None is no fault.
         self.request_faults, self.item_faults = [], []
@@ -90,6 +92,9 @@ class Mock(Server):
             return {"version": {"number": "8.0.0"}}
         if index == "_bulk":
             return self.bulk(body)
+        if index == "_index_template":
+            self.templates[rest] = json.loads(body)["template"]["mappings"]
+            return {}
         if index in self.forbidden:
             return refusal(403, "security_exception")
         if method == "PUT" and not rest:
@@ -126,7 +131,7 @@ class Mock(Server):
     def apply(self, action, head, source):
         place = head["_index"], head["_id"]
         documents = self.ledger if place[0] == LEDGER else self.documents
-        self.mappings.setdefault(place[0], {})
+        self.mappings.setdefault(place[0], self.templates.get(place[0], {}))
         if place[0] in self.closed:
             return refusal(400, "index_closed_exception", "closed")
         if place[0] in self.blocked:

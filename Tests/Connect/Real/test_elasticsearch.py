@@ -6,6 +6,7 @@ import time
 import uuid
 from urllib.parse import urlsplit
 
+from confluent_kafka.admin import AdminClient, NewPartitions
 from lab import PASSWORD, PLAIN_JSON, Broker, Lab, call, free_port, until
 from search_mock import LEDGER, Mock, Relay, refusal
 
@@ -155,7 +156,10 @@ class ElasticsearchSink(Lab):
         self.settings["behavior.on.unavailable.values"] = "omit"
         truncation = {"op": "t", "before": None, "after": None, "source": {"connector": "postgresql"}}
         self.broker.produce(self.topic, [(None, truncation)])
-        self.assertRegex(self.run_to_end({"drop.invalid.message": "true"}, code=1), "offset 3 .*was truncated")
+        self.assertRegex(self.run_to_end({"drop.invalid.message": "true"}, code=1), "offset 3 .*was truncated.*delete them first")
+        admin = AdminClient({"bootstrap.servers": self.broker.address, "log_level": 0})
+        admin.create_partitions([NewPartitions(self.topic, 2)])[self.topic].result()
+        self.assertIn("in all 2 partitions, then delete them", self.run_to_end(code=1))
         self.run_to_end({"behavior.on.truncations": "ignore"})
         self.assertEqual(self.documents(), {"a": {"n": 2, "body": "long"}, "b": {"n": 3}})
 
@@ -243,6 +247,22 @@ class ElasticsearchSink(Lab):
         self.broker.produce(self.topic, [("a", struct(fields, row))])
         self.run_to_end()
         self.assertEqual(self.documents(), {"a": row | {"day": expected["day"], "sum": expected["sum"]}})
+
+    def test_times_follow_the_template_of_an_index_that_the_server_creates(self):
+        # The schema, the value, the template's mapping, and what the document gets.
+        columns = {
+            "at": ("int64", "MicroTimestamp", 1_709_285_400_123_456, "long", 1_709_285_400_123_456),
+            "polled": ("string", "IsoTime", "09:30:00.000001Z", "date", "1970-01-01T09:30:00.000001Z"),
+            "zoned": ("string", "ZonedTime", "09:30:00+09:00", "date", "1970-01-01T09:30:00+09:00"),
+            "counted": ("int64", "MicroTime", 34_200_000_001, "date", "1970-01-01T09:30:00.000001"),
+        }
+        fields = [{"field": name, "type": each[0], "name": f"{DEBEZIUM}time.{each[1]}"} for name, each in columns.items()]
+        row, types, expected = ({name: column[place] for name, column in columns.items()} for place in (2, 3, 4))
+        mappings = {"properties": {name: {"type": kind} for name, kind in types.items()}}
+        call(self.port, "PUT", f"/_index_template/{self.index}", {"index_patterns": [self.index], "template": {"mappings": mappings}})
+        self.broker.produce(self.topic, [("a", struct(fields, row))])
+        self.run_to_end({"value.converter.schemas.enable": "true", "schema.ignore": "true"})
+        self.assertEqual(self.documents(), {"a": expected})
 
     def test_a_refused_document_stops_the_sink_or_is_set_aside(self):
         self.settings["topic.key.ignore"] = self.topic

@@ -8,6 +8,8 @@ package enum TimeMeaning: Sendable, Equatable {
     case timestamp(perSecond: Int64)
     /// A date in ISO 8601, with a `Z` after it.
     case dateText
+    /// A time of day in ISO 8601, with a `Z` or an offset.
+    case timeText
     /// A date and a time in ISO 8601.
     case timestampText
 
@@ -17,13 +19,13 @@ package enum TimeMeaning: Sendable, Equatable {
         case (.time?, _), (_, "io.debezium.time.Time"): self = .time(perSecond: 1000)
         case (_, "io.debezium.time.MicroTime"): self = .time(perSecond: 1_000_000)
         case (_, "io.debezium.time.NanoTime"): self = .time(perSecond: 1_000_000_000)
-        case (.timestamp?, _), (_, "io.debezium.time.Timestamp"): self = .timestamp(perSecond: 1000)
-        case (_, "io.debezium.time.MicroTimestamp"): self = .timestamp(perSecond: 1_000_000)
-        case (_, "io.debezium.time.NanoTimestamp"): self = .timestamp(perSecond: 1_000_000_000)
         case (_, "io.debezium.time.IsoDate"): self = .dateText
+        case (_, "io.debezium.time.IsoTime"), (_, "io.debezium.time.ZonedTime"): self = .timeText
         case (_, "io.debezium.time.IsoTimestamp"), (_, "io.debezium.time.ZonedTimestamp"):
             self = .timestampText
-        default: return nil
+        default:
+            guard let digits = schema?.timestampDigits else { return nil }
+            self = .timestamp(perSecond: (0..<digits).reduce(Int64(1)) { unit, _ in unit * 10 })
         }
     }
 }

@@ -133,7 +133,8 @@ final class BulkRequests {
 
     private func probe(_ changes: [DocumentChange]) async throws -> [Response] {
         try await servers.results(
-            of: changes.map(\.probe)[...], fields: ["status", "error", "_seq_no", "_primary_term"])
+            of: changes.map(\.target.probe)[...],
+            fields: ["status", "error", "_seq_no", "_primary_term"])
     }
 
     /// Whether the document's shard works.

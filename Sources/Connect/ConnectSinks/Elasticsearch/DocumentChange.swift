@@ -69,20 +69,22 @@ struct DocumentChange {
             members = [("version", 1), ("version_type", "external")]
             if action == .update { action = .index }
         case .deleted?:
-            if action == .delete { return body.write(raw: probe) }
+            if action == .delete { return body.write(raw: target.probe) }
             action = .create
         case nil:
             guard let version else { break }
             members = [("version", .integer(version)), ("version_type", "external_gte")]
         }
-        writeHead(action, members, &body)
+        target.writeHead(action, members, &body)
         guard let document else { return }
         if action == .update { body.write(raw: Bytes(#"{\#(options),"doc":"#)) }
         body.write(raw: document)
         if action == .update { body.write(UInt8(ascii: "}")) }
         body.write(UInt8(ascii: "\n"))
     }
+}
 
+extension DocumentChange.Target {
     /// An empty update, which changes nothing however late it comes. Its result has the document's sequence number. Unlike
     /// a read it always goes to the primary shard, also through an alias, and needs no further right.
     var probe: Bytes {
@@ -92,15 +94,15 @@ struct DocumentChange {
         return body.finish()
     }
 
-    private func writeHead(
-        _ action: Action, _ more: [(String, JSONValue)], _ body: inout ByteWriter
+    fileprivate func writeHead(
+        _ action: DocumentChange.Action, _ more: [(String, JSONValue)], _ body: inout ByteWriter
     ) {
         var head = JSONWriter()
         head.beginObject()
         head.name(action.rawValue)
         head.beginObject()
-        head.member("_index", JSONValue.string(target.index.text))
-        head.member("_id", JSONValue.string(target.id.text))
+        head.member("_index", JSONValue.string(index.text))
+        head.member("_id", JSONValue.string(id.text))
         for (name, value) in more { head.member(name, value) }
         head.endObject()
         head.endObject()

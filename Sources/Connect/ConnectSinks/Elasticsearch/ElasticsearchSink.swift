@@ -98,9 +98,7 @@ final class ElasticsearchSink: SinkTask {
     private func add(_ record: ConnectRecord) async throws {
         guard let origin = record.origin else { return }
         if rules.stops(at: record) {
-            let reason =
-                "its table was truncated; delete the index's documents if they are to go too, and then set "
-                + "behavior.on.truncations=ignore until the sink has passed it"
+            let reason = try await reasonToStop(atTruncationIn: origin.partition.topic)
             return try await refuseInvalid(record, because: reason, mayDrop: false)
         }
         let change: DocumentChange?
@@ -198,6 +196,18 @@ final class ElasticsearchSink: SinkTask {
     }
 
     // MARK: Bad records
+
+    /// Other partitions may still have changes from before the truncation, which would fill an emptied index again.
+    private func reasonToStop(atTruncationIn topic: String) async throws -> String {
+        let partitions = try await (context as? any SinkContext)?.partitionCount(of: topic) ?? 1
+        let way =
+            partitions == 1
+            ? "if the index's documents are to go too, delete them first"
+            : "if the index's documents are to go too, wait until the sink has passed it in all \(partitions) partitions, "
+                + "then delete them and have the source copy the table again, as with a signal"
+        return
+            "its table was truncated; to go on, set behavior.on.truncations=ignore until the sink has passed it; \(way)"
+    }
 
     private func refuseInvalid(_ record: ConnectRecord, because reason: String, mayDrop: Bool)
         async throws

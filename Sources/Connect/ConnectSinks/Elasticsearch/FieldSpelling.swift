@@ -8,6 +8,8 @@ indirect enum FieldSpelling {
     case dateAsText(TimeMeaning)
     case dateAsMilliseconds(TimeMeaning)
     case timeAsText(perSecond: Int64)
+    /// A date field has a time of day as that time on the first day of 1970.
+    case timeOnFirstDay(FieldSpelling)
     case withoutZone
     /// A number if a double has all its digits. Otherwise it is text, which the server keeps as it is, also in an update.
     case decimal(ConnectSchema, isAlwaysText: Bool, isWhole: Bool)
@@ -62,7 +64,13 @@ indirect enum FieldSpelling {
         switch meaning {
         case .timestampText: return .unchanged
         case .dateText: return isDateField || format != nil ? .withoutZone : .unchanged
-        case .time(let unit): return isDateField ? .unchanged : .timeAsText(perSecond: unit)
+        case .timeText:
+            return isDateField && format == nil ? .timeOnFirstDay(.unchanged) : .unchanged
+        case .time(let unit) where !isDateField: return .timeAsText(perSecond: unit)
+        case .time(let unit):
+            // The usual format reads a number as milliseconds.
+            return unit == 1000 || format != nil
+                ? .unchanged : .timeOnFirstDay(.timeAsText(perSecond: unit))
         case .timestamp(1_000_000) where format == "epoch_micros": return .unchanged
         case .date, .timestamp(1000):
             let takesNumber = isDateField && format?.contains("epoch_millis") != false
@@ -84,6 +92,8 @@ indirect enum FieldSpelling {
                 throw ConnectError(.record, "the time does not lie within a day")
             }
             return .string(text)
+        case (.timeOnFirstDay(let spelling), _):
+            return try spelling.applied(to: value).text.map { .string("1970-01-01T" + $0) } ?? value
         case (.withoutZone, .string(let text)):
             return text.hasSuffix("Z") ? .string(String(text.dropLast())) : value
         case (.decimal(let schema, let isAlwaysText, let isWhole), _):
@@ -139,7 +149,9 @@ indirect enum FieldSpelling {
         }
         if isWhole, number.rescaled(to: 0) == nil {
             throw ConnectError(
-                .record, "it has a fraction, which the index's integer field would cut off")
+                .record,
+                "it has a fraction, which the index's integer field would cut off; if its type has changed, "
+                    + "reindex into an index in which it is a double")
         }
         let double = number.double
         let isExact = ConnectDecimal("\(double)".utf8)?.rescaled(to: number.scale) == number

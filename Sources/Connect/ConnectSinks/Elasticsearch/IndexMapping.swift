@@ -10,8 +10,11 @@ struct IndexMapping {
     func mapping(of schema: ConnectSchema?) -> JSONValue {
         guard let schema else { return ["type": "object"] }
         if schema.isAnyDecimal { return Self.mapping(ofDecimal: schema) }
-        if case .time? = TimeMeaning(schema) { return ["type": "keyword"] }
-        if TimeMeaning(schema) != nil { return ["type": "date"] }
+        switch TimeMeaning(schema) {
+        case .time?, .timeText?: return ["type": "keyword"]
+        case _?: return ["type": "date"]
+        case nil: break
+        }
         let type: String
         switch schema.kind {
         case .int8: type = "byte"

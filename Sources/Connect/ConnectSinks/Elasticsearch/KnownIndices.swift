@@ -29,10 +29,7 @@ final class KnownIndices {
         if let pair { return pair.spelling }
         var stored: JSONValue?
         if schema.hasDatesOrDecimals || !isLeftToServer && known[index] == nil {
-            stored =
-                isLeftToServer
-                ? Self.mapping(in: try await servers.call("GET", Self.path(index) + "/_mapping"))
-                : try await setUp(index, for: schema)
+            stored = isLeftToServer ? try await read(index) : try await setUp(index, for: schema)
         }
         if count >= Self.mostPairs {
             known = [:]
@@ -54,6 +51,16 @@ final class KnownIndices {
             $0.value["mappings"]?.members?.isEmpty == false
         }
         return mapped?.max { $0.name < $1.name }?.value["mappings"]
+    }
+
+    /// A missing index may get its mapping from a template. A probe makes the server create it, if a document would.
+    private func read(_ index: ExactString) async throws -> JSONValue? {
+        let target = Self.path(index) + "/_mapping"
+        let found = try await servers.call("GET", target)
+        guard found.status == 404 else { return Self.mapping(in: found) }
+        let probe = DocumentChange.Target(index: index, id: "-".exact).probe
+        _ = try await servers.results(of: [probe], fields: ["status"])
+        return Self.mapping(in: try await servers.call("GET", target))
     }
 
     /// Creates the index if it is missing, and gives it the schema's mapping unless it has one, as from a template. To an
