@@ -16,6 +16,7 @@ from pathlib import Path
 import confluent_kafka
 import lab
 
+# Only Apus is given these, so that Debezium runs with its own defaults.
 DEBEZIUMS_DEFAULTS = {"stand.ins.enabled": "true", "skipped.operations": "t",
                       "key.converter": "org.apache.kafka.connect.json.JsonConverter",
                       "value.converter": "org.apache.kafka.connect.json.JsonConverter",
@@ -228,7 +229,7 @@ def typed_rows(first):
 
 def settings_of(server, mode, who):
     return server.capture() | {"name": mode, "topic.prefix": mode, "slot.name": f"{who}_{mode}",
-                               "publication.name": f"{who}_{mode}"} | DEBEZIUMS_DEFAULTS | MODES[mode]
+                               "publication.name": f"{who}_{mode}"} | MODES[mode]
 
 
 def start_debezium(test, server, modes):
@@ -282,7 +283,8 @@ def run(test, modes, saved):
     server.sql(ROWS.replace("@", "0") + "".join(typed_rows(0)))
     broker = lab.Broker(test, "group.initial.rebalance.delay.ms=0")
     java, theirs = (None, lambda: saved) if saved else start_debezium(test, server, modes)
-    ours = [broker.connect(settings_of(server, mode, "apus") | {"errors.tolerance": "all"}) for mode in modes]
+    ours = [broker.connect(DEBEZIUMS_DEFAULTS | settings_of(server, mode, "apus") | {"errors.tolerance": "all"})
+            for mode in modes]
 
     def problem():
         return "\n".join(each.tail() for each in [*ours, java] if each)
