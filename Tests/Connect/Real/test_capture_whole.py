@@ -1,14 +1,20 @@
-"""Change capture misses no row and makes up no value, harms no application, and obeys signals."""
+"""Change capture misses no row and makes up no value, harms no application, and obeys signals.
+
+APUS_LONG_WAITS=1 adds the slow cases.
+"""
 
 import json
+import os
 import signal
 import time
+import unittest
 
 import lab
 import test_capture
 from test_capture import ORDERS
 
 SIGNALS = "CREATE TABLE signals (id serial PRIMARY KEY, type text, data text);"
+slow = unittest.skipUnless(os.environ.get("APUS_LONG_WAITS"), "it is slow")
 
 
 def order(kind, **data):
@@ -38,6 +44,27 @@ class Values(test_capture.Capturing):
         self.sql("UPDATE orders SET price = 'NaN'")
         connector.says("the column price has a value that its field cannot hold", 30)
         self.assertEqual(connector.wait(), 1)
+
+    def test_a_registry_takes_new_required_columns_of_an_unknown_type_or_with_a_default_for_each_row(self):
+        self.sql(ORDERS)
+        connector = self.streaming({"value.converter": "io.confluent.connect.avro.AvroConverter",
+                                    "value.converter.schema.registry.url": lab.Gateway(self, self.broker).registry})
+        self.sql("ALTER TABLE orders ADD span tsquery NOT NULL DEFAULT 'a'; INSERT INTO orders VALUES (2)")
+        self.records(2, connector)
+        self.sql("ALTER TABLE orders ADD code uuid NOT NULL DEFAULT gen_random_uuid()")
+        connector.says("has read the snapshot", 30)
+        for record, row in zip(self.records(4, connector)[2:], self.server.rows("SELECT * FROM orders ORDER BY id", self.name)):
+            self.assertIn(row["code"].encode(), record.value())
+
+    @slow
+    def test_a_new_generated_column_brings_no_snapshot(self):
+        self.sql(ORDERS + "CREATE TABLE other (id int PRIMARY KEY)")
+        connector = self.streaming()
+        # Snapshots are read in the order of the tables' names.
+        self.sql("""BEGIN; ALTER TABLE orders ADD twice int GENERATED ALWAYS AS (id * 2) STORED;
+            ALTER TABLE other ADD number serial; COMMIT""")
+        connector.says("has read the snapshot of public.other", 30)
+        self.assertNotIn("snapshot of public.orders", connector.output)
 
 
 class Tables(test_capture.Capturing):
@@ -84,6 +111,17 @@ class Tables(test_capture.Capturing):
         connector.says("public.orders has been removed from the publication", 30)
         self.sql("UPDATE orders SET id = 3")
 
+    @slow
+    def test_a_keyless_table_stays_in_a_publication_of_insertions(self):
+        self.sql(ORDERS)
+        settings = {"skipped.operations": "u,d,t"}
+        self.stop(self.streaming(settings))
+        self.sql("ALTER PUBLICATION dbz_publication SET (publish = 'insert'); ALTER TABLE orders DROP CONSTRAINT orders_pkey")
+        connector = self.streaming(settings)
+        self.assertNotIn("removed", connector.output)
+        self.sql("UPDATE orders SET note = 'b'; INSERT INTO orders VALUES (2)")
+        self.assertEqual(self.changes(2, connector)[1], ("c", {"id": 2, "note": None}))
+
     def test_after_a_restore_of_the_cluster_the_advice_keeps_the_slots_changes(self):
         self.sql(ORDERS)
         connector = self.streaming()
@@ -114,6 +152,7 @@ class Waits(test_capture.Capturing):
             commit()
         self.changes(1, connector, "late")
 
+    @slow
     def test_a_brokers_outage_does_not_hold_up_the_servers_shutdown(self):
         server = lab.Postgres(self)
         server.sql(f"CREATE DATABASE {self.name}")
@@ -155,6 +194,7 @@ class Signals(test_capture.Capturing):
         for text in ["the snapshot of public.orders has failed", "unheard-of is not supported"]:
             self.assertIn(text, connector.output)
 
+    @slow
     def test_a_snapshot_among_writes_ends_with_each_rows_last_state(self):
         self.sql(SIGNALS + "CREATE TABLE orders (id int PRIMARY KEY, n int); INSERT INTO orders SELECT generate_series(1, 500), 0")
         connector = self.streaming({"signal.data.collection": "public.signals", "snapshot.mode": "no_data",
@@ -167,6 +207,17 @@ class Signals(test_capture.Capturing):
         lab.until(lambda: self.changes(1, connector)[-1] == ("c", {"id": 0, "n": -1}), connector.tail)
         last = {each.key(): (lab.payload(each.value()) or {}).get("after") for each in self.records(1, connector)}
         self.assertCountEqual(filter(None, last.values()), self.server.rows("SELECT * FROM orders", self.name))
+
+    @slow
+    def test_a_late_table_of_signals_is_announced_and_a_parent_stands_for_its_partitions(self):
+        self.sql("""CREATE TABLE sales (id int PRIMARY KEY) PARTITION BY RANGE (id);
+            CREATE TABLE orders PARTITION OF sales DEFAULT; INSERT INTO sales VALUES (1), (2)""")
+        connector = self.streaming({"signal.data.collection": "public.signals", "snapshot.mode": "no_data"})
+        self.sql(SIGNALS)
+        connector.says("insert again the signals", 30)
+        self.sql(order("execute-snapshot", data_collections=["public.sales"],
+                       additional_conditions=[{"data-collection": "public.sales", "filter": "id > 1"}]))
+        self.assertEqual(self.changes(1, connector), [("r", {"id": 2})])
 
     def test_heartbeats_are_written_and_run_their_statement(self):
         self.sql(ORDERS)

@@ -60,7 +60,7 @@ struct CaptureSignal {
         var snapshots = progress.position.snapshots
         for order in try orders(json, progress) {
             let filter =
-                conditions.first { $0.tables.matches("\(order.target.name)") }?.filter
+                conditions.first { order.isNamed(by: $0.tables) }?.filter
                 ?? json["additional-condition"]?.text ?? ""
             guard filter.utf8.count <= Self.mostFilterBytes else {
                 throw ConnectError(.record, "a filter may have \(Self.mostFilterBytes) bytes")
@@ -76,14 +76,14 @@ struct CaptureSignal {
         }
     }
 
-    /// The captured tables that `data-collections` names.
+    /// The captured tables that `data-collections` names. A partitioned table stands for its partitions.
     private func orders(_ json: JSONValue, _ progress: CaptureProgress) throws -> [CopyOrder] {
         let sources = json["data-collections"]?.elements?.compactMap(\.text) ?? []
         if sources.isEmpty { throw ConnectError(.record, "its data needs data-collections") }
         var found: Set<UInt32> = []
         for source in sources {
             let pattern = try Self.pattern(source)
-            let matching = progress.published.filter { pattern.matches("\($0.target.name)") }
+            let matching = progress.published.filter { $0.isNamed(by: pattern) }
             if matching.isEmpty {
                 progress.context.warn(
                     "\(source.prefix(200)) in the signal \(id) matches no captured table")

@@ -50,7 +50,8 @@ final class CapturedTable {
         schemaName = settings.format.schemaNames.adjusted(topic, keepsDots: true)
         var unknown: [String] = []
         let keyColumns = findKey(settings)
-        let spelled = format.spellsUnknownTypes ? CaptureCodec.text(.string, format) : nil
+        // It is optional, because registries and sinks refuse a new required field, and the topic may have lacked it.
+        let spelled = format.spellsUnknownTypes ? CaptureCodec.text(.optionalString, format) : nil
         for (index, column) in shape.columns.enumerated()
         where allows(column, settings) && (!column.isHidden || keyColumns.contains(index)) {
             if let codec = CaptureCodec(column.type, format, moneyDigits: shape.moneyDigits)
@@ -137,7 +138,7 @@ final class CapturedTable {
                     &problem)
             }
             if field.schema.isOptional { return .null }
-            if !isKey, !format.fillsOldRows { unsent.append(index) }
+            if !isKey, !format.fillsRequiredFields { unsent.append(index) }
             return field.schema.parts.defaultValue ?? field.codec.zero
         }
         if !unsent.isEmpty, case .structure(var values) = old.value {
@@ -245,12 +246,15 @@ final class CapturedTable {
             settings.describedColumns.matches("\(shape.name).\(column.name)")
             || settings.describedTypes.matches("\(shape.name).\(source[0].value)")
         // A key always has its own value. Its schema stays Debezium's, because its bytes choose the partition.
-        let computed = isKey || format.allowsStandIns ? codec.computedDefault : column.existingValue
+        let needsDefault =
+            format.fillsRequiredFields && !column.isOptional && column.existingValue == nil
+        let takesStandIn = isKey || format.allowsStandIns || needsDefault
+        let computed = takesStandIn ? codec.computedDefault : column.existingValue
         let schema = codec.schema.with {
             if isDescribed { $0.parameters += source }
-            $0.isOptional = column.isOptional
+            $0.isOptional = column.isOptional || codec.schema.isOptional && !isKey
             $0.defaultValue = column.defaultExpression.flatMap {
-                codec.defaultValue(of: $0, computed: computed)
+                codec.defaultValue(of: $0, computed: computed, allowsLoss: takesStandIn)
             }
             if !isKey, let existing = column.existingValue.flatMap(codec.json) {
                 $0.parameters.append(.init("__apus.existing.value", existing))

@@ -88,6 +88,10 @@ struct CopyOrder {
     var columns: [String]?
     var filterEntry: UInt32?
     var sendsGenerated = true
+    /// The names of the store and of the tables that it is a partition of.
+    var names: [CapturedName] = []
+
+    func isNamed(by pattern: NamePattern) -> Bool { names.contains { pattern.matches("\($0)") } }
 
     /// Why it cannot be copied, and what to do.
     func obstacle(role: String) -> String? {

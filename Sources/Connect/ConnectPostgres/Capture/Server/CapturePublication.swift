@@ -45,7 +45,9 @@ struct CapturePublication {
         var tables = try await PublishedTables(server, publication)
         if position == nil, hasSlot, !hasClaim, isOwn { try refuseSharedSlot(tables) }
         var changes = PublicationChanges(server, tables.choice)
-        if try await protectWrites(tables, &changes, mayRemove: isOwn && mayAlter) {
+        if publication.flag("pubupdate") || publication.flag("pubdelete"),
+            try await protectWrites(tables, &changes, mayRemove: isOwn && mayAlter)
+        {
             tables = try await PublishedTables(server, publication)
         }
         var (additions, problems) = missing(
@@ -61,6 +63,11 @@ struct CapturePublication {
         where !tables.choice.line(of: table).contains(where: { added.contains($0.id) }) {
             guard let problem = try await changes.add(table, excludesWriters: hasSlot) else {
                 added.insert(table.id)
+                if hasSlot, settings.isSignalTable(table.name) {
+                    warnings.warn(
+                        "\(table.name) has only just been published; insert again the signals that it has already"
+                    )
+                }
                 continue
             }
             if position == nil { throw problem }

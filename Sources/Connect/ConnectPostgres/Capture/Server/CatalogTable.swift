@@ -11,7 +11,8 @@ struct CatalogTable {
         var breaksWrites = true
     }
 
-    /// The number of its columns, with the end of its file's number, which changes when the table is rewritten.
+    /// The number of its last column that is not generated, with the end of its file's number, which changes when the
+    /// table is rewritten.
     struct Layout {
         let number: UInt32
 
@@ -56,7 +57,8 @@ struct CatalogTable {
                 (SELECT true FROM pg_attribute a, pg_attribute s WHERE relispartition AND s.attrelid = c.oid AND s.attnum = -1
                     AND a.attrelid = c.oid AND a.attinhcount > 0 AND a.xmin = s.xmin AND a.cmin = s.cmin LIMIT 1) AS born,
                 ARRAY(SELECT inhparent FROM pg_inherits WHERE NOT relispartition AND inhrelid = c.oid) AS bases,
-                relnatts::bigint * 2097152 + relfilenode::bigint % 2097152 AS layout,
+                (SELECT coalesce(max(attnum), 0) FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND attgenerated = ''
+                    AND NOT attisdropped)::bigint * 2097152 + relfilenode::bigint % 2097152 AS layout,
                 pg_has_role(relowner, 'USAGE') AS owned, relreplident = 'f' AS whole,
                 (SELECT indimmediate FROM pg_index WHERE indrelid = c.oid AND indisprimary) AS keyed, key IS NOT NULL AS indexed,
                 (SELECT max(attgenerated::text || attname::text) FROM pg_attribute WHERE attrelid = c.oid AND attgenerated <> ''

@@ -67,7 +67,7 @@ struct PublishedTables {
                         publisher: top.id == table.id || coversAll ? nil : top.id,
                         origins: origins.map { $0.1.id }, columns: columns,
                         filterEntry: limits?.flag("filtered") == true ? limits?.id("oid") : nil,
-                        sendsGenerated: sendsGenerated))
+                        sendsGenerated: sendsGenerated, names: line.map(\.name)))
             }
         }
         return orders

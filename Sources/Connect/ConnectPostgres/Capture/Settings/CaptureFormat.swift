@@ -66,8 +66,8 @@ struct CaptureFormat: Sendable {
     let spellsUnknownTypes: Bool
     /// Whether the user has chosen a mode in which a month is a number of microseconds.
     let averagesMonths: Bool
-    /// Whether an old row has zeros for the required columns that the server has not sent.
-    let fillsOldRows: Bool
+    /// Whether a required field gets Debezium's zeros: in an old row that lacks it, and for a default that is not known.
+    let fillsRequiredFields: Bool
 
     init(_ settings: SettingsReader) {
         decimals = settings.choice(
@@ -102,8 +102,8 @@ struct CaptureFormat: Sendable {
             "Whether values that are unknown or do not fit are replaced, as in Debezium.")
         spellsUnknownTypes = !allowsStandIns && !settings.has("include.unknown.datatypes")
         averagesMonths = settings.has("interval.handling.mode")
-        // Once a registry has a schema in which a field is optional, it refuses each new one that requires the field.
-        fillsOldRows =
+        // A registry refuses a schema that requires a field that was optional, or that adds one without a default.
+        fillsRequiredFields =
             allowsStandIns || settings.peek("value.converter")?.hasSuffix("AvroConverter") == true
     }
 }

@@ -42,7 +42,7 @@ struct CaptureCodec {
 
     typealias Reader = (Bytes, inout Loss?) throws -> ConnectValue
 
-    /// It is not optional, and has no default.
+    /// It has no default, and is optional only if its field must be.
     var schema: ConnectSchema
     /// It stands for a required column that a deletion does not have.
     var zero: ConnectValue
@@ -286,8 +286,10 @@ struct CaptureCodec {
 
     /// The schema's default for a column's expression.
     ///
-    /// - Parameter computed: the text to take if a function computes the default.
-    func defaultValue(of expression: String, computed: String?) -> ConnectValue? {
+    /// - Parameters:
+    ///   - computed: the text to take if a function computes the default.
+    ///   - allowsLoss: whether a value that the field holds only in part will do.
+    func defaultValue(of expression: String, computed: String?, allowsLoss: Bool) -> ConnectValue? {
         if computedDefault == nil { return nil }
         let bytes = Array(expression.utf8)
         let quote = UInt8(ascii: "'")
@@ -308,7 +310,7 @@ struct CaptureCodec {
             text = Array(computed.utf8)
         }
         var loss: Loss?
-        let value = try? read(Bytes(text), &loss)
-        return loss == nil ? value : nil
+        guard let value = try? read(Bytes(text), &loss), !value.isNull else { return nil }
+        return loss == nil || allowsLoss ? value : nil
     }
 }
