@@ -257,6 +257,104 @@ struct LostFileTests {
         #expect(try using(offsets(in:)) == Array(0..<12))
     }
 
+    @Test(
+        "a topic is missed that has lost its directory and its line in the list of topics",
+        arguments: [false, true], [false, true])
+    func unlisted(isListRemoved: Bool, isAcceptedAtOnce: Bool) throws {
+        try using { try append(2, to: $0.createTopic("z")) }
+        try putBack(TopicCatalog.fileName)
+        if isListRemoved {
+            // An opening that fails is no clean stop.
+            try files.open(scene.path + "/" + TopicCatalog.fileName, .readWrite).truncate(to: 0)
+            #expect(storeError { try using { _ in } } != nil)
+            remove(scene.path + "/" + TopicCatalog.fileName)
+        }
+        remove(scene.path + "/z-0")
+        for _ in 0..<(isAcceptedAtOnce ? 0 : 2) {
+            try using { store in
+                expectLoss("0 to 1 are lost") { try append(1, to: store.openTopic("z")) }
+            }
+        }
+        #expect(try accept() == [0..<2])
+        #expect(try using { try $0.topic("z").partition(0).endOffset } == 2)
+    }
+
+    @Test("a topic that was deleted is not missed", arguments: [false, true])
+    func deletedIsNotMissed(isKilled: Bool) throws {
+        if isKilled {
+            try kill { try $0.deleteTopic("t") }
+        } else {
+            try using { try $0.deleteTopic("t") }
+        }
+        for _ in 0..<2 { #expect(try using { $0.topics().map(\.name) } == ["other"]) }
+    }
+
+    @Test("an outbox keeps the records of a cursor that was lost, until its user lets them go")
+    func outboxWithLostCursor() throws {
+        var settings = TopicSettings()
+        settings.deletesAfterCursors = ["fast"]
+        try using { store in
+            let outbox = try store.createTopic("outbox", settings: settings)
+            try append(3, to: outbox)
+            try store.cursor(named: "slow").reset(to: .offset(1), in: outbox)
+        }
+        remove(scene.path + "/__cursors-0")
+        let losses = try LogStore.acceptLoss(scene.path, world: scene.world)
+        #expect(losses.map { $0.reason.contains("remove \"lost-cursors\"") } == [true])
+        try using { store in
+            let outbox = try store.topic("outbox")
+            try store.cursor(named: "fast").reset(to: .latest, in: outbox)
+            try store.runHousekeeping()
+            #expect(try outbox.partition(0).startOffset == 0)
+            try outbox.update(settings)
+            try store.runHousekeeping()
+            #expect(try outbox.partition(0).startOffset == 3)
+        }
+    }
+
+    @Test("housekeeping notices that the segment which takes appends was removed")
+    func removedWhileOpen() throws {
+        let store = try LogStore.open(scene.path)
+        let topic = try store.topic("t")
+        try append(1, to: topic)
+        try store.runHousekeeping()
+        try files.remove(segment(12))
+        let said = storeError { try store.runHousekeeping() }?.description ?? "no error"
+        #expect(said.contains("12.log") && said.contains("removed while the store was open"))
+        #expect(storeError { try append(1, to: topic) }?.description.contains("offline") == true)
+        try? store.close()
+        try using { store in expectLoss("12 to 12 are lost") { _ = try offsets(in: store) } }
+        #expect(try accept() == [12..<13])
+    }
+
+    @Test("a check of the files names an empty list of topics, and a gap after a kill")
+    func checkOfFiles() throws {
+        try kill { store in
+            try append(7, to: store.topic("t"))
+            try store.topic("t").partition(0).core.synchronize(upTo: 19)
+        }
+        func reasons() throws -> String {
+            try MissingFiles.find(in: scene.path, files).map { $0.reason }.joined()
+        }
+        #expect(try reasons() == "")
+        try files.remove(segment(15))
+        #expect(try reasons().contains("15 to 17 are lost"))
+        try files.open(scene.path + "/" + TopicCatalog.fileName, .readWrite).truncate(to: 0)
+        #expect(try reasons().contains("from a backup, or remove it"))
+    }
+
+    @Test("a copy of a partition's directory in the store is named")
+    func copiedPartition() throws {
+        try TemporaryDirectory.copy(partition, to: scene.path + "/t-2027")
+        let said = try using { store in
+            storeError { _ = try store.topic("t").partition(1).endOffset }
+        }
+        #expect(said?.description.contains("t-2027; if that is a copy") == true)
+        #expect(scene.lines.contains("t-2027 is taken for one too"))
+        remove(scene.path + "/t-2027")
+        #expect(try using(offsets(in:)) == Array(0..<12))
+    }
+
     @Test("a synced segment that is torn after a kill does not take the later ones with it")
     func killedAndTorn() throws {
         try kill { store in

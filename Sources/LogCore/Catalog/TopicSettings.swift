@@ -129,3 +129,11 @@ public struct TopicSettings: Sendable, Hashable {
         return settings
     }
 }
+
+extension TopicSettings {
+    /// In `deletesAfterCursors`, it stands for the cursors that a loss in `__cursors` may have taken. It has no position.
+    static let lostCursors = "lost-cursors"
+    static let lostCursorsAdvice =
+        "keeps its records until you remove \"\(lostCursors)\" from deletesAfterCursors; do that "
+        + "once each of its cursors has committed again"
+}

@@ -24,7 +24,7 @@ final class DirectoryClaim: Sendable {
     }
 
     /// This is ENOENT on Linux and on macOS.
-    private static let missingFileCode: CInt = 2
+    static let missingFileCode: CInt = 2
     /// This is EPERM on both.
     private static let forbiddenCode: CInt = 1
 

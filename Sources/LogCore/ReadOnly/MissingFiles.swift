@@ -17,9 +17,21 @@ package enum MissingFiles {
             }
             return found
         }
+        do throws(LogStoreError) {
+            _ = try TopicCatalog.read(in: path, files)
+        } catch {
+            if case .damaged(let file, _, let reason) = error { return [(file, reason)] }
+        }
         let topics = (try? ReadOnlyStore.open(path, files: files).topics()) ?? []
+        // After a crash the checkpoints do not know the newest segments, but a reader finds a gap among them.
+        let isUnclean = try files.attributes(path + "/" + LogDirectory.markerName) == nil
         for partition in topics.flatMap(\.partitions) {
-            let result = Result(catching: partition.offsets)
+            let result = Result<Void, any Error> {
+                _ = try partition.offsets()
+                guard isUnclean else { return }
+                var reader = partition.reader()
+                while try reader.next() != nil {}
+            }
             if case .failure(LogStoreError.damaged(let file, _, let reason)) = result {
                 found.append((file, reason))
             }

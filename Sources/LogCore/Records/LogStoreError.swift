@@ -101,7 +101,8 @@ extension LogStoreError: CustomStringConvertible {
         case .partitionOutOfRange(let topic, let partition, let count):
             "topic \"\(topic)\" has no partition \(partition): it has \(count), numbered from 0"
         case .offsetOutOfRange(let requested, let start, let end):
-            "offset \(requested) is outside the partition, which goes from \(start) to \(end)"
+            "offset \(requested) is outside the partition, which goes from \(start) to \(end): "
+                + "read from an offset in that range, or reset the cursor to one"
         case .unexpectedEndOffset(let expected, let actual):
             "the partition or key ends at \(actual), not at \(expected): another writer appended "
                 + "first"

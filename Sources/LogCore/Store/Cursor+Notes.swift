@@ -30,6 +30,16 @@ extension Cursor {
 }
 
 extension LogPartition {
+    /// Whether `acceptLoss` has given up records that retention would still have kept.
+    package var hasAcceptedLossAfterStart: Bool {
+        get throws {
+            try topic.store.readyCursors(forCommit: false)
+            let note = CursorTable.Key(endIn: core).lossNote
+            guard let end = topic.store.cursors.position(note) else { return false }
+            return try core.startOffset < end
+        }
+    }
+
     /// Whether `acceptLoss` has ever given up records of it.
     package var hasAcceptedLoss: Bool {
         get throws {

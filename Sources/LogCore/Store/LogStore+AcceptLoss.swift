@@ -10,7 +10,8 @@ extension LogStore {
     ///
     /// Every batch that is intact stays at its offsets. The lost offsets are not used again, and readers and cursors pass
     /// them. A stream job that has lost state or unread input refuses to go on. If `__cursors` has lost commits, cursors go
-    /// back to earlier positions. Calling it again after a failure or a crash is safe.
+    /// back to earlier positions, and each topic with `deletesAfterCursors` gets the name `lost-cursors` there, which keeps
+    /// its records until you remove it. Calling it again after a failure or a crash is safe.
     ///
     /// - Returns: what was given up. That includes a transaction's records in a partition that has lost its marker.
     /// - Throws: `locked` while the store is open; `belongsToCluster`; `io`, also if there is no store at `path`; `damaged`
@@ -89,7 +90,7 @@ private struct LossAcceptance {
 
     /// Leaves each log that it changes damaged, so that the next opening recovers it.
     private mutating func salvage(_ directory: LogDirectory, readsAll: Bool) throws {
-        let catalog = try TopicCatalog.read(in: path, world.files)
+        let catalog = try UnlistedTopics(in: directory).completedCatalog()
         let claims = LossCheck(directory, catalog).run()
         let ledger = try ArchiveLedger.read(in: path, world.files)
         for log in directory.logs
@@ -110,8 +111,15 @@ private struct LossAcceptance {
                 guard plan.changesSegments else { continue }
                 log.refuseCalls(with: .lost([], in: log.directoryPath, "a segment is damaged"))
             }
+            let holds = id.topic == CursorTable.topicName ? try holdOutboxes(of: catalog) : false
             // First, because a write that fails may have filled some of the holes.
-            losses += plan.losses
+            losses += plan.losses.map { lost in
+                guard holds else { return lost }
+                return LostRecords(
+                    topic: lost.topic, partition: lost.partition, offsets: lost.offsets,
+                    reason: "\(lost.reason); each topic with deletesAfterCursors "
+                        + TopicSettings.lostCursorsAdvice)
+            }
             if let last = plan.losses.last, id.topic != CursorTable.topicName {
                 let key = CursorTable.Key(
                     cursor: "", topic: id.topic,
@@ -128,6 +136,24 @@ private struct LossAcceptance {
             }
             try plan.write(to: log)
         }
+    }
+
+    /// A cursor that counted only through its position may be forgotten, and the others must not delete its records.
+    /// Returns whether any topic has `deletesAfterCursors`.
+    private func holdOutboxes(of stored: TopicCatalog) throws -> Bool {
+        var catalog = stored
+        let outboxes = stored.lines.filter { !$0.settings.deletesAfterCursors.isEmpty }
+        for line in outboxes {
+            var settings = line.settings
+            settings.deletesAfterCursors.insert(TopicSettings.lostCursors)
+            // The list of names may be full.
+            if (try? settings.check()) == nil {
+                settings.deletesAfterCursors = [TopicSettings.lostCursors]
+            }
+            catalog[line.name]?.settings = settings
+        }
+        if catalog != stored { try catalog.write(in: path, world.files) }
+        return !outboxes.isEmpty
     }
 
     /// Writes the decisions again that `__cursors` has lost, or `TornCopyCheck` would go on missing them.

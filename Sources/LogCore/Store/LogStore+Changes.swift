@@ -153,6 +153,7 @@ extension LogStore {
             if time == nil { transactions.backlog?.notePass() }
             try withState { _ in }
             try confirmDirectory()
+            try confirmActiveSegments()
             try deletePassedRecords()
             _ = directory.housekeeping(
                 now: ClusterTime(soleClock: time ?? world.clock.wall()), expiresByAge: expiresByAge,
@@ -172,6 +173,43 @@ extension LogStore {
         } catch {
             throw LogStoreError(error)
         }
+    }
+
+    /// Takes the store offline if a segment that takes appends was removed: its open file would go on taking them. Other
+    /// programs can remove only the machine's own files.
+    ///
+    /// - Precondition: `retention` is held.
+    private func confirmActiveSegments() throws(LogStoreError) {
+        guard world.directoryClaim != nil else { return }
+        let suspects = directory.logs(where: \.isOpen).filter { removedSegment(of: $0) != nil }
+        if suspects.isEmpty { return }
+        // Again with the lock, because the deletion of a topic renames its directories.
+        let removed = changes.withLock { _ in
+            suspects.filter { directory.log($0.topicPartition) === $0 }.compactMap(removedSegment)
+        }
+        guard let path = removed.first else { return }
+        // So that the next opening knows how far the log reached.
+        try? checkpoint()
+        do throws(LogError) {
+            try directory.context.committing { () throws(FileError) in
+                throw FileError(
+                    operation: "find a segment that was removed while the store was open",
+                    path: path, code: DirectoryClaim.missingFileCode)
+            }
+        } catch {
+            throw LogStoreError(error)
+        }
+    }
+
+    /// The path of the log's active segment, if there is no such file.
+    private func removedSegment(of log: Log) -> String? {
+        guard let base = try? log.activeSegmentOffset else { return nil }
+        let path = log.directoryPath + "/" + LogFileName.name(base, .log)
+        // After a roll, compaction may have renamed it.
+        guard (try? world.files.attributes(path) == nil) == true,
+            (try? log.activeSegmentOffset) == base
+        else { return nil }
+        return path
     }
 
     /// A log that has evicted records must not expire newer ones before them. See `expireEvicted`.

@@ -41,7 +41,7 @@ struct StoreOpening {
             }
         }
         defer { reserve.refill() }
-        let stored = try TopicCatalog.read(in: directory.path, world.files)
+        let stored = try UnlistedTopics(in: directory).completedCatalog()
         // First, so that no marker goes to a log that is too short. A member's cursors are its cluster's.
         if !isClusterMember { LossCheck(directory, stored).run() }
         return try reserve.spend(.all) { () throws(LogStoreError) in
@@ -134,12 +134,24 @@ struct StoreOpening {
                 partitions[index] = PartitionCore(log, clock: world.clock, transactions)
             }
         }
-        let settings = line?.settings ?? TopicSettings()
+        let settings = line?.settings ?? .ofUnlistedTopic(name)
         let id = line?.id ?? logs.lazy.map(\.topicID).first { $0 != .zero } ?? .zero
         let topic = TopicCore(name: name, id: id, partitions: partitions, settings: settings)
         if isClusterMember {
             for partition in topic.present { partition.storeLog.refuseAppends() }
             return topic
+        }
+        if let line, line.cluster == nil, count > line.partitions {
+            world.log(
+                .warn,
+                "\(TopicCatalog.fileName) gives topic \"\(name)\" \(line.partitions.counted("partition")), but "
+                    + "\(name)-\(highest) is taken for one too; if that is a copy, close the store and "
+                    + "move it out of the store's directory")
+        }
+        if settings.deletesAfterCursors.contains(TopicSettings.lostCursors) {
+            world.log(
+                .warn,
+                "topic \"\(name)\" has lost cursors, so it \(TopicSettings.lostCursorsAdvice)")
         }
         for log in logs where log.topicID != id { restore(id, to: log, settings) }
         topic.earlierCounts.withLock { $0 = line?.earlierCounts ?? [] }

@@ -70,9 +70,13 @@ final class TopicCore: Sendable {
     }
 
     private func missing(_ index: Int) -> LogStoreError {
-        .damaged(
-            file: "\(name)-\(index)", position: 0,
-            reason: "the directory of this partition is missing")
+        var reason = "the directory of this partition is missing"
+        if let last = initial.lastIndex(where: { $0 != nil }), last > index {
+            reason +=
+                ", although there is a \(name)-\(last); if that is a copy, close the store and move "
+                + "it out of the store's directory"
+        }
+        return .damaged(file: "\(name)-\(index)", position: 0, reason: reason)
     }
 
     /// Why the topic cannot be read as a whole; nil when all of it is there.

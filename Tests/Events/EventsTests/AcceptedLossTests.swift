@@ -3,6 +3,8 @@ import ApusPrimitives
 import ApusTestSupport
 import Testing
 
+@testable import ApusEvents
+
 @Suite("A job on a store whose loss was accepted", .timeLimit(.minutes(5)))
 struct AcceptedLossTests {
     private let site = Site()
@@ -77,6 +79,41 @@ struct AcceptedLossTests {
                 let results = try await rig.log.rowsInOrder(output).dropFirst(20)
                 #expect(results.map(\.value) == Array(0..<21))
             }
+        }
+    }
+
+    @Test("a job notices once that its last results were given up")
+    func lostOutput() async throws {
+        try await append(0..<1, running: job())
+        var stored: OutputProgress?
+        try await site.open(.store) { rig in
+            var results = EventOutput()
+            try results.append(1, key: "k", to: output, timestamp: 5)
+            var watch = OutputWatch(rig.log.backend, .init([:]))
+            await watch.add(results.parts)
+            try await rig.log.backend.append(results)
+            stored = watch.outputs[output.name]
+        }
+        PosixFileSystem().removeTree("\(site.data)/out-0")
+        try await LogStore.acceptLoss(site.data)
+        try await site.open(.store) { rig in
+            var watch = OutputWatch(rig.log.backend, .init([:]))
+            for isFirst in [true, false] {
+                let lacksResults = await watch.check(output.name, against: try #require(stored))
+                #expect(lacksResults == isFirst)
+                stored = watch.outputs[output.name]
+            }
+        }
+    }
+
+    @Test("a job compacts its state again after the list of topics was removed")
+    func lostSettings() async throws {
+        try await append(0..<2, running: job())
+        try PosixFileSystem().remove("\(site.data)/apus-topics")
+        try await append(2..<3, running: job())
+        try await site.open(.store) { rig in
+            let settings = try await rig.store?.topic("job-state").settings
+            #expect(settings == .state)
         }
     }
 

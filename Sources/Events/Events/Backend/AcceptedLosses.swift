@@ -8,6 +8,11 @@ extension EventBackend {
         try await places(in: topic) { try $0.hasAcceptedLoss }
     }
 
+    /// Whether a topic has lost records that retention would still have kept.
+    func hasAcceptedLossAfterStart(in topic: String) async throws -> Bool {
+        try await !places(in: topic) { try $0.hasAcceptedLossAfterStart }.isEmpty
+    }
+
     /// The partitions that have lost records which the name had not read, and has not agreed to skip.
     func placesWithAcceptedLoss(in topic: String, aheadOf name: String) async throws -> [Place] {
         try await places(in: topic) {

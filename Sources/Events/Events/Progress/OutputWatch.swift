@@ -41,7 +41,9 @@ struct OutputWatch {
         let gaps = try? await backend.gaps(of: topic, below: Dictionary(zip(0..., ends)) { $1 })
         let hasGaps = gaps?.values.contains { $0 != .none } == true
         let isReplaced = id != stored.topicID || hasGaps && size &- stored.size > OffsetGap.unit / 2
-        if isReplaced, let last = stored.last {
+        // Accepting a loss keeps the ends as they were.
+        let hasLoss = (try? await backend.hasAcceptedLossAfterStart(in: topic)) == true
+        if isReplaced || hasLoss && !isOlder, let last = stored.last {
             let mayBeGone = stored.endsWithTombstone ? try? await backend.isCompacted(topic) : false
             if mayBeGone == false {
                 // Another stage may have written an equal record since, such as the same late one.

@@ -76,12 +76,24 @@ struct StateLogs: Sendable {
         return log
     }
 
+    /// Whether a job has committed to the topic. Blocks.
+    private static func hasProgress(_ topic: Topic) throws -> Bool {
+        let key = RecordBytes(StateKey.job(.progress, nil, Bytes("")))
+        var reader = topic.reader()
+        while let record = try reader.next() {
+            if record.key == key { return true }
+        }
+        return false
+    }
+
     private func completeLog(of partition: Int) async throws -> LogPartition {
         guard let copies else {
             return try await store.perform {
                 // A topic that a broker has created has no index yet.
                 let topic = try store.topic(topic)
                 var settings = topic.settings
+                // The default settings, on a topic that a job has used: the store has lost its own.
+                if settings == TopicSettings(), try Self.hasProgress(topic) { settings = .state }
                 settings.indexesKeys = true
                 if settings != topic.settings { try topic.update(settings) }
                 return try topic.partition(partition)
