@@ -43,7 +43,7 @@ struct UnlistedTopics {
             let known = positions?.keys.first { $0.topic == name && $0.topicID != .zero }?.topicID
             catalog[name] = TopicCatalog.Line(
                 state: .live, name: name, id: known ?? .random(directory.context.world.random),
-                partitions: count, settings: .ofUnlistedTopic(name))
+                partitions: count, settings: Self.settings(of: name))
         }
         if catalog == before { return catalog }
         do throws(LogStoreError) {
@@ -67,11 +67,9 @@ struct UnlistedTopics {
         else { return [] }
         return Array(offsets.keys)
     }
-}
 
-extension TopicSettings {
     /// For a topic that has no line in the catalog.
-    static func ofUnlistedTopic(_ name: String) -> TopicSettings {
+    static func settings(of name: String) -> TopicSettings {
         name == CursorTable.topicName ? CursorTable.settings : TopicSettings()
     }
 }

@@ -134,7 +134,7 @@ struct StoreOpening {
                 partitions[index] = PartitionCore(log, clock: world.clock, transactions)
             }
         }
-        let settings = line?.settings ?? .ofUnlistedTopic(name)
+        let settings = line?.settings ?? UnlistedTopics.settings(of: name)
         let id = line?.id ?? logs.lazy.map(\.topicID).first { $0 != .zero } ?? .zero
         let topic = TopicCore(name: name, id: id, partitions: partitions, settings: settings)
         if isClusterMember {
