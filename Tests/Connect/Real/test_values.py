@@ -243,7 +243,7 @@ class Trial:
             title = f"{sink}: {case.title}, row {row[1]}"
             if reason := lost.get(row) or refused.get(row):
                 # Elasticsearch has no infinite numbers and dates, and a field's type cannot change.
-                is_unusual = row[1] % 100 > 0
+                is_unusual = row[1] % 100 > 0 or row[1] < LATER and "second value" in case.title
                 is_allowed = case.may_refuse or (is_unusual if row in lost else sink == "search" and (is_unusual or "becomes" in case.title))
                 if "payload" not in reason or not is_allowed:
                     problems.append(f"{title} is refused: {reason}")

@@ -256,8 +256,10 @@ final class CapturedTable {
             $0.defaultValue = column.defaultExpression.flatMap {
                 codec.defaultValue(of: $0, computed: computed, allowsLoss: takesStandIn)
             }
-            if !isKey, let existing = column.existingValue.flatMap(codec.json) {
-                $0.parameters.append(.init("__apus.existing.value", existing))
+            if !isKey, let existing = column.existingValue {
+                $0.parameters.append(
+                    codec.json(of: existing).map { .init("__apus.existing.value", $0) }
+                        ?? .init("__apus.existing.text", existing))
             }
         }
         return Field(

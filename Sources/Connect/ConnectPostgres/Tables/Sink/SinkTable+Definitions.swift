@@ -14,6 +14,8 @@ extension SinkTable {
 
     /// The parameter in which change capture gives, as JSON, what an added column has in the rows that are older than it.
     static let existingValue = "__apus.existing.value"
+    /// It has PostgreSQL's text instead, if the field cannot hold that value.
+    static let existingText = "__apus.existing.text"
 
     /// Creates what the shape lacks. It throws if the settings or the record do not allow that.
     func definition(for shape: SinkChange.Shape) throws(ConnectError) -> Definition {
@@ -25,13 +27,15 @@ extension SinkTable {
         for (index, (field, column)) in zip(shape.fields, names).enumerated()
         where columns[column] == nil {
             let schema = try schema(of: field, forNew: column)
-            let type = SinkType.column(for: schema, isDebezium: settings.isDebezium)
-            let value =
-                index < shape.keyCount || shape.isCaptured && mayBeRenamed
-                ? nil : Self.valueOfOlderRows(schema, isCaptured: shape.isCaptured)
-            let preset = value.flatMap {
-                try? SinkValue(schema, into: SinkColumn(declared: type)).text(of: $0)
-            }
+            let isFilled = index >= shape.keyCount && !(shape.isCaptured && mayBeRenamed)
+            let text = isFilled ? schema.parameter(Self.existingText) : nil
+            // Bits that their field cannot hold have a varying length.
+            let type =
+                text != nil && SinkType(schema) == .bits
+                ? "varbit" : SinkType.column(for: schema, isDebezium: settings.isDebezium)
+            let value = isFilled ? Self.valueOfOlderRows(schema, isCaptured: shape.isCaptured) : nil
+            let spelling = SinkValue(schema, into: SinkColumn(declared: type))
+            let preset = text ?? value.flatMap { try? spelling.text(of: $0) }
             if exists, shape.isCaptured, preset == nil,
                 mayBeRenamed || !schema.isOptional || schema.parts.defaultValue != nil
             {
