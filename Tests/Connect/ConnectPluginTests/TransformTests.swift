@@ -136,8 +136,11 @@ private let departures: [(reason: String, cases: [(String, String, String)])] = 
         [
             ("f:boolean", "numbers", "f: the value would lose digits"),
             ("a:int32", "decimals", "a: the value would lose digits"),
-            ("microseconds", "times", "u: the time would lose"),
         ]
+    ),
+    (
+        "a cut goes to the earlier time, also before 1970",
+        [("microseconds", "times", #""u":-86401,"#)]
     ),
     (
         "a default that is not a boolean does not become false",
@@ -280,6 +283,28 @@ private let departures: [(reason: String, cases: [(String, String, String)])] = 
                 ? "\(record.topic) \(record.key.javaText) \(record.value.javaText)" : nil
         }
         #expect(results == ["orders 7 Struct{id=7,kind=big}", "orders 7 null", "orders 7 null"])
+    }
+
+    @Test(
+        "a truncation that is kept passes the transforms of fields, and is routed",
+        arguments: ["Flatten$Value", "MaskField$Value", "ValueToKey"])
+    func keptTruncation(type: String) throws {
+        let lines = """
+            transforms=unwrap,row,route
+            transforms.unwrap.type=ExtractNewRecordState
+            transforms.unwrap.truncate.handling.mode=keep
+            transforms.row.type=\(type)
+            transforms.row.fields=kind
+            transforms.route.type=RegexRouter
+            transforms.route.regex=.+
+            transforms.route.replacement=all
+            """
+        let chain = TransformChain(
+            SettingsReader(ConnectSettings(lines: lines), host: ConnectHost()))
+        var record = try TransformSamples().record("truncate")
+        let event = record.value.javaText
+        let isKept = try chain.apply(to: &record)
+        #expect(isKept && record.topic == "all" && record.value.javaText == event)
     }
 
     @Test("an expression or a replacement that cannot work is refused with its cause")

@@ -111,7 +111,9 @@ private func envelope(_ fields: String, _ payload: String) -> String {
         ("Timestamp|unix.precision=seconds", typed(micros, "{'at':5}"), "{'at':5000}"),
         ("Date", typed(micros, "{'at':-1}"), "{'at':-1}"),
         ("string|format=ss", typed(micros, "{'at':5000001}"), "{'at':'05'}"),
-        ("string|format=ss.SSS", typed(micros, "{'at':5000001}"), "at: the time would lose"),
+        ("string|format=ss.SSS", typed(micros, "{'at':5000001}"), "{'at':'05.000'}"),
+        ("string|format=ss.SSSSSS", typed(micros, "{'at':5000001}"), "at: the time would lose"),
+        ("Timestamp|unix.precision=microseconds", typed(micros, "{'at':5001}"), "{'at':5}"),
         ("unix|unix.precision=nanoseconds", "{'at':1234567}", "{'at':1234567}"),
         ("Timestamp|unix.precision=seconds", "{'at':9223372036854776}", "at: the time is too far"),
         ("unix|" + fine, "{'at':'1970-01-01 00:00:01.250000'}", "{'at':1250}"),
@@ -182,6 +184,9 @@ private func envelope(_ fields: String, _ payload: String) -> String {
         }
     }
 
+    private static let cardAndMap = typed(
+        card + ",{'field':'m','type':'map','keys':{'type':'string'},'values':{'type':'string'}}",
+        "{'card':'4','m':{'card':'4'}}")
     private static let others: [(String, String, String)] = [
         ("MaskField|fields=crad", "{'card':'4'}", "it has no field 'crad', but a field 'card'"),
         ("MaskField|fields=pasword", "{'password':'4'}", "it has no field"),
@@ -195,6 +200,33 @@ private func envelope(_ fields: String, _ payload: String) -> String {
         (
             "ExtractNewRecordState|add.fields=OP", envelope(card, "{'op':'d'}"),
             "it has no field 'OP'"
+        ),
+        ("MaskField|fields=card", "{'card':'4','billing':{'card':'4'}}", "it hides 'card', but"),
+        ("MaskField|fields=card", "{'card':'4','billing.card':'4'}", "it hides 'card', but"),
+        ("ReplaceField|exclude=card", "{'card':'4','CARD':'4'}", "it hides 'card', but"),
+        (
+            "MaskField|fields=card",
+            typed(
+                card + ",{'field':'b','type':'struct','fields':[\(card)]}",
+                "{'card':'4','b':{'card':'4'}}"),
+            "it hides 'card', but would pass a nested"
+        ),
+        ("MaskField|fields=card", cardAndMap, "it hides 'card', but would pass a nested"),
+        ("MaskField|fields=card,m", cardAndMap, "{'card':'','m':{}}"),
+        ("MaskField|fields=after_card", "{'before_card':'4','after_card':'4'}", "it hides"),
+        ("MaskField|fields=after.card", "{'before.card':'4'}", "it hides"),
+        (
+            "MaskField|fields=email,user.id", "{'email':'a','emails':1,'user.id':2,'id':3}",
+            "{'email':'',"
+        ),
+        (
+            "ReplaceField|exclude=op", envelope("{'field':'op','type':'string'}", "{'op':'c'}"),
+            "{'before'"
+        ),
+        (
+            "ReplaceField|exclude=ts_ms",
+            "{'op':'c','after':{},'ts_ms':1,'source':{'connector':'p','ts_ms':1}}",
+            "{'op':'c','after':{},'source'"
         ),
         ("MaskField|fields=card,CARD", "{'CARD':'4'}", "{'CARD':''}"),
         ("MaskField|fields=card,old", "{'old':{'card':'4'}}", "{'old':{}}"),

@@ -36,6 +36,14 @@ import Testing
                 "consumer.override.sasl.jaas.config=x",
                 "consumer.override.sasl.jaas.config: Apus does not"
             ),
+            (
+                "transforms.m.type=MaskField$Value\ntransforms.m.fields=card",
+                "transforms.m.type: its alias is not in transforms"
+            ),
+            (
+                "transforms=a\ntransforms.a.type=Filter\ntransforms.r.type=ReplaceField$Key\ntransforms.r.blacklist=card",
+                "transforms.r.type: its alias is not in transforms"
+            ),
             ("tasks.max=0", "tasks.max: it must be a whole number from 1"),
             ("tasks.max=${vault:a:b}", "tasks.max: only ${env:NAME}"),
             ("name=a\\u0007b", "name: a connector's name has"),

@@ -103,7 +103,9 @@ final class TimestampConverter: DatumChange {
             return .integer(
                 try Self.rescale(count, from: digits, to: precision.digits, rounds: !needsFraction))
         }
-        let time = try Self.rescale(count, from: digits, to: 3, rounds: !needsFraction)
+        // Whoever names a finer unit and a type of milliseconds has asked for the cut.
+        let isCut = !needsFraction || isPrecisionGiven && target != .string
+        let time = try Self.rescale(count, from: digits, to: 3, rounds: isCut)
         let day = time.floorDivided(by: SimpleDateFormat.millisecondsInDay)
         switch target {
         case .string: return .string(try requiredFormat().text(of: time))
@@ -115,11 +117,11 @@ final class TimestampConverter: DatumChange {
         }
     }
 
-    /// Whether the result shows the fraction of a second, so that a finer one would be lost unasked.
+    /// Whether digits below a millisecond would be lost unasked.
     private var needsFraction: Bool {
         switch target {
         case .date: false
-        case .string: !rounds && format?.fractionDigits != 0
+        case .string: !rounds && format?.fractionDigits ?? 0 > 3
         case .unix: !rounds && precision != .seconds
         case .time, .timestamp: !rounds
         }

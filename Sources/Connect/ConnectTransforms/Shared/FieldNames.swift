@@ -6,7 +6,10 @@ internal import ApusPrimitives
 /// A record may lack such a field, because one transform often serves several tables. But if it has a similar field
 /// instead, the setting is probably wrong, and so the record is refused.
 ///
-/// A schema is searched once. A record without one is searched only if it lacks a field.
+/// A transform that hides a field also refuses a record with a *namesake*, which it would pass: a field of the same name
+/// that is nested, or in another case.
+///
+/// A schema is searched once. A record without one is searched only if it lacks a field, or the transform hides one.
 struct FieldNames {
     /// A name without what people often get wrong.
     private struct Spelling {
@@ -44,16 +47,31 @@ struct FieldNames {
         }
     }
 
-    private static let longestName = 300
+    /// What one record is searched for, as indices of `wanted`.
+    private struct Search {
+        /// No similar field may be there.
+        let missing: [Int]
+        /// No namesake may be there.
+        let hidden: [Int]
 
-    private let wanted: [(name: String, spellings: [Spelling])]
+        var isEmpty: Bool { missing.isEmpty && hidden.isEmpty }
+    }
+
+    private static let longestName = 300
+    /// In a change event, these names mean its own fields, though its source and its rows may have them too.
+    private static let envelopeFields =
+        ["before", "after", "source", "transaction", "op", "ts_ms", "ts_us", "ts_ns"].exactSet
+
+    private let wanted: [(name: String, spellings: [Spelling], namesakes: [[Character]])]
     /// These fields are meant as they are, with all that is in them.
     private let known: Set<ExactString>
     private let hides: Bool
-    /// For each schema, the names that must still be sought among the keys of its maps.
-    private var schemas = SchemaCache<[Int]>()
-    /// For each field's name, the names that it resembles.
-    private var resemblances = NameMemo<[Int]>()
+    private let hidden: [Int]
+    private let hiddenInEnvelopes: [Int]
+    /// For each schema, what must still be sought among the keys of its maps.
+    private var schemas = SchemaCache<Search>()
+    /// For each field's name, the names that it resembles, and those whose namesake it is.
+    private var resemblances = NameMemo<(similar: [Int], same: [Int])>()
 
     /// - Parameters:
     ///   - others: further fields that the transform's settings name.
@@ -61,78 +79,107 @@ struct FieldNames {
     init(_ names: [String], beside others: [String] = [], hides: Bool = false) {
         self.hides = hides
         known = Set((names + others).map(\.exact))
+        hidden = hides ? Array(names.indices) : []
+        hiddenInEnvelopes = hidden.filter { !Self.envelopeFields.contains(names[$0].exact) }
         wanted = names.map { name in
             let text = Self.start(of: name)
             // A properties file has no comments at the end of a line, so such a one becomes part of the name.
             let pieces = text.split { "#!;/".contains($0) || hides && $0.isWhitespace }
-            return (name, ([text] + (hides ? pieces : Array(pieces.prefix(1)))).map(Spelling.init))
+            let texts = [text] + (hides ? pieces : Array(pieces.prefix(1)))
+            var namesakes = [Spelling(text).whole]
+            // A flattened change event has each column twice.
+            if text.hasPrefix("after"), text.dropFirst(5).first?.isPunctuation == true {
+                namesakes.append(Array("before") + namesakes[0].dropFirst(5))
+            }
+            return (name, texts.map(Spelling.init), namesakes.filter { !$0.isEmpty })
         }
     }
 
-    /// Throws if a struct or a map lacks one of the fields, and has a similar one.
+    /// Throws if a struct or a map lacks one of the fields and has a similar one, or has a namesake of a hidden one.
     mutating func check(_ datum: ConnectDatum) throws {
         if wanted.isEmpty { return }
-        let missing =
-            if let schema = datum.schema { try check(schema) } else {
-                wanted.indices.filter { datum[wanted[$0].name] == nil }
-            }
-        if !missing.isEmpty { try search(datum.value, for: missing, isNested: false) }
+        let sought: Search
+        if let schema = datum.schema {
+            sought = try check(schema)
+        } else {
+            let isEnvelope = hidden.count != hiddenInEnvelopes.count && datum.changeOperation != nil
+            sought = Search(
+                missing: wanted.indices.filter { datum[wanted[$0].name] == nil },
+                hidden: isEnvelope ? hiddenInEnvelopes : hidden)
+        }
+        if sought.isEmpty { return }
+        guard let fields = datum.schema?.fields, case .structure(let values) = datum.value else {
+            return try search(datum.value, for: sought, isNested: false)
+        }
+        for (field, value) in zip(fields, values) where !known.contains(field.name.exact) {
+            try search(value, for: sought, isNested: true)
+        }
     }
 
-    private mutating func check(_ schema: ConnectSchema) throws -> [Int] {
+    private mutating func check(_ schema: ConnectSchema) throws -> Search {
         if let sought = schemas[schema] { return sought }
-        let missing = wanted.indices.filter { schema.index(of: wanted[$0].name) == nil }
-        let hasMaps = try search(schema, for: missing, isNested: false)
-        let sought = hasMaps && hides ? missing : []
+        let all = Search(
+            missing: wanted.indices.filter { schema.index(of: wanted[$0].name) == nil },
+            hidden: schema.isEnvelope ? hiddenInEnvelopes : hidden)
+        let hasMaps = try search(schema, for: all, isNested: false)
+        let sought = hasMaps && hides ? all : Search(missing: [], hidden: [])
         schemas[schema] = sought
         return sought
     }
 
     /// Returns whether it has passed a map.
-    private mutating func search(_ schema: ConnectSchema, for missing: [Int], isNested: Bool) throws
+    private mutating func search(_ schema: ConnectSchema, for sought: Search, isNested: Bool) throws
         -> Bool
     {
         var hasMaps = schema.kind == .map
         for field in schema.fields where isNested || !known.contains(field.name.exact) {
-            try compare(field.name, with: missing, isNested: isNested)
-            if try search(field.schema, for: missing, isNested: true) { hasMaps = true }
+            try compare(field.name, with: sought, isNested: isNested)
+            if try search(field.schema, for: sought, isNested: true) { hasMaps = true }
         }
         guard let element = schema.element else { return hasMaps }
-        return try search(element, for: missing, isNested: true) || hasMaps
+        return try search(element, for: sought, isNested: true) || hasMaps
     }
 
-    private mutating func search(_ value: ConnectValue, for missing: [Int], isNested: Bool) throws {
+    private mutating func search(_ value: ConnectValue, for sought: Search, isNested: Bool) throws {
         switch value {
         case .array(let values), .structure(let values):
-            for inner in values { try search(inner, for: missing, isNested: true) }
+            for inner in values { try search(inner, for: sought, isNested: true) }
         case .map(let entries):
             for entry in entries {
                 let name = entry.key.text ?? ""
                 guard isNested || !known.contains(name.exact) else { continue }
-                try compare(name, with: missing, isNested: isNested)
-                try search(entry.value, for: missing, isNested: true)
+                try compare(name, with: sought, isNested: isNested)
+                try search(entry.value, for: sought, isNested: true)
             }
         default: break
         }
     }
 
-    private mutating func compare(_ field: String, with missing: [Int], isNested: Bool) throws {
-        let resembled = resemblances.value(for: field) { [wanted, hides] in
+    private mutating func compare(_ field: String, with sought: Search, isNested: Bool) throws {
+        let found = resemblances.value(for: field) { [wanted, hides] in
             let own = Spelling(Self.start(of: field))
-            return wanted.indices.filter { index in
+            let similar = wanted.indices.filter { index in
                 wanted[index].spellings.contains {
                     $0.resembles(own) || hides && $0.isTypo(of: own)
                 }
             }
+            let same = wanted.indices.filter { index in
+                wanted[index].namesakes.contains { $0 == own.whole || $0 == own.last }
+            }
+            return (similar, same)
         }
-        guard let index = resembled.first(where: missing.contains) else { return }
+        let missed = found.similar.first(where: sought.missing.contains)
+        guard let index = missed ?? found.same.first(where: sought.hidden.contains) else { return }
+        let name = "\"\(wanted[index].name.prefix(100))\""
+        let other = "\(isNested ? "a nested" : "a") field \"\(field.prefix(100))\""
         let lifting = ", or lift the field with ExtractNewRecordState, ExtractField or Flatten"
-        let advice = "correct the setting" + (isNested ? lifting : "")
+        let problem =
+            missed == nil
+            ? "it hides \(name), but would pass \(other); name that too\(isNested ? ", after a Flatten" : ""), or drop it first"
+            : "it has no field \(name), but \(other); correct the setting\(isNested ? lifting : "")"
         throw ConnectError(
             .record,
-            "it has no field \"\(wanted[index].name.prefix(100))\", but \(isNested ? "a nested" : "a") field "
-                + "\"\(field.prefix(100))\"; \(advice). If that is another field, set the transform's allow.similar.names=true"
-        )
+            "\(problem). If that is another field, set the transform's allow.similar.names=true")
     }
 
     /// Full-width letters and signs, as East Asian keyboards type them, become those of ASCII.
@@ -152,7 +199,7 @@ extension SettingsReader {
     {
         let isAllowed = flag(
             "allow.similar.names", default: false,
-            "Whether a record that lacks a named field may have a similar one.")
+            "Whether a record may have a field whose name is similar to a given one.")
         return FieldNames(isAllowed ? [] : names, beside: others, hides: hides)
     }
 }

@@ -31,6 +31,8 @@ struct TransformChain {
         let applies: RecordPredicate?
         /// Whether its purpose may be to keep a field out of all topics.
         let hides: Bool
+        /// It is meant for the fields of rows, and a truncation that was kept has none.
+        let skipsTruncations: Bool
     }
 
     private var steps: [Step] = []
@@ -46,6 +48,7 @@ struct TransformChain {
         }
         let aliases = settings.list("transforms", "The aliases of the transforms, in order.")
         if aliases.count > 100 { settings.refuse("transforms", "a connector may have 100") }
+        var isUnwrapped = false
         for (index, alias) in aliases.prefix(100).enumerated()
         where !aliases[..<index].contains(exactly: alias) {
             let own = settings.scoped("transforms.\(alias).")
@@ -65,7 +68,12 @@ struct TransformChain {
                 Step(
                     alias: alias, transform: transform,
                     applies: test.map { test in { test($0) != isNegated } },
-                    hides: type.contains("MaskField") || type.contains("ReplaceField")))
+                    hides: Self.hides(type),
+                    skipsTruncations: isUnwrapped
+                        && (type.contains("$") || type.hasSuffix("ValueToKey"))))
+            if type.hasSuffix("ExtractNewRecordState") || type.hasSuffix("UnwrapFromEnvelope") {
+                isUnwrapped = true
+            }
         }
         // Kafka Connect does not look at an alias that its list lacks.
         let listed = aliases.map { "transforms.\($0)." } + known.map { "predicates.\($0)." }
@@ -73,13 +81,35 @@ struct TransformChain {
             (name.hasPrefix("transforms.") || name.hasPrefix("predicates."))
                 && !listed.contains(where: name.hasPrefix)
         }
-        for name in unlisted { settings.ignore(name) }
+        for name in unlisted {
+            if name.hasPrefix("transforms."), name.hasSuffix(".type"),
+                Self.wouldHide(settings.scoped(String(name.dropLast("type".count))))
+            {
+                settings.refuse(
+                    name,
+                    "its alias is not in transforms, so the fields that it is to hide would pass; "
+                        + "add the alias there, or remove its settings")
+            } else {
+                settings.ignore(name)
+            }
+        }
+    }
+
+    private static func hides(_ type: String) -> Bool {
+        type.contains("MaskField") || type.contains("ReplaceField")
+    }
+
+    /// Takes the settings of one transform. One that only renames hides nothing.
+    private static func wouldHide(_ own: SettingsReader) -> Bool {
+        hides(own.peek("type") ?? "")
+            && ["fields", "exclude", "blacklist", "include", "whitelist"].contains(where: own.has)
     }
 
     /// Returns false if the record is dropped. After an error it is as the steps before have left it, or has no contents if
     /// a later step would have hidden some.
     func apply(to record: inout ConnectRecord) throws(ConnectError) -> Bool {
         for (index, step) in steps.enumerated() where step.applies?(record) != false {
+            if step.skipsTruncations, record.value.changeOperation == "t" { continue }
             do {
                 guard let changed = try step.transform.apply(record) else { return false }
                 record = changed
