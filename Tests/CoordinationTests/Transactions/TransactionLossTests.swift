@@ -49,6 +49,16 @@ struct TransactionLossTests {
         #expect(try scenario.add([0], by: next) == .producerFenced)
     }
 
+    /// Two power cuts in a row can make a whole log suspect. A seed then says that a transaction "is lost".
+    @Test("completes an acknowledged commit without KIP-890, if the log has in fact lost nothing")
+    func suspectedLoss() throws {
+        try scenario.bring(to: "PrepareCommit", by: try scenario.producer())
+        try scenario.load(scenario.log, endsWithGap: true)
+        withKnownIssue("nothing tells a suspected loss from a real one") {
+            #expect(scenario.orders.map(\.outcome) == [.commit])
+        }
+    }
+
     @Test("without a loss, confirms only the partitions of a transaction that is under way")
     func confirms() throws {
         let producer = try scenario.producer()
