@@ -99,9 +99,9 @@ class Tables(Lab):
 
         until(lambda: now() == expected, lambda: f"{expected!r}, not {now()!r}; {process.tail()}", 25)
 
-    def move(self, offset):
+    def move(self, offset, partition=0):
         consumer = confluent_kafka.Consumer({"bootstrap.servers": self.broker.address, "group.id": f"connect-{self.name}"})
-        consumer.commit(offsets=[confluent_kafka.TopicPartition(self.name, 0, offset)], asynchronous=False)
+        consumer.commit(offsets=[confluent_kafka.TopicPartition(self.name, partition, offset)], asynchronous=False)
         consumer.close()
 
     # The sink
@@ -326,6 +326,29 @@ class Tables(Lab):
         self.broker.produce(self.name, [change("t", {"id": INT}, {"id": 0}, lsn=8)], partition=0)
         self.stops(DEBEZIUM, EVOLVING, "several partitions")
         self.assertEqual(self.sql("SELECT count(*), min(id) FROM t"), "300|300")
+
+    def test_a_partition_whose_truncation_has_expired_loses_no_row(self):
+        self.admin.create_topics([NewTopic(self.name, 3)])[self.name].result()
+
+        def write(partition, *changes):
+            records = [change(op, {"id": INT}, {"id": lsn}, lsn=lsn) for op, lsn in changes]
+            self.broker.produce(self.name, records, partition=partition, headers={"__apus.truncation.partitions": "3"})
+
+        write(1, ("c", 12))
+        self.drain(DEBEZIUM, EVOLVING)
+        write(0, ("c", 1), ("t", 10), ("c", 11))
+        self.stops(DEBEZIUM, EVOLVING, f"{self.name}-1 lacks a truncation")
+        self.move(0, partition=1)
+        write(2, ("c", 13))
+        self.drain(DEBEZIUM, EVOLVING)
+        self.assertEqual(self.sql("TABLE t ORDER BY id").split(), ["11", "12", "13"])
+
+    def test_the_polling_sources_times_are_moved_into_the_sinks_zone(self):
+        fields = {"id": INT, "at": kind("string", "io.debezium.time.IsoTimestamp")}
+        times = ["2024-03-01T09:30:00.123456+01:00", "2024-07-01T09:30:00Z"]
+        self.produce((None, typed(fields, {"id": n, "at": at})) for n, at in enumerate(times))
+        self.drain(CONFLUENT, {"auto.create": "true", "db.timezone": "Europe/Berlin"})
+        self.assertEqual(self.sql("SELECT at FROM t ORDER BY id"), "2024-03-01 09:30:00.123456\n2024-07-01 11:30:00")
 
     def test_a_truncation_follows_deferred_checks_and_lost_offsets_are_noticed(self):
         self.sql("CREATE TABLE p (id int PRIMARY KEY); INSERT INTO p VALUES (1), (2);"

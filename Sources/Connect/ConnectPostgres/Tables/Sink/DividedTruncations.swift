@@ -8,6 +8,9 @@ internal import LogCore
 /// The partition that reaches its copy first empties the table. In that transaction it notes in the target that the other
 /// partitions *await* their copies, and fences their owners, which then read the note. An awaiting partition skips its records.
 ///
+/// Retention or compaction may have removed a copy. Its partition then goes on at a later truncation, or at a later change if
+/// it has taken no row yet. Otherwise the sink stops.
+///
 /// Invariant: no record after a copy is written before the table is emptied, and none before a copy is written afterwards.
 struct DividedTruncations {
     typealias Statement = (text: String, values: [String?])
@@ -16,6 +19,8 @@ struct DividedTruncations {
         let position: String
         /// The copy lies before this offset.
         let end: Int64
+        /// Whether it has written or skipped rows, which are lost if they are later than the truncation.
+        var mayHaveLostRows: Bool
     }
 
     /// It says how many partitions have a copy.
@@ -36,7 +41,8 @@ struct DividedTruncations {
 
     /// Call it after the partitions have been claimed.
     mutating func open(
-        _ partitions: [EventPartition], of connector: String, on connection: PostgresConnection
+        _ partitions: [EventPartition], of connector: String, _ offsets: SinkOffsets,
+        on connection: PostgresConnection
     ) async throws {
         self.connector = connector
         owned = partitions
@@ -56,7 +62,8 @@ struct DividedTruncations {
                     let position = row[3], let end = row[4].flatMap({ Int64($0) })
                 else { continue }
                 if found.topicID == row[2], found.movedTo == nil {
-                    awaited[found] = Awaited(position: position, end: end)
+                    awaited[found] = Awaited(
+                        position: position, end: end, mayHaveLostRows: offsets[found] != nil)
                 } else {
                     let (text, values) = release(found)
                     try await connection.run(text, values)
@@ -73,17 +80,42 @@ struct DividedTruncations {
     {
         guard !awaited.isEmpty, let origin = record.origin, let copy = awaited[origin.partition]
         else { return false }
-        guard origin.raw.offset < copy.end else {
-            throw ConnectError(
-                .failure,
-                "a truncation of its topic was applied that this partition has not had; empty the table, and reset "
-                    + "the connector's offsets")
-        }
-        if record.value["op"]?.value.text == "t", Self.position(of: record) == copy.position {
+        let operation = record.value.changeOperation
+        let isCopy = operation == "t" && Self.position(of: record) == copy.position
+        let isPastEnd = origin.raw.offset >= copy.end
+        // A truncation locks its table, so the log has it between the earlier and the later changes. Copied rows are not in the log.
+        let isLater =
+            operation != "r"
+            && Self.position(of: record).flatMap { Int64($0) } ?? .min > Int64(copy.position)
+                ?? .max
+        if isCopy || isLater && operation == "t" || (isLater || isPastEnd) && !copy.mayHaveLostRows
+        {
             awaited[origin.partition] = nil
             statements.append(release(origin.partition))
+            return isCopy
         }
+        try requireCopy(in: origin.partition, from: isLater ? copy.end : origin.raw.offset)
+        if !record.value.value.isNull { awaited[origin.partition]?.mayHaveLostRows = true }
         return true
+    }
+
+    /// Throws if a partition has lost rows, because it has passed the place of its copy without finding that.
+    func requireCopies(at positions: [EventPartition: Int64]) throws(ConnectError) {
+        for partition in awaited.keys {
+            try requireCopy(in: partition, from: positions[partition] ?? -1)
+        }
+    }
+
+    private func requireCopy(in partition: EventPartition, from offset: Int64) throws(ConnectError)
+    {
+        guard let copy = awaited[partition], copy.mayHaveLostRows, offset >= copy.end else {
+            return
+        }
+        throw ConnectError(
+            .failure,
+            "\(partition) lacks a truncation that another partition has, as when retention has removed it, so the table "
+                + "lacks its rows; move the connector's offset of that partition back to its first record"
+        )
     }
 
     /// Returns the statements that go with the first copy's TRUNCATE.
@@ -102,7 +134,8 @@ struct DividedTruncations {
             let other = EventPartition(
                 topic: first.topic, partition: number, topicID: first.topicID)
             if owned.contains(other) {
-                awaited[other] = Awaited(position: position, end: end)
+                awaited[other] = Awaited(
+                    position: position, end: end, mayHaveLostRows: offsets[other] != nil)
             } else {
                 statements.append(offsets.fence(other))
             }

@@ -55,7 +55,7 @@ struct MovedKeys {
         fileprivate func identity(of change: SinkChange, in table: String) -> String {
             let key = zip(change.shape.fields.prefix(change.shape.keyCount), change.values)
             return RepartitionWatch.identity(
-                of: [connector, partition.topic, table]
+                of: [connector, partition.topic, partition.topicID, table]
                     + key.map { ConnectDatum($0.schema, $1).javaText })
         }
     }

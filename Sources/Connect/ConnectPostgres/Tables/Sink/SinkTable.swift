@@ -136,11 +136,7 @@ final class SinkTable {
             let spelling = SinkValue(
                 field.schema, into: column, isCaptured: shape.isCaptured, evolves: settings.evolves)
             parameters.append(Parameter(field: index, value: spelling))
-            // Connect's timestamps are instants, which the server then moves into the session's zone.
-            let isInstant =
-                field.schema?.logical == .timestamp && column.kind == .localTimestamp
-                && !column.isArray
-            let value = "$\(parameters.count)" + (isInstant ? "::timestamptz" : "")
+            let value = "$\(parameters.count)" + (spelling.isInstant ? "::timestamptz" : "")
             let name = PostgresName.quoted(column.name)
             inserted.append((name, value))
             if isKey {

@@ -9,12 +9,6 @@ enum SinkType: Equatable {
     case text(String)
 
     private static let debezium: [String: SinkType] = [
-        "time.Date": .date, "time.Time": .time(perSecond: 1000),
-        "time.MicroTime": .time(perSecond: 1_000_000),
-        "time.NanoTime": .time(perSecond: 1_000_000_000),
-        "time.Timestamp": .timestamp(perSecond: 1000),
-        "time.MicroTimestamp": .timestamp(perSecond: 1_000_000),
-        "time.NanoTimestamp": .timestamp(perSecond: 1_000_000_000),
         "time.ZonedTimestamp": .text("timestamptz"), "time.ZonedTime": .text("timetz"),
         "time.IsoDate": .text("date"), "time.IsoTime": .text("time"),
         "time.IsoTimestamp": .text("timestamp"), "time.Interval": .text("interval"),
@@ -32,12 +26,12 @@ enum SinkType: Equatable {
 
     init(_ schema: ConnectSchema?) {
         let prefix = "io.debezium."
-        switch schema?.logical {
-        case .decimal?: self = .decimal
+        switch TimeMeaning(schema) {
         case .date?: self = .date
-        case .time?: self = .time(perSecond: 1000)
-        case .timestamp?: self = .timestamp(perSecond: 1000)
-        case nil:
+        case .time(let unit)?: self = .time(perSecond: unit)
+        case .timestamp(let unit)?: self = .timestamp(perSecond: unit)
+        case _ where schema?.logical == .decimal: self = .decimal
+        default:
             let name = schema?.name ?? ""
             let known = name.hasPrefix(prefix) ? String(name.dropFirst(prefix.count)) : ""
             self = Self.debezium[known] ?? .plain

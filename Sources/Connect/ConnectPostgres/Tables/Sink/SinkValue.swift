@@ -8,6 +8,9 @@ struct SinkValue {
     struct Misfit: Error {}
 
     let column: SinkColumn
+    /// Whether the server is to move it into the session's zone, which the column lacks. Connect's timestamps are such
+    /// instants, and so are the texts that the polling source has in their place.
+    let isInstant: Bool
     private let schema: ConnectSchema?
     /// Of the value, or of its elements if both it and the column are arrays.
     private let scalarSchema: ConnectSchema?
@@ -27,7 +30,13 @@ struct SinkValue {
         type = SinkType(inner)
         let isWidened =
             evolves && schema.flatMap { column.widened(for: $0, isCaptured: isCaptured) } != nil
-        limits = SinkLimit.all(for: inner, in: column, isCaptured: isCaptured, isWidened: isWidened)
+        isInstant =
+            column.kind == .localTimestamp && !column.isArray
+            && (schema?.logical == .timestamp
+                || !isCaptured && TimeMeaning(schema) == .timestampText)
+        var reader = column
+        if isInstant { reader.typeName = "timestamptz" }
+        limits = SinkLimit.all(for: inner, in: reader, isCaptured: isCaptured, isWidened: isWidened)
     }
 
     /// nil is NULL. It throws `Misfit` or a `ConnectError`.

@@ -85,7 +85,7 @@ final class TableSink: SinkTask {
             throw error.tableError("cannot use \(settings.address.login.address)")
         }
         try await offsets.open(partitions, on: connection, context)
-        try await truncations.open(partitions, of: context.name, on: connection)
+        try await truncations.open(partitions, of: context.name, offsets, on: connection)
         resumed = Set(offsets.durable.filter { $0.value > 0 }.keys)
         lastContact = context.host.runtime.now
         return offsets.durable
@@ -130,6 +130,7 @@ final class TableSink: SinkTask {
             try await offsets.verify(on: connection)
             self.lastContact = now
         }
+        try truncations.requireCopies(at: offsets.durable)
         do { try await movedKeys.review(on: connection, context) } catch let error as PostgresError
         {
             if error.code == "42P01" { throw offsets.lost }
