@@ -1,7 +1,8 @@
 /// A column of a sink's table, as far as it matters for the spelling of values.
 struct SinkColumn {
     enum Kind {
-        case integer, number, boolean, uuid, bytes, json, hstore, bits, point, geometry, other
+        case integer, number, boolean, uuid, lexemes, bytes, json, hstore, bits, point, geometry,
+            other
         /// A timestamp without a zone.
         case localTimestamp
         /// Any other date, time or interval.
@@ -51,6 +52,7 @@ struct SinkColumn {
             case "numeric", "float4", "float8", "money": .number
             case "bool": .boolean
             case "uuid": .uuid
+            case "tsvector": .lexemes
             case "bytea": .bytes
             case "json", "jsonb": .json
             case "hstore": .hstore

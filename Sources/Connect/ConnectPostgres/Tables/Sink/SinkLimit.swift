@@ -111,7 +111,8 @@ enum SinkLimit {
             return Self.number(text).map { $0.description == text } ?? true
         case .spelling(.time), .spelling(.localTimestamp):
             return text.utf8.contains { "-:P".utf8.contains($0) } || text == "infinity"
-        case .spelling(let kind): return kind != .bytes
+        case .spelling(.lexemes): return text.isEmpty || text.hasPrefix("'")
+        case .spelling(let kind): return kind != .bytes && kind != .point
         }
     }
 
