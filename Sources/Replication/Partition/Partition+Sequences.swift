@@ -128,7 +128,9 @@ extension Partition {
     @inline(never) func requireOrder(of records: Bytes, _ state: inout State) throws(Refusal) {
         guard let header = try? RecordBatchHeader(reading: records),
             let code = state.refused.code(before: header, at: context.clock.monotonic()),
-            (try? state.log.producer(header.producerID)) == nil || gapEnd(&state) > .zero
+            (try? state.log.producer(header.producerID)) == nil || gapEnd(&state) > .zero,
+            // A follower has copied the batch that it refused.
+            (try? state.log.isNextInSequence(header)) != true
         else { return }
         throw repeating(code)
     }

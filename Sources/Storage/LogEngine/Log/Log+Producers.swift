@@ -1,4 +1,5 @@
 package import ApusPrimitives
+package import ApusRecordFormat
 
 extension Log {
     /// nil for a log that is unused since a clean stop. This does not open it.
@@ -19,6 +20,15 @@ extension Log {
             contents.producers.entries[id].map {
                 KnownProducer(epoch: $0.epoch, isInTransaction: $0.transactionStart != nil)
             }
+        }
+    }
+
+    /// Whether the batch comes directly after its producer's last one.
+    package func isNextInSequence(_ header: RecordBatchHeader) throws(LogError) -> Bool {
+        try withContents { (contents, _) throws(LogError) in
+            guard let entry = contents.producers.entries[header.producerID] else { return false }
+            return entry.epoch == header.producerEpoch
+                && (entry.lastSequence &+ 1) & .max == header.baseSequence
         }
     }
 }
