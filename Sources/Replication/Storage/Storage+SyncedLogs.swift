@@ -10,6 +10,12 @@ package import ApusWireProtocol
 /// Only this broker's own `acknowledge.after.flush` counts, as its partitions apply it. `withdrawUnsynced` and
 /// `addSynced` are called on the publication lane, before and after the partitions get their settings.
 extension Storage {
+    /// Call it before the registration. Blocks.
+    package func carryOverSyncedLogs(of node: BrokerID, in image: MetadataImage) {
+        guard let life = image.broker(node) else { return }
+        for logs in syncedLogs { logs.carryOver(from: life.incarnationID) }
+    }
+
     /// - Parameter predecessor: the incarnation that this one's registration has ended.
     package func inheritSyncedLogs(from predecessor: UUID128?) {
         for logs in syncedLogs { logs.inherit(from: predecessor) }

@@ -49,7 +49,7 @@ struct TransactionLossTests {
         #expect(try scenario.add([0], by: next) == .producerFenced)
     }
 
-    /// Two power cuts in a row can make a whole log suspect. A seed then says that a transaction "is lost".
+    /// A power cut makes a whole log suspect if it is not listed as synced. A seed then says that a transaction "is lost".
     @Test("completes an acknowledged commit without KIP-890, if the log has in fact lost nothing")
     func suspectedLoss() throws {
         try scenario.bring(to: "PrepareCommit", by: try scenario.producer())

@@ -42,6 +42,7 @@ struct Registration: Sendable {
                 let image = replay.published
                 let survey = try ReplicaSurvey(storage, image, node: node)
                 storage.dropOutdatedNotes(of: node, in: image)
+                storage.carryOverSyncedLogs(of: node, in: image)
                 let known = image.broker(node)?.epoch ?? BrokerEpoch.none
                 assign(survey.request(from: node, known, ofLost: true), done) {
                     register(done) { epoch in

@@ -7,8 +7,8 @@ package import ApusPrimitives
 /// are on disk too. The file names the listed logs, and the incarnation that wrote it. The next incarnation takes
 /// them over only if no other has come between, because that one may have confirmed records without a flush.
 ///
-/// Invariant: the file names no log for which this is untrue. So a withdrawal removes the file at once, and
-/// `store` writes it later. Callable from any thread.
+/// Invariant: the file names no log for which this is untrue. So a withdrawal writes the file at once, and
+/// an addition waits for `store`. Callable from any thread.
 package final class SyncedLogs: Sendable {
     private struct Entry: Equatable {
         let topicID: TopicID
@@ -16,15 +16,21 @@ package final class SyncedLogs: Sendable {
         var addition: Int?
     }
 
+    private struct Line {
+        let incarnation: UUID128
+        let id: TopicPartition
+        let topicID: TopicID
+    }
+
     private struct State {
         var entries: [TopicPartition: Entry] = [:]
         var additionCount = 0
-        /// Withdrawals that have yet to remove the file.
-        var removalCount = 0
+        /// Withdrawals that have yet to reach the file.
+        var withdrawalCount = 0
         /// `store` has something to do.
         var isDue = false
-        /// What the file said at the start, until `inherit`.
-        var found: [(incarnation: UUID128, id: TopicPartition, topicID: TopicID)] = []
+        /// What the file says until `inherit`.
+        var found: [Line] = []
     }
 
     private let directory: LogDirectory
@@ -44,14 +50,14 @@ package final class SyncedLogs: Sendable {
         // A log that could not be checked may be damaged too.
         let damaged = directory.damagedAtStart.union(
             directory.report.findings.filter { !$0.kind.isTornEnd }.map(\.partition))
-        var found = State().found
+        var found: [Line] = []
         for fields in lines {
             guard let index = Int32(fields[1]), let topicID = TopicID(fields[2]),
                 let writer = UUID128(fields[3])
             else { continue }
             let id = TopicPartition(topic: String(fields[0]), partition: PartitionIndex(index))
             if !damaged.contains(id), isWhole(id, of: topicID) {
-                found.append((writer, id, topicID))
+                found.append(Line(incarnation: writer, id: id, topicID: topicID))
             }
         }
         state.withLock { [found] in $0.found = found }
@@ -64,21 +70,46 @@ package final class SyncedLogs: Sendable {
         Set(state.withLock { $0.found }.lazy.filter { $0.incarnation == predecessor }.map(\.id))
     }
 
+    /// Lists the logs of `predecessor` for this incarnation too. Call it before the registration: a power cut may follow
+    /// that at once, and the next start looks for the incarnation that is registered. Blocks.
+    ///
+    /// - Parameter predecessor: the incarnation that the metadata has.
+    package func carryOver(from predecessor: UUID128) {
+        let whole = wholeLogs(listedBy: predecessor)
+        if whole.isEmpty { return }
+        state.withLock { state in
+            let kept = state.found.filter { $0.incarnation == predecessor && whole.contains($0.id) }
+            state.found =
+                kept + kept.map { Line(incarnation: incarnation, id: $0.id, topicID: $0.topicID) }
+        }
+        // After a failure the file is as it was.
+        _ = write(without: [:])
+    }
+
     /// Takes over the logs that were listed at the start, if `predecessor` listed them. Call it before any addition.
+    /// Blocks if others were carried over.
     ///
     /// - Parameter predecessor: the incarnation that the controller had registered before this one.
     package func inherit(from predecessor: UUID128?) {
-        let kept = state.withLock { exchange(&$0.found, with: []) }.filter {
-            $0.incarnation == predecessor && isWhole($0.id, of: $0.topicID)
-        }
-        state.withLock { state in
-            for one in kept { state.entries[one.id] = Entry(topicID: one.topicID) }
-            state.isDue = !kept.isEmpty
+        let whole = predecessor.map(wholeLogs) ?? []
+        withdrawing { state in
+            let found = exchange(&state.found, with: [])
+            for line in found where line.incarnation == predecessor && whole.contains(line.id) {
+                state.entries[line.id] = Entry(topicID: line.topicID)
+            }
+            state.isDue = !state.entries.isEmpty
+            return found.contains { $0.incarnation == incarnation && state.entries[$0.id] == nil }
         }
     }
 
-    /// Whether `withdraw` has nothing to do.
-    package var isEmpty: Bool { state.withLock { $0.entries.isEmpty && $0.removalCount == 0 } }
+    private func wholeLogs(listedBy writer: UUID128) -> Set<TopicPartition> {
+        let lines = state.withLock { $0.found }
+        return Set(
+            lines.filter { $0.incarnation == writer && isWhole($0.id, of: $0.topicID) }.map(\.id))
+    }
+
+    /// Whether this incarnation has no log to withdraw.
+    package var isEmpty: Bool { state.withLock { $0.entries.isEmpty && $0.withdrawalCount == 0 } }
     package var isDue: Bool { state.withLock { $0.isDue } }
 
     /// Whether the log is listed, and nothing is known to be missing from it.
@@ -104,17 +135,30 @@ package final class SyncedLogs: Sendable {
     /// When it returns, no later start finds these logs listed, or else the directory is offline. Blocks if
     /// the file may name one of them.
     package func withdraw(_ ids: [TopicPartition]) {
-        let mayBeInFile = state.withLock { state in
+        let withdrawn = Set(ids)
+        withdrawing { state in
+            let count = state.found.count
+            state.found.removeAll { withdrawn.contains($0.id) }
             let removed = ids.compactMap { state.entries.removeValue(forKey: $0) }
-            guard removed.contains(where: { $0.addition == nil }) || state.removalCount > 0 else {
-                return false
-            }
-            state.removalCount += 1
+            return state.found.count < count || removed.contains { $0.addition == nil }
+        }
+    }
+
+    /// - Parameter change: returns whether the file names a log that it has withdrawn.
+    private func withdrawing(_ change: (inout State) -> Bool) {
+        let mayBeInFile = state.withLock { state in
+            guard change(&state) || state.withdrawalCount > 0 else { return false }
+            state.withdrawalCount += 1
             return true
         }
         guard mayBeInFile else { return }
-        removeFile()
-        state.withLock { ($0.removalCount, $0.isDue) = ($0.removalCount - 1, true) }
+        // A removal needs no space.
+        let isWritten = directory.isLocked && write(without: [:])
+        if !isWritten { removeFile() }
+        state.withLock { state in
+            state.withdrawalCount -= 1
+            if !isWritten { state.isDue = true }
+        }
     }
 
     /// Flushes the logs that were added, and writes the file. What fails stays due. Blocks.
@@ -140,11 +184,12 @@ package final class SyncedLogs: Sendable {
     ///   withdrawal cannot overlook them.
     private func write(without gone: [TopicPartition: Entry]) -> Bool {
         file.withLock { _ in
-            let listed = state.withLock { $0.entries }.filter {
-                $0.value.addition == nil && gone[$0.key] != $0.value
-            }
-            let lines = listed.sorted { $0.key < $1.key }.map {
-                "\($0.key.topic) \($0.key.partition) \($0.value.topicID) \(incarnation)"
+            let (found, entries) = state.withLock { ($0.found, $0.entries) }
+            let listed = entries.filter { $0.value.addition == nil && gone[$0.key] != $0.value }
+                .sorted { $0.key < $1.key }
+                .map { Line(incarnation: incarnation, id: $0.key, topicID: $0.value.topicID) }
+            let lines = (found + listed).map {
+                "\($0.id.topic) \($0.id.partition) \($0.topicID) \($0.incarnation)"
             }
             do throws(LogError) {
                 try context.requireOnline()

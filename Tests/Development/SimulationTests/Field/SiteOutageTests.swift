@@ -18,6 +18,9 @@ struct SiteOutageTests {
         "two of three nodes bring back a synced topic, its group's offset and its open transaction")
     func twoOfThree() throws { try returnWithTwo(.none) }
 
+    @Test("they do so too after a second power cut, just as they have registered")
+    func twoPowerCuts() throws { try returnWithTwo(.none, cutsAgain: true) }
+
     @Test(
         "a group that has passed lost records gets all that are written after an unclean election")
     func laterRecords() throws { try passLostRecords(.none) }
@@ -88,7 +91,7 @@ struct SiteOutageTests {
             expect("the producer is fenced", forgetTransaction)
             expect("the records are") { try loseMarker($0, producerGoesOn: true) }
         case .hangingTransactionsStay: expect("the records are", forgetTransaction)
-        case .unsyncedCoordinators: expect("coordinator", returnWithTwo)
+        case .unsyncedCoordinators: expect("coordinator") { try returnWithTwo($0) }
         case .offsetsUsedAgain: expect("the records are", passLostRecords)
         case .shownBeforeSync: expect("is on disk", readAtOnce)
         case .holdForSuccessorOnly:
@@ -131,7 +134,7 @@ struct SiteOutageTests {
         try field.requireRecords([0, 2, 3], isCommitted: true)
     }
 
-    private func returnWithTwo(_ sabotage: Sabotage) throws {
+    private func returnWithTwo(_ sabotage: Sabotage, cutsAgain: Bool = false) throws {
         let field = try ClusterField(
             settings: Self.synced, overrides: FieldTransactor.settings, sabotage: sabotage)
         let transactor = try FieldTransactor(field)
@@ -148,6 +151,17 @@ struct SiteOutageTests {
             }
         }
         try require(transactor.write(1), "the second one begins")
+        if cutsAgain {
+            func life(_ id: Int32) -> UUID128? {
+                field.scene.nodes.image?.broker(BrokerID(id))?.incarnationID
+            }
+            let former = [life(1), life(2), nil]
+            try cutPower(field, starting: [])
+            for id: Int32 in [1, 2] { field.node(id).start() }
+            try field.scene.within(ClusterField.patience, "both are registered") {
+                !former.contains(life(1)) && !former.contains(life(2))
+            }
+        }
         try cutPower(field, starting: [1, 2])
         try field.until("the coordinator has the offset") {
             try field.committed(at: field.coordinator())?.offset == 1
