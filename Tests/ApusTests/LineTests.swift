@@ -32,17 +32,13 @@ internal import Testing
     }
 
     @Test(
-        "saved lines are the same in each encoding, however the input is cut",
+        "saved lines are the same with and without a mark, however the input is cut",
         arguments: [
             ("a😀\r\n\r\nb\rc\r\n\u{feff}d", ["a😀", "", "b\rc", "d"]), ("a\rb\r", ["a", "b"]),
             ("", []),
         ] as [(String, [String])])
     func saved(text: String, expected: [String]) throws {
-        let units = ("\u{feff}" + text).utf16.map { [UInt8($0 >> 8), UInt8($0 & 0xff)] }
-        let forms = [
-            Array(text.utf8), Array(("\u{feff}" + text).utf8), units.flatMap { $0 },
-            units.flatMap { $0.reversed() },
-        ]
+        let forms = [Array(text.utf8), Array(("\u{feff}" + text).utf8)]
         for form in forms {
             for size in 1...form.count + 1 {
                 #expect(try typedLines(form, inPiecesOf: size) == expected.map { Array($0.utf8) })
@@ -51,16 +47,19 @@ internal import Testing
     }
 
     @Test(
-        "binary records that start as UTF-16 does stay as they are",
-        arguments: [[0xff, 0xfe], [0xff, 0xfe, 0, 1], [0x61, 0, 0x62, 0, 0x63]] as [[UInt8]])
+        "binary records stay as they are",
+        arguments: [[0xff, 0xfd], [0, 0xff, 0xfe], [0x61, 0, 0x62, 0, 0x63]] as [[UInt8]])
     func binary(line: [UInt8]) throws {
         #expect(try typedLines(line + [0x0a], inPiecesOf: 100) == [line])
     }
 
-    @Test("UTF-16 that ends within a character is refused")
-    func cutShort() {
-        #expect(throws: TypedLines.Unreadable.self) {
-            try typedLines([0xff, 0xfe, 0x61, 0, 0x3d, 0xd8], inPiecesOf: 100)
+    @Test("UTF-16 is refused by its mark", arguments: [1, 100])
+    func wide(size: Int) {
+        for input in [[0xff, 0xfe, 0x61, 0, 0x0a, 0], [0xfe, 0xff, 0, 0x61]] as [[UInt8]] {
+            let error = #expect(throws: TypedLines.Unreadable.self) {
+                try typedLines(input, inPiecesOf: size)
+            }
+            #expect(error?.reason.contains("UTF-8") == true)
         }
     }
 

@@ -8,13 +8,10 @@ internal import Testing
 @testable internal import apus
 
 @Suite("Files as Windows and editors save them") struct SavedFileTests {
-    /// `text` with a byte-order mark and CRLF, in UTF-8 and in both orders of UTF-16.
+    /// `text` with CRLF, with and without a byte-order mark.
     private func forms(of text: String) throws -> [Bytes] {
-        let saved = "\u{feff}" + text.replacingOccurrences(of: "\n", with: "\r\n")
-        return [
-            Bytes(saved), Bytes(saved.utf16.flatMap { [UInt8($0 & 0xff), UInt8($0 >> 8)] }),
-            Bytes(saved.utf16.flatMap { [UInt8($0 >> 8), UInt8($0 & 0xff)] }),
-        ]
+        let saved = text.replacingOccurrences(of: "\n", with: "\r\n")
+        return [Bytes("\u{feff}" + saved), Bytes(saved)]
     }
 
     private func run(_ line: String, _ input: Bytes, at desk: Desk) async -> Outcome {
@@ -66,12 +63,30 @@ internal import Testing
         #expect(await desk("consume raw --format %S") == ["5"])
     }
 
+    @Test("another encoding is refused with the one to save in, and nothing is written")
+    func otherEncodings() async throws {
+        let desk = try Desk()
+        let wide = Bytes("\u{feff}a=b\r\n".utf16.flatMap { [UInt8($0 & 0xff), UInt8($0 >> 8)] })
+        let latin1 = Bytes(Array("gr".utf8) + [0xfc, 0x6e, 0x0d, 0x0a])
+        let path = desk.place.path + "/saved"
+        await desk("topic create t")
+        for (line, input) in [
+            ("produce t", wide), ("topic list --command-config \(path)", wide), ("sql", wide),
+            ("user set a --mechanism SCRAM-SHA-256", latin1),
+            ("user set a --mechanism SCRAM-SHA-256 --password-file \(path)", latin1),
+        ] {
+            try desk.place.write(input, to: "saved")
+            let outcome = await run(line, input, at: desk)
+            #expect(outcome.code != .success && outcome.errors.contains("UTF-8"), "\(line)")
+        }
+        #expect(await desk("consume t") == [])
+    }
+
     @Test("a password is the same in a file, on standard input and in the client's settings")
     func passwords() async throws {
         let desk = try Desk.secure()
-        let latin1 = Bytes(Array("gr".utf8) + [0xfc, 0x6e, 0x0d, 0x0a])
         var users: [String] = []
-        for (number, form) in try (forms(of: "grün\n") + [latin1]).enumerated() {
+        for (number, form) in try forms(of: "grün\n").enumerated() {
             try desk.place.write(form, to: "password")
             let options = "--mechanism SCRAM-SHA-256"
             await desk("user set f\(number) \(options) --password-file \(desk.place.path)/password")

@@ -78,12 +78,16 @@ class Inputs(unittest.TestCase):
         return self.succeeds("consume", "t", "--null", "", "--format", r"%k %S %s\n")
 
     def test_server_files_start(self):
-        for name in ["bom", "store-type-lower", "old-tls-list", "kafka-defaults", "per-listener", "utf16"]:
+        for name in ["bom", "store-type-lower", "old-tls-list", "kafka-defaults", "per-listener"]:
             with self.subTest(name):
                 node = self.launch(f"server-{name}.properties")
                 self.assertIn("127.0.0.1:9092", self.ready(node))
                 node.terminate()
                 self.assertEqual(node.wait(DEADLINE), 0)
+
+    def test_utf16_is_refused(self):
+        self.assertEqual(self.launch("server-utf16.properties").wait(DEADLINE), 1)
+        self.assertIn("save it as UTF-8", self.log())
 
     def test_log_dir_is_a_list(self):
         self.start("server-log-dir-list.properties")
@@ -142,7 +146,7 @@ class Inputs(unittest.TestCase):
     def test_programs_read_the_jaas_file_in_kafka_opts(self):
         login = 'a.PlainLoginModule required username="u" password="é"'
         (self.folder / "jaas").write_text(
-            f'KafkaServer {{ {login} user_u="é"; }};\r\nKafkaClient {{ {login}; }};', "utf-16")
+            f'KafkaServer {{ {login} user_u="é"; }};\r\nKafkaClient {{ {login}; }};', "utf-8-sig")
         (self.folder / "server").write_text(
             "listeners=SASL_PLAINTEXT://127.0.0.1:9092\nlog.dirs=data\nsasl.enabled.mechanisms=PLAIN")
         (self.folder / "client").write_text("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN")

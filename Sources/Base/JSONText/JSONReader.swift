@@ -10,11 +10,6 @@ extension JSONValue {
     package init(parsing text: String, limits: JSONLimits = JSONLimits()) throws(JSONError) {
         try self.init(Bytes(text), limits: limits)
     }
-
-    /// Reads a document that an editor may have saved, in any encoding that `TypedText` knows.
-    package init(saved document: Bytes, limits: JSONLimits = JSONLimits()) throws(JSONError) {
-        try self.init(TypedText(document).map { Bytes($0.string) } ?? document, limits: limits)
-    }
 }
 
 /// Reads one document. It visits each byte a fixed number of times.

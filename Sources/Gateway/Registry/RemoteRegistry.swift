@@ -4,6 +4,8 @@ internal import ApusSchemas
 
 /// The registry at `schema.registry.url`. It sees only the gateway's login, so the caller's rights
 /// are checked here.
+///
+/// While it cannot be called, records fail: an id from another topic means another schema to their readers.
 struct RemoteRegistry: RecordSchemas {
     let client: SchemaRegistry
     private let isReadOnly: Bool
@@ -15,8 +17,6 @@ struct RemoteRegistry: RecordSchemas {
         client = try SchemaRegistry(remote)
         isReadOnly = settings.isReadOnly
     }
-
-    func header(_ name: String) async -> String? { await client.connection.header(name) }
 
     func schema(id: Int32, subject: String?, rights: (any SubjectRights)?) async throws
         -> RegisteredSchema

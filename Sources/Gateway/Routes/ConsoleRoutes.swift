@@ -88,7 +88,7 @@ struct ConsoleRoutes: Sendable {
         head["level"] = mayRead(subject) ? level(of: subject, in: state) : .null
         head["versions"] = .array(
             versions.map { ["version": .integer($0.number), "id": .integer($0.id)] })
-        return try JSONValue(saved: shown.schema.json(between: head))
+        return try JSONValue(shown.schema.json(between: head))
     }
 
     private func mayRead(_ subject: Subject) -> Bool { rights?.allows(.read, subject) ?? true }

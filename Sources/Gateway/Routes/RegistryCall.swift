@@ -68,7 +68,7 @@ struct RegistryCall: Sendable {
 
     func body() throws(RegistryError) -> JSONMembers {
         let json: JSONValue
-        do { json = try JSONValue(saved: request.body, limits: .request) } catch {
+        do { json = try JSONValue(request.body, limits: .request) } catch {
             throw RegistryError(400, "The request's body is \(error)")
         }
         guard let members = json.members else {

@@ -43,10 +43,7 @@ final class GatewayServer: Sendable {
             settings, kafka, takesCertificates: tlsSettings?.takesCertificates == true)
         let certificates = try tlsSettings.map { try ReloadingTLS($0, name: "TLS of https") }
         tls = certificates?.context
-        let named =
-            settings.usesRemoteRegistry
-            ? try NamedRegistry(
-                settings, own: registry, kafka: kafka, tasks: watchers, world: world) : nil
+        let named = settings.usesRemoteRegistry ? try RemoteRegistry(settings) : nil
         let serving = try Self.serving(settings, kafka, registry, routes, status, named, world)
 
         var bound: [any Listener] = []
@@ -87,7 +84,6 @@ final class GatewayServer: Sendable {
         (listeners, self.serving, cluster) = (bound, serving, kafka.cluster)
 
         if let rights = serving.admission.rights { watchers.start { await rights.follow() } }
-        if let named { watchers.start { await named.watch() } }
         watchers.start {
             guard let certificates else { return }
             while !Task.isCancelled {
@@ -118,7 +114,7 @@ final class GatewayServer: Sendable {
     private static func serving(
         _ settings: GatewaySettings, _ kafka: Kafka, _ registry: Registry?,
         _ routes: RegistryRoutes?,
-        _ status: StatusRoutes, _ named: NamedRegistry?, _ world: World
+        _ status: StatusRoutes, _ named: RemoteRegistry?, _ world: World
     ) throws -> Serving {
         let schemas: (any RecordSchemas)? = named ?? registry
         let admission = try Admission(settings, beside: kafka, world: world)

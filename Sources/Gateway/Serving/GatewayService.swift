@@ -222,10 +222,6 @@ struct GatewayService: HTTPService {
         if response.status == .unauthorized {
             response.fields.append(#"WWW-Authenticate: Basic realm="Apus", charset="UTF-8""#)
         }
-        if part == .registry {
-            let id = serving.registry?.log.topicID ?? NamedRegistry.unknownTopic
-            response.fields.append("\(NamedRegistry.topicHeader): \(id)")
-        }
         if let origin {
             response.fields += [
                 "Access-Control-Allow-Origin: \(origin)", "Access-Control-Allow-Credentials: true",

@@ -41,7 +41,7 @@ enum GatewayCommandLine {
         if let path = paths.first {
             do {
                 let parsed = PropertiesFile.parse(
-                    try files.readText(path, limit: 1 << 20).string, name: path)
+                    try files.readProperties(path, limit: 1 << 20), name: path)
                 properties = parsed.properties
                 problems += parsed.problems
             } catch {

@@ -34,11 +34,7 @@ struct GatewayKey: Sendable {
         Self("records.schemas", "records may use schemas although listeners is empty (false)") {
             $1.recordsUseSchemas = try flag($0)
         },
-        Self(
-            "schema.registry.required", "never assume schema.registry.url is on this topic (true)"
-        ) {
-            $1.requiresRemoteRegistry = try flag($0)
-        },
+        Self("schema.registry.required", "has no effect") { text, _ in _ = try flag(text) },
     ]
 
     private static let access = [

@@ -80,8 +80,6 @@ struct GatewaySettings: Sendable, Unprintable {
     var recordsUseSchemas = false
     /// `schema.registry.url` with its login and TLS, by the names of Confluent's serializers.
     var remoteRegistry: [String: String] = [:]
-    /// Whether records fail if that registry cannot be used and has not proved that it shares the topic.
-    var requiresRemoteRegistry = true
     static let remoteLoginAdvice =
         "Give the gateway a login for that registry in schema.registry.basic.auth.user.info. "
         + ownTopicAdvice

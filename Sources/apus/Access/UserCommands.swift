@@ -106,7 +106,6 @@ struct UserSet: ClusterCommand {
             if let file { try session.shell.saved(file) } else {
                 try await firstLine(of: session.shell.input)
             }
-        if text.encoding == .latin1 { session.note("the password is not UTF-8; read as Latin-1") }
         return text.firstLine
     }
 

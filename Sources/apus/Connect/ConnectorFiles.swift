@@ -24,9 +24,9 @@ struct ConnectorFiles {
 
     init(_ paths: [String], _ shell: Shell) throws(UsageError) {
         for path in paths {
-            let text = try shell.text(ofFile: path)
-            let isJSON =
-                text.first { !$0.isWhitespace } == "{" || path.lowercased().hasSuffix(".json")
+            let isNamedJSON = path.lowercased().hasSuffix(".json")
+            let text = try isNamedJSON ? shell.text(ofFile: path) : shell.propertiesText(path)
+            let isJSON = isNamedJSON || text.first { !$0.isWhitespace } == "{"
             let settings: ConnectSettings
             do {
                 settings =

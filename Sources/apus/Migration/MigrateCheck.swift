@@ -80,6 +80,6 @@ struct MigrateCheck: ClusterCommand {
 
 extension NodeFile {
     init(_ path: String, _ shell: Shell) throws(UsageError) {
-        self.init(try shell.text(ofFile: path), at: path, shell.javaOptions, shell.files)
+        self.init(try shell.propertiesText(path), at: path, shell.javaOptions, shell.files)
     }
 }

@@ -25,8 +25,7 @@ struct ProduceCommand: ClusterCommand {
           --message NAME          its Protobuf message; default the first
           --registry URL          else as schema.registry.url in --command-config,
                                   SCHEMA_REGISTRY_URL or the profile says
-          --raw                   keeps CR and byte-order marks, and does not convert
-                                  UTF-16
+          --raw                   keeps CR and byte-order marks, also those of UTF-16
           -H, --header NAME=VALUE
                                   for each record; may be repeated
           -p, --partition N       else the one in which the topic keeps the key

@@ -198,7 +198,8 @@ struct SQLCommand: ClusterCommand {
             }
         }
         guard let text = TypedText(Bytes(bytes)) else {
-            throw UsageError(reason: "standard input is not text; save it as UTF-8")
+            throw UsageError(
+                reason: "standard input has another encoding, or is not text; save it as UTF-8")
         }
         return text.string
     }

@@ -11,22 +11,23 @@ import Testing
     }
 
     @Test(
-        "every encoding, mark and line end gives the same text",
+        "every mark and line end gives the same text, and Latin-1 does in a properties file",
         arguments: ["", "\u{feff}"], ["\n", "\r\n", "\r"])
     func sameText(mark: String, end: String) {
         let saved = "\(mark)a=Grüße \(end)\(end)b=2\(end)"
-        let latin1 = Array(mark.utf8) + saved.utf16.filter { $0 < 256 }.map { UInt8($0) }
-        let forms: [([UInt8], TypedText.Encoding)] = [
-            (Array(saved.utf8), .utf8), (latin1, .latin1),
-            (Self.utf16(saved, isBigEndian: false), .utf16(isBigEndian: false)),
-            (Self.utf16(saved, isBigEndian: true), .utf16(isBigEndian: true)),
-        ]
-        for (bytes, encoding) in forms {
-            let text = TypedText(Bytes(bytes))
-            #expect(text?.encoding == encoding)
+        let latin1 = Bytes(Array(mark.utf8) + saved.utf16.filter { $0 < 256 }.map { UInt8($0) })
+        for text in [
+            TypedText(Bytes(saved)), TypedText(properties: Bytes(saved)),
+            TypedText(properties: latin1),
+        ] {
             #expect(text?.string == "a=Grüße \n\nb=2\n")
             #expect(text?.firstLine == "a=Grüße ")
             #expect(text?.trimmed == "a=Grüße \n\nb=2")
+        }
+        #expect(TypedText(latin1) == nil)
+        for isBigEndian in [false, true] {
+            let wide = Bytes(Self.utf16(saved, isBigEndian: isBigEndian))
+            #expect(TypedText(wide) == nil && TypedText(properties: wide) == nil)
         }
     }
 
@@ -54,6 +55,6 @@ import Testing
         let binary = #expect(throws: FileError.self) {
             try files.readText("/proc/self/cmdline", limit: 1 << 20)
         }
-        #expect(binary?.description == "/proc/self/cmdline is not text; save it as UTF-8")
+        #expect(binary?.description.hasSuffix("or is not text; save it as UTF-8") == true)
     }
 }

@@ -28,7 +28,7 @@ class Command(Lab):
                  "a.properties": properties}
         number = 0
         for name, text in texts.items():
-            for encoding, end in (("utf-8-sig", "\r\n"), ("utf-16", "\r\n"), ("utf-8", "\r")):
+            for encoding, end in (("utf-8-sig", "\r\n"), ("utf-8", "\r")):
                 number += 1
                 path = self.folder() / f"{number}{name}"
                 path.write_bytes(text.replace('"out"', f'"out{number}"').replace("\n", end).encode(encoding))

@@ -130,13 +130,10 @@ import Testing
             client(trusting: laidOut("Stores/authority.pem", "ca.pem")))
     }
 
-    @Test("PEM may be saved as UTF-16, or with a byte-order mark")
+    @Test("PEM may be saved with a byte-order mark")
     func encodings() throws {
-        let wide = try ("\u{feff}" + text("server.pem")).utf16.flatMap {
-            [UInt8($0 & 0xff), UInt8($0 >> 8)]
-        }
         try expectExchange(
-            server(Store(content: Bytes(wide))),
+            server(Store(content: Bytes("\u{feff}" + text("server.pem")))),
             client(trusting: Store(content: Bytes("\u{feff}" + text("ca.pem")))))
     }
 

@@ -36,7 +36,9 @@ extension FileError {
 
     public var description: String {
         if code == FileError.shortRead { return "\(path): cannot \(operation): file ends early" }
-        if code == FileError.notText { return "\(path) is not text; save it as UTF-8" }
+        if code == FileError.notText {
+            return "\(path) has another encoding, or is not text; save it as UTF-8"
+        }
         return unsafe "\(path): cannot \(operation): \(String(cString: apus_error_text(code)))"
     }
 }

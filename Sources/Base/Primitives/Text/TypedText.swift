@@ -1,47 +1,24 @@
 /// Text that a person typed or an editor saved: a properties, JAAS, JSON, PEM or password file.
 ///
-/// The same text gives the same `string`, however it was saved:
-/// - UTF-8 and UTF-16 are recognised, with or without a byte-order mark. Anything else is read as
-///   Latin-1, as Java reads properties files.
+/// The same text gives the same `string`, however it was saved in UTF-8:
 /// - Every line ends with a line feed, also if the file has CRLF or CR.
 /// - A byte-order mark is dropped from the start of each line, where joining files leaves it.
 package struct TypedText: Sendable {
-    package enum Encoding: Sendable, Equatable {
-        case utf8, latin1
-        case utf16(isBigEndian: Bool)
+    package let string: String
 
-        /// UTF-16, if `bytes` start with its byte-order mark or with two ASCII characters in it.
-        package static func utf16(startOf bytes: Bytes) -> Encoding? {
-            for isBigEndian in [false, true] {
-                let start = bytes.slice(0..<min(bytes.count, 4))
-                let units = TypedText.units(of: start, isBigEndian: isBigEndian)
-                let isASCII = units.allSatisfy { (0x09...0x0d) ~= $0 || (0x20...0x7e) ~= $0 }
-                if units.first == 0xfeff || units.count == 2 && isASCII {
-                    return .utf16(isBigEndian: isBigEndian)
-                }
-            }
-            return nil
-        }
+    /// Returns nil unless the bytes are UTF-8 without a NUL character, which UTF-16 has beside each ASCII letter.
+    package init?(_ bytes: Bytes) { self.init(decoded: bytes.text) }
+
+    /// The same for a properties file, which Java saves in Latin-1.
+    package init?(properties bytes: Bytes) {
+        self.init(
+            decoded: bytes.text
+                ?? String(
+                    decoding: bytes.withoutByteOrderMark.array.map { UInt16($0) }, as: UTF16.self))
     }
 
-    package let string: String
-    package let encoding: Encoding
-
-    /// Returns nil if the bytes are not text: they hold a NUL character, or broken UTF-16.
-    package init?(_ bytes: Bytes) {
-        let decoded: String
-        if case .utf16(let isBigEndian)? = Encoding.utf16(startOf: bytes) {
-            let units = Self.units(of: bytes, isBigEndian: isBigEndian)
-            guard bytes.count % 2 == 0, let text = String(validating: units, as: UTF16.self)
-            else { return nil }
-            (decoded, encoding) = (text, .utf16(isBigEndian: isBigEndian))
-        } else if let text = bytes.text {
-            (decoded, encoding) = (text, .utf8)
-        } else {
-            let units = bytes.withoutByteOrderMark.array.map { UInt16($0) }
-            (decoded, encoding) = (String(decoding: units, as: UTF16.self), .latin1)
-        }
-        if decoded.utf8.contains(0) { return nil }
+    private init?(decoded: String?) {
+        guard let decoded, !decoded.utf8.contains(0) else { return nil }
         string = Self.withPlainLines(decoded)
     }
 
@@ -55,14 +32,6 @@ package struct TypedText: Sendable {
         var rest = string.unicodeScalars.drop { $0.properties.isWhitespace }
         while rest.last?.properties.isWhitespace == true { rest.removeLast() }
         return String(rest)
-    }
-
-    /// The UTF-16 code units in `bytes`. An odd last byte is left out.
-    package static func units(of bytes: Bytes, isBigEndian: Bool) -> [UInt16] {
-        (0..<bytes.count / 2).map { index in
-            let unit = bytes.load(at: 2 * index, as: UInt16.self)
-            return isBigEndian ? unit : unit.byteSwapped
-        }
     }
 
     private static func withPlainLines(_ text: String) -> String {
@@ -94,5 +63,13 @@ extension FileSystem {
             throw FileError(operation: "read", path: path, code: FileError.notText)
         }
         return text
+    }
+
+    /// As `readText`, for a properties file.
+    package func readProperties(_ path: String, limit: Int) throws(FileError) -> String {
+        guard let text = TypedText(properties: try readToEnd(path, limit: limit)) else {
+            throw FileError(operation: "read", path: path, code: FileError.notText)
+        }
+        return text.string
     }
 }

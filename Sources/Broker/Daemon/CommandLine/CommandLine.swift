@@ -135,9 +135,9 @@ package struct DaemonCommandLine: Sendable {
         var warnings: [String] = []
         if let path {
             do {
-                let text = try files.readText(path, limit: Self.fileLimit)
+                let text = try files.readProperties(path, limit: Self.fileLimit)
                 let name = path.split(separator: "/").last.map(String.init) ?? path
-                let parsed = PropertiesFile.parse(text.string, name: name)
+                let parsed = PropertiesFile.parse(text, name: name)
                 properties = parsed.properties
                 problems += parsed.problems
             } catch {

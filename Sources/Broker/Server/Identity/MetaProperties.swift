@@ -98,12 +98,14 @@ package struct MetaProperties: Sendable, Equatable {
             return .unreadable(error)
         }
         // A file with a NUL is not typed text, but its other lines may be sound.
-        let typed = TypedText(content)
-        let text = typed?.string ?? content.text ?? ""
+        let typed = TypedText(properties: content)
+        guard let text = typed?.string ?? content.text else {
+            return .damaged(reason: "it is not UTF-8")
+        }
         var values: [String: String] = [:]
         for property in PropertiesFile.parse(text, name: path).properties {
             // Outside a comment, a byte that is not UTF-8 is damage rather than Latin-1.
-            if typed?.encoding == .latin1,
+            if !content.isUTF8,
                 (property.key + property.value).utf8.contains(where: { $0 >= 0x80 })
             {
                 return .damaged(reason: "it is not UTF-8")

@@ -18,7 +18,7 @@ package enum ReassignmentFile {
         let content: JSONValue
         do {
             content = try JSONValue(
-                saved: try files.readToEnd(path, limit: largest), limits: limits)
+                parsing: try files.readText(path, limit: largest).string, limits: limits)
         } catch {
             throw .invalid("\(path): \(error)")
         }

@@ -59,11 +59,13 @@ struct ConfigReferences {
         let place = String(reference[..<colon])
         let key = String(reference[colon...].dropFirst())
         let path = try host.allowedSecretPath(provider == "file" ? place : "\(place)/\(key)")
-        let text = try host.runtime.world.files.readText(path, limit: 1 << 20)
+        let files = host.runtime.world.files
         if provider == "directory" {
-            return text.string.hasSuffix("\n") ? String(text.string.dropLast()) : text.string
+            let text = try files.readText(path, limit: 1 << 20).string
+            return text.hasSuffix("\n") ? String(text.dropLast()) : text
         }
-        let properties = PropertiesFile.parse(text.string, name: place).properties
+        let text = try files.readProperties(path, limit: 1 << 20)
+        let properties = PropertiesFile.parse(text, name: place).properties
             .filter { $0.key.exact == key.exact }
         guard properties.count == 1 else {
             let count = properties.isEmpty ? "no" : "more than one"

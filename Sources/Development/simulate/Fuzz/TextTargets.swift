@@ -28,7 +28,7 @@ enum TextTargets {
         name: "json/documents", about: "read JSON, write it in each form, and read that",
         examples: { [Bytes(document), Bytes("\u{feff} [\r\n\"\"\t] ")] },
         run: { bytes throws(FuzzTarget.Broken) in
-            _ = try? JSONValue(saved: bytes, limits: .forgiving)
+            _ = try? JSONValue(bytes, limits: .forgiving)
             guard let value = try? JSONValue(bytes, limits: limits) else {
                 return try require(bytes != Bytes(document), "an example is refused")
             }

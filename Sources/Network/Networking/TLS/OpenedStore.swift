@@ -53,7 +53,7 @@ internal import CApusTLS
         let certificates = blocks.filter(\.isCertificate)
         if certificates.isEmpty {
             throw TLSUnavailable(
-                "it is not JKS or PKCS#12, and has no PEM certificate (-----BEGIN CERTIFICATE-----)"
+                "it is not JKS or PKCS#12, and has no PEM certificate (-----BEGIN CERTIFICATE-----) in UTF-8"
             )
         }
         try add(certificates: certificates.map { Bytes($0.text) }, arePEM: true)

@@ -84,7 +84,11 @@ struct ConfigProvider {
 
     private func read(_ path: String, _ files: any FileSystem) throws(Failure) -> String {
         let allowed = try allowedPath(path)
-        do { return try files.readText(allowed, limit: Self.sizeLimit).string } catch {
+        do {
+            return try kind == .file
+                ? files.readProperties(allowed, limit: Self.sizeLimit)
+                : files.readText(allowed, limit: Self.sizeLimit).string
+        } catch {
             throw Failure(reason: "\(error)")
         }
     }

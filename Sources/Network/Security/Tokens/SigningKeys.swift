@@ -30,7 +30,7 @@ package struct SigningKeys: Sendable {
                 "the JWKS has \(document.count) bytes, the limit is \(Self.byteLimit)")
         }
         let json: JSONValue
-        do { json = try JSONValue(saved: document, limits: .forgiving) } catch {
+        do { json = try JSONValue(document, limits: .forgiving) } catch {
             throw LoginRefused("the JWKS is \(error)")
         }
         guard let entries = json["keys"]?.elements, entries.count <= Self.keyLimit else {

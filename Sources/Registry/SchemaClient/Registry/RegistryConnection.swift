@@ -86,21 +86,6 @@ package final class RegistryConnection: Sendable {
         }
     }
 
-    /// A header of the first instance that sends it, whatever the status. The request has no login.
-    ///
-    /// - Returns: an empty text if instances work and lack the header, and nil if none works.
-    package func header(_ name: String) async -> String? {
-        var works = false
-        for address in servers.compactMap({ try? HTTPAddress($0.url + "/") }) {
-            var call = HTTPCall("GET", address, fields: [], byteLimit: 64 << 10)
-            call.isRepeatable = true
-            let reply = try? await send(call, within: timeout / servers.count).get()
-            if let value = reply?.fields[name.lowercased()] { return value }
-            if let reply, reply.status < 500 { works = true }
-        }
-        return works ? "" : nil
-    }
-
     private func send(_ given: HTTPCall, within time: Duration) async throws
         -> Result<HTTPReply, HTTPFailure>
     {

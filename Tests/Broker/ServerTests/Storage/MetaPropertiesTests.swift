@@ -16,10 +16,10 @@ import Testing
     }
 
     @Test(
-        "its encoding makes no difference, and a damaged value is noticed",
+        "a mark or a comment in Latin-1 makes no difference, and other bytes are noticed",
         arguments: [
             (Array("\u{feff}\(lines)".utf8), "shop"),
-            ("\u{feff}\(lines)".utf16.flatMap { [UInt8($0 & 0xff), UInt8($0 >> 8)] }, "shop"),
+            ("\u{feff}\(lines)".utf16.flatMap { [UInt8($0 & 0xff), UInt8($0 >> 8)] }, nil),
             ([0x23, 0xfc, 0x0a] + lines.utf8, "shop"), (lines.utf8 + [0, 0], "shop"),
             (Array(lines.utf8.dropLast(3)) + [0xf0], nil),
         ] as [([UInt8], String?)])
