@@ -184,8 +184,7 @@ extension CoordinatorTopic {
 }
 
 extension ConfigurationLoader {
-    /// Warns of defaults outside their bounds, and of a session shorter than a heartbeat. See
-    /// `toleratesBadValue` for why these are not errors.
+    /// Warns of defaults outside their bounds, and of a session shorter than a heartbeat.
     mutating func checkGroupDefaults(of kind: String) {
         guard setNames.contains(where: { $0.hasPrefix("group.\(kind).") }) else { return }
         for setting in GroupConfiguration.boundedSettings where setting.hasPrefix(kind) {

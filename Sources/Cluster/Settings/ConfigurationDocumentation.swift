@@ -16,9 +16,7 @@ package enum ConfigurationDocumentation {
                 + "Settings that Kafka does not have are marked \"\(ConfigurationKey.apusMark)\".",
             "`brokerd` reads settings from a Kafka properties file and from `--override "
                 + "key=value`, which takes precedence. Unknown names and invalid values prevent "
-                + "startup, and are all reported at once. Only for `group.share.*`, `group.streams.*`, "
-                + "`share.coordinator.*` and `replica.alter.log.dirs.io.max.bytes.per.second` "
-                + "is an invalid value a warning, and the default is used.",
+                + "startup, and are all reported at once.",
             "",
             "*Cluster-wide* settings can be changed while the broker runs; the others are "
                 + "read only at startup.",

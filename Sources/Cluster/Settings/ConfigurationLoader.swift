@@ -155,10 +155,8 @@ package struct ConfigurationLoader {
             {
                 continue
             }
-            if let key = ConfigurationKey.broker(name) {
-                if key.toleratesBadValue, let problem = key.problem(with: value) {
-                    warn(name, "\(name)=\(value) \(problem); the default is used")
-                } else if let problem = provided?.problems[name] {
+            if ConfigurationKey.broker(name) != nil {
+                if let problem = provided?.problems[name] {
                     refuse(name, because: problem)
                     distrust(name)
                 } else {

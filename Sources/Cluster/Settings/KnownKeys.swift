@@ -176,14 +176,3 @@ package enum KnownKeys {
     /// For the nearest right name.
     static let suggestions: [String] = (accepted + Array(refusedUnless.keys)).sorted()
 }
-
-extension ConfigurationKey {
-    /// Whether a bad value in server.properties is only a warning. Earlier releases ignored these
-    /// settings, and a file that they started with must still start.
-    var toleratesBadValue: Bool {
-        name.hasPrefix("group.share.") || name.hasPrefix("share.coordinator.")
-            || name.hasPrefix("group.streams.")
-            || name.hasPrefix("log.local.") || name.hasPrefix("remote.log.manager.")
-            || name == "replica.alter.log.dirs.io.max.bytes.per.second"
-    }
-}

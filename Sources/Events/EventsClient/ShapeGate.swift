@@ -22,8 +22,6 @@ struct ShapeGate: Sendable {
         var reason: String?
         /// The member ids of the rivals that it has seen last.
         var rivals: [String] = []
-        /// nil until the state has been read for them.
-        var formerInputs: [String]?
         /// nil while it is not waiting.
         var nextWarning: MonotonicTime?
     }
@@ -77,7 +75,7 @@ struct ShapeGate: Sendable {
             guard let group = try await session.kafka.describe(group: request.name) else {
                 return true
             }
-            let suspects = group.isRebalancing ? group.members : try await rivals(in: group)
+            let suspects = group.isRebalancing ? group.members : rivals(in: group)
             if suspects.isEmpty { return true }
             let marks = try await session.kafka.offsetMetadata(of: request.name)
             // A shape that has not committed anything may be about to be refused itself.
@@ -133,7 +131,7 @@ struct ShapeGate: Sendable {
                 wait(for: [])
                 return .pause
             }
-            let rivals = try await rivals(in: group).filter { $0.id != member }
+            let rivals = self.rivals(in: group).filter { $0.id != member }
             guard rivals.isEmpty else {
                 wait(for: rivals)
                 // A member without a shape does not know that it should leave.
@@ -169,30 +167,14 @@ struct ShapeGate: Sendable {
     }
 
     /// The members with another shape, and those without one that read a topic of the job.
-    private func rivals(in group: GroupDescription) async throws -> [GroupMember] {
-        let hasStranger = group.members.contains { member in
-            Self.shape(member) == nil
-                && !(member.topics ?? []).contains(where: request.topics.contains)
-        }
-        let inputs = request.topics + (hasStranger ? try await inputsOfEarlierRelease() : [])
-        return group.members.filter { member in
+    private func rivals(in group: GroupDescription) -> [GroupMember] {
+        group.members.filter { member in
             if let shape = Self.shape(member) { return shape != claim.shape }
             let topics = Set(member.topics ?? [])
             // A consumer of the same name has changed the group's protocol, which hides all shapes.
             if group.kind != .classic, topics == Set(request.topics) { return false }
-            return !topics.isDisjoint(with: inputs)
+            return !topics.isDisjoint(with: request.topics)
         }
-    }
-
-    /// Only the state tells an instance of an earlier release that has other inputs from a consumer of the
-    /// same name. Once this release has committed, there is no such instance.
-    private func inputsOfEarlierRelease() async throws -> [String] {
-        let marks = try await session.kafka.offsetMetadata(of: request.name)
-        guard StateMark.partitions(in: marks).isEmpty else { return [] }
-        if let known = state.value.formerInputs { return known }
-        let found = try await claim.formerInputs()
-        state.update { $0.formerInputs = found }
-        return found
     }
 
     // MARK: Waiting
@@ -221,7 +203,7 @@ struct ShapeGate: Sendable {
             return warnIfDue(state.value.reason ?? "its group is rebalancing")
         }
         let reason =
-            "an instance with other declarations or of an earlier release is running, as the member "
+            "an instance with other declarations, or a consumer of the same name, is running, as the member "
             + "\(first.id) on \(first.host); this one goes on when all of those have stopped"
         state.update { $0.rivals = rivals.map(\.id) }
         if state.update({ exchange(&$0.reason, with: reason) }) != reason { claim.onWait(reason) }

@@ -58,12 +58,6 @@ struct ArchiveRestore: ClusterCommand {
         }
         let plan = try await session.manageArchive(.planRestore, request, at: broker)
         if plan.state == "restoring" {
-            // An earlier release ignores both options, and would take the folder over with its newest catalog.
-            guard plan.isDrill || !request.isDrill,
-                request.catalogNumber < 0 || request.catalogNumber == plan.catalogNumber
-            else {
-                throw ClientError.invalid("broker \(broker) is too old for --drill and --catalog")
-            }
             ArchiveReport(plan, isPlan: true).write(session)
             guard executes else {
                 session.writeDryRun("restores")

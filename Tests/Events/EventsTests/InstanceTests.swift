@@ -109,7 +109,6 @@ extension LogTests {
         await runs[1 - first].stopRun()
     }
 
-    /// Such a member is what an instance of an earlier release looks like.
     @Test("a job makes way for a member without a shape, and can be cancelled while it waits")
     func deployBesideShapeless() async throws {
         let site = try await Deployment(.client)
@@ -132,28 +131,6 @@ extension LogTests {
         await other.stopRun()
         try await site.feed(3)
         try await site.wait(for: "sum 1 5")
-        await running.stopRun()
-    }
-
-    /// Moving the positions removes their marks, which an earlier release does not write.
-    @Test("a job waits for an earlier release that has none of its inputs")
-    func deployAfterShapeless() async throws {
-        let site = try await Deployment(.client)
-        let (log, seen) = (site.rig.log, Watched(false))
-        try await site.feed(1)
-        try await log.run(site.job(.input("a")), until: .end)
-        try await log.reset(site.name, in: site.topic("a"), to: .earliest)
-        let earlier = Task {
-            try await log.transform(site.topic("a"), as: site.name) { _, _ in
-                seen.update { $0 = true }
-            }
-        }
-        try await eventually { seen.value }
-        let job = site.job(.input("b"))
-        let running = try await site.start(job, reaching: .waiting)
-        #expect(job.status.commits == 0)
-        await earlier.stopRun()
-        try await site.wait(for: "sum 1 11")
         await running.stopRun()
     }
 

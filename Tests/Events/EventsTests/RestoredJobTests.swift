@@ -347,7 +347,7 @@ extension LogTests {
         }
     }
 
-    @Test("a position that an earlier release has stored since is believed")
+    @Test("a position that an earlier release has stored since is believed, and then removed")
     func earlierRelease() async throws {
         try await site.runAndPutBack([], of: job)
         let own = [StoredProgress.key(.progress), StoredProgress.key(.commitStart)]
@@ -355,6 +355,16 @@ extension LogTests {
             own.contains($0.key ?? "")
         }
         try await bench.log.append { output in
+            for record in first where record.key == own[0] {
+                let progress = try StageProgress(stored: record.value?.bytes ?? .empty)
+                for (topic, input) in progress.inputs {
+                    output.append(
+                        NewRecord(
+                            RecordBytes(input.storedPosition),
+                            key: StoredProgress.key(.position, topic)), to: site.state.name,
+                        partition: record.partition)
+                }
+            }
             for record in first.reversed() {
                 output.append(
                     NewRecord(record.value, key: record.key), to: site.state.name,
@@ -363,6 +373,8 @@ extension LogTests {
         }
         try await bench.log.reset(site.name, in: site.topic("a"), to: .earliest)
         try await site.finish(job, with: "sum 1 3 7")
+        try await bench.log.run(job, until: .end)
+        #expect(try await site.results() == ["sum 1 3 7"])
     }
 
     @Test("a replay warns if compaction has removed a value of its time", arguments: [15, 35])

@@ -2,8 +2,7 @@ internal import ApusClient
 internal import ApusPrimitives
 
 // The manifest's file: a signature, a version, the fields in Kafka's compact encoding, and a CRC-32C
-// of all that. Version 2 adds the kept copies, and version 3 the start offsets of share groups. A
-// backup is written in the lowest version that holds it, so that earlier releases can read it.
+// of all that. Version 2 adds the kept copies, and version 3 the start offsets of share groups.
 
 extension ClusterBackup {
     private static let signature = Bytes("apus cluster backup\n")
@@ -18,19 +17,13 @@ extension ClusterBackup {
     func encoded() -> Bytes {
         var writer = ByteWriter()
         writer.write(raw: Self.signature)
-        let hasShareGroups = ([self] + kept.map(\.backup)).contains { backup in
-            backup.topics.flatMap(\.partitions).contains { !backup[$0].shareStarts.isEmpty }
-        }
-        let version: Int16 = hasShareGroups ? 3 : nextKept == 1 ? 1 : 2
-        writer.write(version)
-        encodeContents(version, into: &writer)
-        if version >= 2 {
-            writer.write(nextKept)
-            writer.write(list: kept) { writer, copy in
-                writer.write(copy.number)
-                writer.write(copy.keptAt.rawValue)
-                copy.backup.encodeContents(version, into: &writer)
-            }
+        writer.write(Self.versions.upperBound)
+        encodeContents(into: &writer)
+        writer.write(nextKept)
+        writer.write(list: kept) { writer, copy in
+            writer.write(copy.number)
+            writer.write(copy.keptAt.rawValue)
+            copy.backup.encodeContents(into: &writer)
         }
         writer.write(UInt32(0))
         let bytes = writer.finish()
@@ -39,7 +32,7 @@ extension ClusterBackup {
         return bytes
     }
 
-    private func encodeContents(_ version: Int16, into writer: inout ByteWriter) {
+    private func encodeContents(into writer: inout ByteWriter) {
         writer.write(id)
         writer.write(text: clusterID)
         writer.write(time.rawValue)
@@ -52,7 +45,7 @@ extension ClusterBackup {
             writer.write(pairs: topic.settings)
             writer.write(pairs: topic.inherited)
             writer.write(topic.copiedSince.rawValue)
-            writer.write(list: topic.partitions) { self[$1].encode(version, into: &$0) }
+            writer.write(list: topic.partitions) { self[$1].encode(into: &$0) }
         }
     }
 
@@ -104,7 +97,7 @@ extension ClusterBackup {
 }
 
 extension ClusterBackup.Partition {
-    fileprivate func encode(_ version: Int16, into writer: inout ByteWriter) {
+    fileprivate func encode(into writer: inout ByteWriter) {
         writer.write(start.rawValue)
         writer.write(end.rawValue)
         writer.write(lastBatch?.offset.rawValue ?? -1)
@@ -119,7 +112,6 @@ extension ClusterBackup.Partition {
             writer.write(entry.key.rawValue)
             writer.write(entry.value.rawValue)
         }
-        if version < 3 { return }
         writer.write(list: shareStarts.sorted { $0.key < $1.key }) { writer, entry in
             writer.write(text: entry.key.text)
             writer.write(entry.value.rawValue)

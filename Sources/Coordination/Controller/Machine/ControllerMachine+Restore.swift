@@ -90,7 +90,7 @@ extension ControllerMachine {
             of: topic.topicId, from: 0, on: assignments,
             mayGrow: wanted >= ReplicationDefaults.replicas)[...]
         // The upkeep gives it the minimum that suits its new replicas.
-        return recordsReviving(parts) + [.topic(topic)]
+        return [.topic(topic)]
             + parts.filter { !$0.isImpliedSetting }.map { part in
                 guard case .partition(let old) = part, case .partition(var new)? = placed.popFirst()
                 else { return part }
@@ -100,17 +100,6 @@ extension ControllerMachine {
                 new.recoveryDetails = RecoveryDetails()
                 return .partition(new)
             }
-    }
-
-    /// Takes the archive of a deleted topic away from the sweep. Replay does that too, but not on the nodes of
-    /// an earlier release.
-    private func recordsReviving(_ parts: ArraySlice<MetadataRecord>) -> [MetadataRecord] {
-        parts.compactMap { part in
-            guard case .topicArchive(let record) = part,
-                image.droppedArchives[record.archiveId] != nil
-            else { return nil }
-            return .droppedArchive(DroppedArchiveRecord(record.archiveId, isSwept: true))
-        }
     }
 
     private static func unrestorable(_ reason: String) -> Refusal {

@@ -188,8 +188,6 @@ package struct WorkRequest: Sendable {
         package let admit: @Sendable (Bytes) throws -> Void
         /// The steps that an instance of the given shape runs beside this stage; none for a step.
         package let steps: @Sendable (Bytes) throws -> [StageInputs]
-        /// Reads from the state which topics the stage has read. That can take long.
-        package let formerInputs: @Sendable () async throws -> [String]
         /// Gets the reason when the instance begins to wait for others, and nil when that ends.
         package let onWait: @Sendable (String?) -> Void
     }

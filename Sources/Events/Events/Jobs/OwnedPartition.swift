@@ -42,7 +42,7 @@ final class OwnedPartition {
             return Int(clamping: try reader.readInt64())
         }
         isNew =
-            try partitionsAtBirth == nil
+            try partitionsAtBirth == nil && state.get(StateKey.job(.progress)) == nil
             && job.inputs.allSatisfy {
                 try state.get(StateKey.job(.position, nil, Bytes($0.topic))) == nil
             }

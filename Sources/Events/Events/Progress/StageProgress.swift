@@ -125,7 +125,7 @@ extension StageProgress {
 }
 
 extension InputProgress {
-    /// The value under `StateKey.Kind.position`, which is all that earlier releases read and write.
+    /// The value under `StateKey.Kind.position`, which only stored states have.
     var storedPosition: Bytes { Bytes(numbers: next, rest: Bytes(topicID)) }
 
     init(storedPosition: Bytes) throws {

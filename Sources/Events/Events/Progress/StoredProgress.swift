@@ -6,6 +6,8 @@ struct StoredProgress: Sendable {
     private(set) var progress = StageProgress()
     /// By input. Topic names are ASCII.
     private(set) var resets: [String: InputReset] = [:]
+    /// The inputs whose positions have keys of their own, as earlier releases wrote them. The next commit removes those.
+    private var separatePositions: [String] = []
     /// Whether the job has never committed to the partition.
     let isEmpty: Bool
     /// Whether the partition has only a part of a commit.
@@ -20,10 +22,10 @@ struct StoredProgress: Sendable {
         isTorn = try value(.commitStart) ?? Bytes(numbers: 0) != Bytes(numbers: progress.commit)
         for topic in inputs {
             resets[topic] = try value(.reset, topic).map(InputReset.init)
-            // If the two differ, an earlier release has committed last.
-            if let position = try value(.position, topic),
-                position != progress.inputs[topic]?.storedPosition
-            {
+            guard let position = try value(.position, topic) else { continue }
+            separatePositions.append(topic)
+            // If the two differ, a release that knew only this key has committed last.
+            if position != progress.inputs[topic]?.storedPosition {
                 progress.inputs[topic] = try InputProgress(storedPosition: position)
             }
         }
@@ -40,11 +42,8 @@ struct StoredProgress: Sendable {
         first: NewRecord, last: [NewRecord]
     ) {
         var last = resets.keys.sorted().map { NewRecord(nil, key: Self.key(.reset, $0)) }
-        for (topic, input) in next.inputs.sorted(by: { $0.key < $1.key })
-        where input != progress.inputs[topic] {
-            last.append(
-                NewRecord(RecordBytes(input.storedPosition), key: Self.key(.position, topic)))
-        }
+        last += separatePositions.map { NewRecord(nil, key: Self.key(.position, $0)) }
+        separatePositions = []
         let commit = progress.commit &+ 1
         progress = next
         progress.commit = commit

@@ -221,8 +221,6 @@ final class JobRun: Sendable {
                 _ = try shape.following(try JobShape(stored: running))
             } steps: { [isStep = runner.stage.isStep] running in
                 isStep ? [] : try JobShape(stored: running).steps
-            } formerInputs: { [log] in
-                try await JobBelongings(stage, log.backend).stages[0].topics
             } onWait: { reason in
                 stage.board.update(post) {
                     ($0.phase, $0.reason) = (reason == nil ? .starting : .waiting, reason)

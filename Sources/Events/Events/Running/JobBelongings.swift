@@ -56,6 +56,9 @@ struct JobBelongings: Sendable {
                 let topic = String(decoding: try StateKey.job.key(of: key).array, as: UTF8.self)
                 guard EventLogError(checking: topic) == nil else { return false }
                 inputs[stage, default: []].insert(topic)
+            case .progress? where key == StateKey.job(.progress):
+                guard let progress = try? StageProgress(stored: value) else { return false }
+                inputs[stage, default: []].formUnion(progress.inputs.keys)
             case .shape? where key == StateKey.job(.shape):
                 // A damaged shape must not prevent the reset, which is the way out.
                 let declarations = (try? JobShape(stored: value))?.declarations ?? []

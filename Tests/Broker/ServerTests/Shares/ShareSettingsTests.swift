@@ -91,15 +91,17 @@ import Testing
         }
     }
 
-    @Test("a broker starts with bad values that earlier releases ignored, and warns")
+    @Test("a value of the wrong type stops a start, and one without effect is a warning")
     func tolerance() throws {
+        #expect(throws: ConfigurationProblems.self) {
+            try ConfigurationLoader.load(["group.share.max.size": "many"], hostName: "here")
+        }
         let (broker, warnings) = try ConfigurationLoader.load(
             [
-                "group.share.max.size": "many", "group.share.heartbeat.interval.ms": "100",
+                "group.share.heartbeat.interval.ms": "100",
                 "group.share.assignors": "com.example.Assignor", "group.share.enable": "true",
             ], hostName: "here")
-        #expect(warnings.count == 4, "\(warnings)")
-        #expect(broker.groups.share.maximumSize == 200)
+        #expect(warnings.count == 3, "\(warnings)")
         #expect(broker.groups.share.heartbeatInterval == 100)
         let consumer = ["consumer.session.timeout.ms": "50000"]
         #expect(ConfigurationRules.validateGroup(own: consumer, broker: broker) == nil)

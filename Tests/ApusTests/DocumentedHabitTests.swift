@@ -4,7 +4,7 @@ internal import Testing
 
 @testable internal import apus
 
-@Suite("Scripts and settings written for earlier releases") struct EarlierReleaseTests {
+@Suite("What the manual promises to scripts and settings") struct DocumentedHabitTests {
     @Test("off a terminal, topic delete deletes with or without --execute")
     func deleteWithoutTerminal() async throws {
         let desk = try Desk()
