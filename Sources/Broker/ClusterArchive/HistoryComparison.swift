@@ -52,7 +52,7 @@ final class HistoryComparison {
         }
     }
 
-    private func noteOwnRecords(in key: PartitionKey, _ log: DescribedLog?) {
+    private func noteOwnRecords(in key: TopicIDPartition, _ log: DescribedLog?) {
         guard let topic = image.topic(key.topic), let archive = topic.archive else { return }
         let (own, name) = (archive.head(of: key.index), "\(topic.name)-\(key.index)")
         let (start, end) = (own?.start ?? .zero, max(log?.end ?? .zero, own?.nextOffset ?? .zero))
@@ -100,7 +100,8 @@ final class HistoryComparison {
     }
 
     private func compareBatches(
-        _ name: String, _ key: PartitionKey, _ ours: PartitionArchive, _ theirs: PartitionArchive,
+        _ name: String, _ key: TopicIDPartition, _ ours: PartitionArchive,
+        _ theirs: PartitionArchive,
         _ log: DescribedLog?, _ finish: @escaping (Refusal?) -> Void
     ) {
         guard let end = log?.end ?? (ours.head.end >= theirs.head.end ? ours.head.end : nil) else {

@@ -163,7 +163,8 @@ final class KeeperDriver {
     }
 
     private func finishDraft(
-        _ earlier: OffsetCoverage, _ logs: [PartitionKey: DescribedLog], _ catalogs: CatalogStore,
+        _ earlier: OffsetCoverage, _ logs: [TopicIDPartition: DescribedLog],
+        _ catalogs: CatalogStore,
         isLastKnown: Bool
     ) {
         let (image, settings) = (context.cluster.image, context.cluster.settings)

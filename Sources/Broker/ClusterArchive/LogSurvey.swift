@@ -12,9 +12,9 @@ enum LogSurvey {
 
     /// - Parameter offsets: those whose batches the leaders identify.
     static func run(
-        _ partitions: [PartitionKey], identifying offsets: [PartitionKey: Offset] = [:],
+        _ partitions: [TopicIDPartition], identifying offsets: [TopicIDPartition: Offset] = [:],
         in cluster: any KeptCluster, _ scope: Scope,
-        done: @escaping ([PartitionKey: DescribedLog]) -> Void
+        done: @escaping ([TopicIDPartition: DescribedLog]) -> Void
     ) {
         let image = cluster.image
         let byLeader = Dictionary(grouping: partitions) {
@@ -22,7 +22,7 @@ enum LogSurvey {
         }
         let shares = byLeader.filter { $0.key != .none }.sorted { $0.key < $1.key }
             .flatMap { $0.value.split(every: requestLimit) }
-        var found: [PartitionKey: DescribedLog] = [:]
+        var found: [TopicIDPartition: DescribedLog] = [:]
         scope.forEach(shares) { share, finish in
             var request = KeeperTaskRequest()
             request.task = KeeperTask.describeLogs.rawValue

@@ -83,7 +83,7 @@ final class Restore {
     /// Makes up for lost objects, and gives the plan with their heads.
     private func prepare(_ folder: ArchiveFolder, then next: @escaping (RestorePlan) -> Void) {
         precondition(folder.state == .restoring, "the folder is written before it is taken over")
-        var heads: [PartitionKey: ArchiveHead] = [:]
+        var heads: [TopicIDPartition: ArchiveHead] = [:]
         let repairAll: () -> Void = { [self] in
             scope.forEach(check.damaged, width: 1) { [self] damage, finish in
                 repair(damage, in: folder, finish) { heads[damage.key] = $0 }

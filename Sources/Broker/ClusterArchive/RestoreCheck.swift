@@ -14,7 +14,7 @@ internal import ApusWireProtocol
 final class RestoreCheck {
     /// A partition that has lost objects.
     struct Damage {
-        let key: PartitionKey
+        let key: TopicIDPartition
         let topic: String
         let findings: ArchiveFindings
         var lost: [Range<Offset>] = []
@@ -95,7 +95,7 @@ final class RestoreCheck {
 
     // MARK: Groups
 
-    private var firstLost: [PartitionKey: Offset] {
+    private var firstLost: [TopicIDPartition: Offset] {
         let pairs = damaged.compactMap { one in one.lost.first.map { (one.key, $0.lowerBound) } }
         return Dictionary(pairs) { first, _ in first }
     }
@@ -185,8 +185,9 @@ final class RestoreCheck {
     /// Makes the plan that is carried out, in the background.
     ///
     /// - Parameter heads: of the damaged partitions.
-    func amend(heads: [PartitionKey: ArchiveHead], _ done: @escaping ArchiveCompletion<RestorePlan>)
-    {
+    func amend(
+        heads: [TopicIDPartition: ArchiveHead], _ done: @escaping ArchiveCompletion<RestorePlan>
+    ) {
         let catalogs = context.catalogs(of: source.folder)
         let (plan, key) = (source.plan, catalogs.keys.catalog(source.catalog.name))
         catalogs.inBackground(
@@ -199,7 +200,7 @@ final class RestoreCheck {
 
 /// A partition whose archive has records.
 struct ArchivedPartition {
-    let key: PartitionKey
+    let key: TopicIDPartition
     let topic: String
     let archive: PartitionArchive
 }
@@ -212,7 +213,7 @@ extension MetadataImage {
                     return nil
                 }
                 return ArchivedPartition(
-                    key: PartitionKey(topic.id, partition.index), topic: topic.name,
+                    key: TopicIDPartition(topic.id, partition.index), topic: topic.name,
                     archive: PartitionArchive(
                         ArchiveKeys(folder: folder), partition: partition.index, head: head))
             }

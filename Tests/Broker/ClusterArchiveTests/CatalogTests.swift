@@ -10,7 +10,7 @@ import Testing
 @Suite("What a catalog has, and what a restore makes of it")
 struct CatalogTests {
     private static let (topic, archive) = (UUID128(high: 1, low: 1), UUID128(high: 2, low: 2))
-    private static let key = PartitionKey(topic, PartitionIndex(0))
+    private static let key = TopicIDPartition(topic, PartitionIndex(0))
 
     /// The records of topic "t", whose archive has the offsets from 5 to `end`.
     private static func records(end: Int64, _ settings: [String: String] = [:]) -> [MetadataRecord]

@@ -60,6 +60,18 @@ public struct UUID128: Hashable, Sendable, Comparable, CustomStringConvertible {
         return String(decoding: digits, as: UTF8.self)
     }
 
+    /// The form that others give a UUID: hexadecimal digits with dashes.
+    package var hexText: String {
+        let digits = Array("0123456789abcdef".utf8)
+        var text: [UInt8] = []
+        for position in 0..<32 {
+            if [8, 12, 16, 20].contains(position) { text.append(UInt8(ascii: "-")) }
+            let half = position < 16 ? high : low
+            text.append(digits[Int(half >> UInt64(60 - 4 * (position % 16)) & 0xf)])
+        }
+        return String(decoding: text, as: UTF8.self)
+    }
+
     public static func < (left: Self, right: Self) -> Bool {
         (left.high, left.low) < (right.high, right.low)
     }

@@ -1,5 +1,19 @@
 /// The escapes of URLs (RFC 3986).
 package enum PercentEncoding {
+    /// Escapes every byte but letters, digits and those of `kept`.
+    package static func encoded(_ text: String, keeping kept: String) -> String {
+        let digits = Array("0123456789ABCDEF".utf8)
+        var escaped: [UInt8] = []
+        for byte in text.utf8 {
+            if byte &- 0x30 < 10 || (byte | 0x20) &- 0x61 < 26 || kept.utf8.contains(byte) {
+                escaped.append(byte)
+            } else {
+                escaped += [0x25, digits[Int(byte >> 4)], digits[Int(byte & 15)]]
+            }
+        }
+        return String(decoding: escaped, as: UTF8.self)
+    }
+
     /// Replaces each `%` and its two hexadecimal digits by the byte that they name. A plus stays a plus, and
     /// the result may not be UTF-8.
     ///

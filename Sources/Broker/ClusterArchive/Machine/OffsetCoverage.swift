@@ -3,20 +3,6 @@ package import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusSettings
 
-/// A partition, by its topic's id.
-package struct PartitionKey: Sendable, Hashable, Comparable {
-    package let topic: TopicID
-    package let index: PartitionIndex
-
-    package init(_ topic: TopicID, _ index: PartitionIndex) {
-        (self.topic, self.index) = (topic, index)
-    }
-
-    package static func < (left: Self, right: Self) -> Bool {
-        (left.topic, left.index) < (right.topic, right.index)
-    }
-}
-
 /// What a partition's leader says of its log.
 package struct DescribedLog: Sendable {
     package let end: Offset
@@ -47,7 +33,7 @@ package struct OffsetCoverage: Sendable {
 
     private struct Survey {
         let groups: [Catalog.Group]
-        var needs: [PartitionKey: Need]
+        var needs: [TopicIDPartition: Need]
     }
 
     /// While this many surveys wait, further ones are not kept.
@@ -96,12 +82,13 @@ package struct OffsetCoverage: Sendable {
     }
 
     /// The partitions that surveys wait for.
-    package var openPartitions: [PartitionKey] { Set(waiting.flatMap(\.needs.keys)).sorted() }
+    package var openPartitions: [TopicIDPartition] { Set(waiting.flatMap(\.needs.keys)).sorted() }
 
     /// - Parameters:
     ///   - logs: of those open partitions whose leaders have responded.
     ///   - image: the one that the catalog is made of.
-    package mutating func advance(_ logs: [PartitionKey: DescribedLog], in image: MetadataImage) {
+    package mutating func advance(_ logs: [TopicIDPartition: DescribedLog], in image: MetadataImage)
+    {
         noteBacklogs(in: image)
         let archived = image.topicsByName.filter(image.isBeingArchived)
         let archives = Dictionary(archived.map { ($0.id, $0.archive) }) { first, _ in first }
@@ -149,12 +136,12 @@ extension [Catalog.Group] {
         let known = Dictionary(earlier.map { ($0.id.exact, $0.offsets) }) { first, _ in first }
         return map { group in
             let pairs = (known[group.id.exact] ?? []).map {
-                (PartitionKey($0.topic, $0.partition), $0)
+                (TopicIDPartition($0.topic, $0.partition), $0)
             }
             let before = Dictionary(pairs) { first, _ in first }
             let offsets = group.offsets.map { now in
                 let then =
-                    before[PartitionKey(now.topic, now.partition)]
+                    before[TopicIDPartition(now.topic, now.partition)]
                     ?? Catalog.GroupOffset(.zero, in: now.partition, of: now.topic, metadata: "")
                 return then.offset < now.offset ? then : now
             }
@@ -164,7 +151,7 @@ extension [Catalog.Group] {
 }
 
 extension TopicImage {
-    var partitionKeys: [PartitionKey] { partitions.map { PartitionKey(id, $0.index) } }
+    var partitionKeys: [TopicIDPartition] { partitions.map { TopicIDPartition(id, $0.index) } }
 }
 
 extension MetadataImage {

@@ -75,7 +75,7 @@ extension RestorePlan {
 
     /// Whether this catalog's groups are a safe place to go back to: its archives cover them, and end before
     /// each of the offsets.
-    package func coversGroups(below lost: [PartitionKey: Offset]) -> Bool {
+    package func coversGroups(below lost: [TopicIDPartition: Offset]) -> Bool {
         catalog.coversGroups
             && lost.allSatisfy { key, first in
                 image.topic(key.topic)?.archive?.head(of: key.index)?.nextOffset ?? .zero <= first
@@ -88,7 +88,7 @@ extension RestorePlan {
     ///   - heads: in place of those that have lost objects.
     ///   - earlier: the offsets that the groups are rewound to; nil leaves them as they are.
     package func amended(
-        _ safeguards: Safeguards, heads: [PartitionKey: ArchiveHead],
+        _ safeguards: Safeguards, heads: [TopicIDPartition: ArchiveHead],
         rewindingTo earlier: [Catalog.Group]?
     ) throws -> RestorePlan {
         let changes = heads.sorted { $0.key < $1.key }.map {

@@ -176,20 +176,9 @@ struct JDBCAddress: Sendable {
     }
 
     private static func decoded(_ text: ArraySlice<UInt8>) throws(ConnectError) -> String {
-        var rest = text
-        var bytes: [UInt8] = []
-        while let byte = rest.popFirst() {
-            guard byte == UInt8(ascii: "%") else {
-                bytes.append(byte == UInt8(ascii: "+") ? 0x20 : byte)
-                continue
-            }
-            guard rest.count >= 2,
-                let code = UInt8(String(decoding: rest.prefix(2), as: UTF8.self), radix: 16),
-                code > 0
-            else { throw ConnectError(.settings, "write a percent sign in it as %25") }
-            bytes.append(code)
-            rest.removeFirst(2)
-        }
+        guard let bytes = PercentEncoding.decoded(text.map { $0 == UInt8(ascii: "+") ? 0x20 : $0 }),
+            !bytes.contains(0)
+        else { throw ConnectError(.settings, "write a percent sign in it as %25") }
         return String(decoding: bytes, as: UTF8.self)
     }
 }

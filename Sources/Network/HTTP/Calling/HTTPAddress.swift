@@ -40,16 +40,7 @@ package struct HTTPAddress: Hashable, Sendable {
 
     /// Percent-encodes all but letters, digits and `-._~` (RFC 3986), for a part of a path or a query.
     package static func escaped(_ text: String, keepingSlashes: Bool = false) -> String {
-        let digits = Array("0123456789ABCDEF".utf8)
-        var escaped: [UInt8] = []
-        for byte in text.utf8 {
-            switch byte {
-            case 0x30...0x39, 0x41...0x5a, 0x61...0x7a, 0x2d, 0x2e, 0x5f, 0x7e: escaped.append(byte)
-            case 0x2f where keepingSlashes: escaped.append(byte)
-            default: escaped += [0x25, digits[Int(byte >> 4)], digits[Int(byte & 15)]]
-            }
-        }
-        return String(decoding: escaped, as: UTF8.self)
+        PercentEncoding.encoded(text, keeping: keepingSlashes ? "-._~/" : "-._~")
     }
 
     /// Undoes percent-encoding. nil if an escape is incomplete, or the result is not UTF-8.

@@ -93,30 +93,10 @@ struct HTTPDate {
     static func text(_ time: Timestamp) -> String {
         let seconds = min(max(time.rawValue, 0) / 1000, last)
         let (days, rest) = (seconds / 86_400, seconds % 86_400)
-        let (year, month, day) = date(daysSince1970: days)
+        let (year, month, day) = UTCTime.date(days)
         let clock = [rest / 3600, rest / 60 % 60, rest % 60].map(two).joined(separator: ":")
         let weekday = Self.days[Int(days % 7)]
-        return "\(weekday), \(two(day)) \(months[month]) \(year) \(clock) GMT"
-    }
-
-    private static func date(daysSince1970 count: Int64) -> (Int64, month: Int, day: Int64) {
-        var (year, rest): (Int64, Int64) = (1970, count)
-        while rest >= length(of: year) {
-            rest -= length(of: year)
-            year += 1
-        }
-        let february: Int64 = length(of: year) == 366 ? 29 : 28
-        let lengths: [Int64] = [31, february, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31]
-        var month = 0
-        while rest >= lengths[month] {
-            rest -= lengths[month]
-            month += 1
-        }
-        return (year, month, rest + 1)
-    }
-
-    private static func length(of year: Int64) -> Int64 {
-        year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) ? 366 : 365
+        return "\(weekday), \(two(day)) \(months[Int(month) - 1]) \(year) \(clock) GMT"
     }
 
     private static func two(_ number: Int64) -> String { number < 10 ? "0\(number)" : "\(number)" }

@@ -39,12 +39,6 @@ package struct TokenRequest: Sendable {
 
     /// As a value of `application/x-www-form-urlencoded`.
     private static func encode(_ text: String) -> String {
-        text.utf8.map { byte in
-            let character = Character(Unicode.Scalar(byte))
-            let isPlain = character.isLetter || character.isNumber || "-_.*".contains(character)
-            if character.isASCII, isPlain { return String(character) }
-            if character == " " { return "+" }
-            return (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
-        }.joined()
+        String(PercentEncoding.encoded(text, keeping: "-_.* ").map { $0 == " " ? "+" : $0 })
     }
 }

@@ -2,20 +2,6 @@ package import ApusPrimitives
 
 // What Apus adds to Kafka's messages for leaders that may have lost records, and for planned changes of leader.
 
-/// A partition of one topic, not of a later one with the same name.
-package struct TopicIDPartition: Hashable, Comparable, Sendable {
-    package let topic: TopicID
-    package let index: PartitionIndex
-
-    package init(_ topic: TopicID, _ index: PartitionIndex) {
-        (self.topic, self.index) = (topic, index)
-    }
-
-    package static func < (left: Self, right: Self) -> Bool {
-        (left.topic, left.index) < (right.topic, right.index)
-    }
-}
-
 /// What the metadata keeps beside a partition's leader recovery state.
 package struct RecoveryDetails: Equatable, Sendable {
     /// While the leader recovers: it lacks only records that no replica had on disk.

@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// The 16 bytes that name a schema in every registry. Its text is that of a UUID, with dashes.
 package struct SchemaGUID: Sendable, Hashable, CustomStringConvertible {
     package let value: UInt128
@@ -23,11 +25,6 @@ package struct SchemaGUID: Sendable, Hashable, CustomStringConvertible {
     }
 
     package var description: String {
-        var text = ""
-        for (index, byte) in bytes.enumerated() {
-            if [4, 6, 8, 10].contains(index) { text += "-" }
-            text += (byte < 16 ? "0" : "") + String(byte, radix: 16)
-        }
-        return text
+        UUID128(high: UInt64(value >> 64), low: UInt64(truncatingIfNeeded: value)).hexText
     }
 }

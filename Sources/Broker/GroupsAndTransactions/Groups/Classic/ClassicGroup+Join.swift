@@ -200,17 +200,3 @@ extension ClassicMember {
         return "\(String(name))-\(UUID128.random(step.random).hexText)"
     }
 }
-
-extension UUID128 {
-    /// The usual form with dashes, in which Kafka makes member ids unique.
-    fileprivate var hexText: String {
-        let digits = Array("0123456789abcdef".utf8)
-        var text: [UInt8] = []
-        for position in 0..<32 {
-            if [8, 12, 16, 20].contains(position) { text.append(UInt8(ascii: "-")) }
-            let half = position < 16 ? high : low
-            text.append(digits[Int(half >> UInt64(60 - 4 * (position % 16)) & 0xf)])
-        }
-        return String(decoding: text, as: UTF8.self)
-    }
-}

@@ -38,16 +38,9 @@ final class ChangeRecords {
         self.settings = settings
         self.output = output
         self.runtime = runtime
-        let id = UUID128.random(runtime.world.random)
-        var digits = [id.high, id.low].map { String(UInt128($0) + 1 << 64, radix: 16).dropFirst() }
-            .joined()[...]
-        let run = [8, 4, 4, 4, 12].map { count in
-            defer { digits = digits.dropFirst(count) }
-            return digits.prefix(count)
-        }
         let facts: KeyValuePairs = [
             "connectorLogicalName": settings.prefix, "taskId": "0", "connectorName": "postgresql",
-            "runId": run.joined(separator: "-"),
+            "runId": UUID128.random(runtime.world.random).hexText,
         ]
         headers =
             settings.writesContextHeaders
