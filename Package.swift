@@ -9,45 +9,30 @@ import PackageDescription
 // - APUS_PORTABLE=1 gives a build for Linux the C code that macOS has. The Swift code is the same.
 // - APUS_AS_ON_MACOS=1 gives the package that a Mac gets, for scripts/darwin.
 
-/// One set of rules for every target: Swift 6, every unsafe use marked, no warning left standing. Warnings
-/// stay warnings on macOS, where no check would have seen them first.
+/// One set of rules for every target: Swift 6, and every unsafe use marked. Warnings are errors only in CI, so that
+/// a newer compiler cannot break a user's build.
 let settings: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
     .strictMemorySafety(),
-    .treatAllWarnings(as: .error, .when(platforms: [.linux])),
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("MemberImportVisibility"),
     .enableUpcomingFeature("InternalImportsByDefault"),
 ]
 
-/// The name of the target in a folder. SwiftPM refuses two targets of one name among all packages of
-/// a program, so a library's name begins with "Apus": a program that embeds the log may have a target
-/// `Server` or `Client` of its own. LogCore, the shipped programs and the tests keep their folders' names.
-func targetName(_ folder: String) -> String {
-    let name = String(folder.split(separator: "/").last!)
-    if name == "simulate" { return "ApusSimulate" }
-    if name == "wiregen" { return "ApusWiregen" }
-    if name == "LogCore" || name.first!.isLowercase || name.hasSuffix("Tests") { return name }
-    let isC = name.hasPrefix("C") && name.dropFirst().first!.isUppercase
-    return isC ? "CApus" + name.dropFirst() : "Apus" + name
-}
-
-func named(_ folders: [String]) -> [Target.Dependency] {
-    folders.map { .byName(name: targetName($0)) }
-}
+func named(_ names: [String]) -> [Target.Dependency] { names.map { .byName(name: $0) } }
 
 let cSettings: [CSetting] =
     Context.environment["APUS_PORTABLE"] == "1" ? [.define("APUS_PORTABLE")] : []
 
 /// The libraries that a build for Linux links. On macOS they are loaded when they are first used.
-let systemLibraries = ["CZstd": "zstd", "CLZ4": "lz4"]
+let systemLibraries = ["CApusZstd": "zstd", "CApusLZ4": "lz4"]
 
-func cModule(_ folder: String, _ imports: [String] = []) -> Target {
+func cModule(_ name: String, _ folder: String, _ imports: [String] = []) -> Target {
     .target(
-        name: targetName(folder),
+        name: name,
         dependencies: imports.map {
             .byName(
-                name: targetName($0),
+                name: $0,
                 condition: systemLibraries[$0] == nil ? nil : .when(platforms: [.linux]))
         }, path: "Sources/\(folder)", exclude: folder == "Base/CPlatform" ? ["README.md"] : [],
         cSettings: cSettings,
@@ -56,326 +41,398 @@ func cModule(_ folder: String, _ imports: [String] = []) -> Target {
         })
 }
 
-func systemLibrary(_ folder: String, package: String) -> Target {
+func systemLibrary(_ name: String, _ folder: String, package: String) -> Target {
     .systemLibrary(
-        name: targetName(folder), path: "Sources/\(folder)", pkgConfig: package,
+        name: name, path: "Sources/\(folder)", pkgConfig: package,
         providers: [.apt(["\(package)-dev"])])
 }
 
-func module(_ folder: String, _ imports: [String], exclude: [String] = []) -> Target {
+func module(_ name: String, _ folder: String, _ imports: [String], exclude: [String] = []) -> Target
+{
     .target(
-        name: targetName(folder), dependencies: named(imports), path: "Sources/\(folder)",
+        name: name, dependencies: named(imports), path: "Sources/\(folder)",
         exclude: ["README.md"] + exclude, swiftSettings: settings)
 }
 
 /// An executable for those who work on Apus.
-func tool(_ folder: String, _ imports: [String]) -> Target {
+func tool(_ name: String, _ folder: String, _ imports: [String]) -> Target {
     .executableTarget(
-        name: targetName(folder), dependencies: named(imports), path: "Sources/\(folder)",
+        name: name, dependencies: named(imports), path: "Sources/\(folder)",
         exclude: ["README.md"], swiftSettings: settings)
 }
 
 /// An executable that ships. It is linked so that it runs on an older glibc too.
-func program(_ folder: String, _ imports: [String]) -> Target {
-    tool(folder, imports + ["COldGlibc"])
+func program(_ name: String, _ folder: String, _ imports: [String]) -> Target {
+    tool(name, folder, imports + ["CApusOldGlibc"])
 }
 
-func testSupport(_ folder: String, _ imports: [String]) -> Target {
+func testSupport(_ name: String, _ folder: String, _ imports: [String]) -> Target {
     .target(
-        name: targetName(folder), dependencies: named(imports), path: "Tests/\(folder)",
+        name: name, dependencies: named(imports), path: "Tests/\(folder)",
         swiftSettings: settings)
 }
 
 func tests(_ folder: String, _ imports: [String], exclude: [String] = []) -> Target {
     .testTarget(
-        name: targetName(folder), dependencies: named(imports + ["TestSupport"]),
+        name: String(folder.split(separator: "/").last!),
+        dependencies: named(imports + ["ApusTestSupport"]),
         path: "Tests/\(folder)", exclude: exclude, swiftSettings: settings)
 }
 
-/// The module graph, lowest first: each folder below `Sources`, with all that it imports.
+/// The module graph, lowest first: each module's name, its folder below `Sources`, and all that it imports.
 ///
+/// SwiftPM refuses two targets of one name among all packages of a program, so a library's name begins with "Apus".
 /// A module imports only modules that stand before it, and the modules of a group stand together.
 /// `TidyTests` holds the sources to this list, and `scripts/picture` draws it.
 let sources: [Target] = [
-    cModule("Base/CPlatform"),
-    cModule("Base/CSockets", ["CPlatform"]),
-    cModule("Base/CChildren", ["CPlatform"]),
-    cModule("Base/CTLS", ["CPlatform", "CSockets"]),
-    cModule("Base/COldGlibc"),
-    systemLibrary("Base/CZstd", package: "libzstd"),
-    systemLibrary("Base/CLZ4", package: "liblz4"),
-    cModule("Base/CCodecs", ["CLZ4", "CPlatform", "CZstd"]),
-    cModule("Base/CAllocations"),
-    module("Base/Primitives", ["CPlatform"]),
-    module("Base/JSONText", ["Primitives"]),
-    module("Base/Patterns", []),
-    module("Base/Revisions", []),
-    module("Base/Arguments", ["Primitives"]),
-    module("Base/Codecs", ["Primitives"]),
-    module("Base/JSON", ["Codecs"]),
+    cModule("CApusPlatform", "Base/CPlatform"),
+    cModule("CApusSockets", "Base/CSockets", ["CApusPlatform"]),
+    cModule("CApusChildren", "Base/CChildren", ["CApusPlatform"]),
+    cModule("CApusTLS", "Base/CTLS", ["CApusPlatform", "CApusSockets"]),
+    cModule("CApusOldGlibc", "Base/COldGlibc"),
+    systemLibrary("CApusZstd", "Base/CZstd", package: "libzstd"),
+    systemLibrary("CApusLZ4", "Base/CLZ4", package: "liblz4"),
+    cModule("CApusCodecs", "Base/CCodecs", ["CApusLZ4", "CApusPlatform", "CApusZstd"]),
+    cModule("CApusAllocations", "Base/CAllocations"),
+    module("ApusPrimitives", "Base/Primitives", ["CApusPlatform"]),
+    module("ApusJSONText", "Base/JSONText", ["ApusPrimitives"]),
+    module("ApusPatterns", "Base/Patterns", []),
+    module("ApusTime", "Base/Time", ["ApusPrimitives"]),
+    module("ApusRevisions", "Base/Revisions", []),
+    module("ApusArguments", "Base/Arguments", ["ApusPrimitives"]),
+    module("ApusCodecs", "Base/Codecs", ["ApusPrimitives"]),
+    module("ApusJSON", "Base/JSON", ["ApusCodecs"]),
 
-    module("Storage/RecordFormat", ["CCodecs", "Primitives"]),
-    module("Storage/LogEngine", ["Primitives", "RecordFormat"]),
-    module("Storage/LogInspection", ["LogEngine", "Primitives", "RecordFormat"]),
-    module("Storage/ObjectStorage", ["Primitives"]),
-    module("Storage/Archive", ["LogEngine", "ObjectStorage", "Primitives", "RecordFormat"]),
+    module("ApusRecordFormat", "Storage/RecordFormat", ["ApusPrimitives", "CApusCodecs"]),
+    module("ApusLogEngine", "Storage/LogEngine", ["ApusPrimitives", "ApusRecordFormat"]),
+    module(
+        "ApusLogInspection", "Storage/LogInspection",
+        ["ApusLogEngine", "ApusPrimitives", "ApusRecordFormat"]),
+    module("ApusObjectStorage", "Storage/ObjectStorage", ["ApusPrimitives"]),
+    module(
+        "ApusArchive", "Storage/Archive",
+        ["ApusLogEngine", "ApusObjectStorage", "ApusPrimitives", "ApusRecordFormat"]),
 
     module(
-        "LogCore",
-        ["Archive", "Codecs", "LogEngine", "ObjectStorage", "Primitives", "RecordFormat"]),
-
-    module("Network/WireProtocol", ["Primitives"], exclude: ["Definitions"]),
-    module("Network/Networking", ["CPlatform", "CSockets", "CTLS", "Primitives"]),
-    module("Network/HTTP", ["Networking", "Primitives"]),
-    module("Network/Security", ["CTLS", "JSONText", "Primitives"]),
-    module(
-        "Network/S3", ["HTTP", "JSONText", "Networking", "ObjectStorage", "Primitives", "Security"]),
-    module("Network/ZooKeeper", ["JSONText", "Networking", "Primitives"]),
-    module("Network/Connections", ["Networking", "Primitives", "Security", "WireProtocol"]),
-
-    module("Cluster/AccessControl", ["Primitives", "WireProtocol"]),
-    module("Cluster/Metadata", ["AccessControl", "Primitives", "RecordFormat", "WireProtocol"]),
-    module(
-        "Cluster/Settings",
-        ["HTTP", "Metadata", "Networking", "Primitives", "RecordFormat", "Security"]),
-    module("Cluster/Healing", ["Metadata", "Primitives"]),
-    module("Cluster/Balancing", ["Primitives"]),
-    module("Cluster/Health", ["Primitives", "WireProtocol"]),
-    module("Cluster/KeyPlacement", ["Primitives", "RecordFormat"]),
-
-    module(
-        "Coordination",
+        "LogCore", "LogCore",
         [
-            "Balancing", "Connections", "LogEngine", "Metadata", "Networking", "Primitives",
-            "RecordFormat", "Security", "WireProtocol",
-        ]),
-    module(
-        "Replication",
-        [
-            "Archive", "Connections", "Healing", "LogEngine", "Metadata", "Networking",
-            "ObjectStorage", "Primitives", "RecordFormat", "Settings", "WireProtocol",
+            "ApusArchive", "ApusCodecs", "ApusLogEngine", "ApusObjectStorage", "ApusPrimitives",
+            "ApusRecordFormat",
         ]),
 
-    module("Broker/GroupsAndTransactions", ["Metadata", "Patterns", "Primitives", "WireProtocol"]),
     module(
-        "Broker/Requests",
+        "ApusWireProtocol", "Network/WireProtocol", ["ApusPrimitives"], exclude: ["Definitions"]),
+    module(
+        "ApusNetworking", "Network/Networking",
+        ["ApusPrimitives", "CApusPlatform", "CApusSockets", "CApusTLS"]),
+    module("ApusHTTP", "Network/HTTP", ["ApusNetworking", "ApusPrimitives"]),
+    module("ApusSecurity", "Network/Security", ["ApusJSONText", "ApusPrimitives", "CApusTLS"]),
+    module(
+        "ApusS3", "Network/S3",
         [
-            "Connections", "Coordination", "GroupsAndTransactions", "HTTP", "Healing", "LogEngine",
-            "Metadata", "Networking", "Patterns", "Primitives", "RecordFormat", "Replication",
-            "Security", "Settings", "WireProtocol",
+            "ApusHTTP", "ApusJSONText", "ApusNetworking", "ApusObjectStorage", "ApusPrimitives",
+            "ApusSecurity",
         ]),
     module(
-        "Broker/Metrics",
-        [
-            "Archive", "Coordination", "GroupsAndTransactions", "HTTP", "LogEngine", "Metadata",
-            "Networking", "Primitives", "RecordFormat", "Replication", "Requests", "Settings",
-            "WireProtocol",
-        ]),
-    cModule("Broker/CConsolePage"),
+        "ApusZooKeeper", "Network/ZooKeeper", ["ApusJSONText", "ApusNetworking", "ApusPrimitives"]),
     module(
-        "Broker/Console",
+        "ApusConnections", "Network/Connections",
+        ["ApusNetworking", "ApusPrimitives", "ApusSecurity", "ApusWireProtocol"]),
+
+    module("ApusAccessControl", "Cluster/AccessControl", ["ApusPrimitives", "ApusWireProtocol"]),
+    module(
+        "ApusMetadata", "Cluster/Metadata",
+        ["ApusAccessControl", "ApusPrimitives", "ApusRecordFormat", "ApusWireProtocol"]),
+    module(
+        "ApusSettings", "Cluster/Settings",
         [
-            "CConsolePage", "HTTP", "Health", "JSONText", "KeyPlacement", "Networking",
-            "Primitives", "RecordFormat", "Security", "WireProtocol",
+            "ApusHTTP", "ApusMetadata", "ApusNetworking", "ApusPrimitives", "ApusRecordFormat",
+            "ApusSecurity",
+        ]),
+    module("ApusHealing", "Cluster/Healing", ["ApusMetadata", "ApusPrimitives"]),
+    module("ApusBalancing", "Cluster/Balancing", ["ApusPrimitives"]),
+    module("ApusHealth", "Cluster/Health", ["ApusPrimitives", "ApusWireProtocol"]),
+    module("ApusKeyPlacement", "Cluster/KeyPlacement", ["ApusPrimitives", "ApusRecordFormat"]),
+
+    module(
+        "ApusCoordination", "Coordination",
+        [
+            "ApusBalancing", "ApusConnections", "ApusLogEngine", "ApusMetadata", "ApusNetworking",
+            "ApusPrimitives", "ApusRecordFormat", "ApusSecurity", "ApusWireProtocol",
+        ]),
+    module(
+        "ApusReplication", "Replication",
+        [
+            "ApusArchive", "ApusConnections", "ApusHealing", "ApusLogEngine", "ApusMetadata",
+            "ApusNetworking", "ApusObjectStorage", "ApusPrimitives", "ApusRecordFormat",
+            "ApusSettings", "ApusWireProtocol",
+        ]),
+
+    module(
+        "ApusGroupsAndTransactions", "Broker/GroupsAndTransactions",
+        ["ApusMetadata", "ApusPatterns", "ApusPrimitives", "ApusWireProtocol"]),
+    module(
+        "ApusRequests", "Broker/Requests",
+        [
+            "ApusConnections", "ApusCoordination", "ApusGroupsAndTransactions", "ApusHTTP",
+            "ApusHealing", "ApusLogEngine", "ApusMetadata", "ApusNetworking", "ApusPatterns",
+            "ApusPrimitives", "ApusRecordFormat", "ApusReplication", "ApusSecurity", "ApusSettings",
+            "ApusWireProtocol",
+        ]),
+    module(
+        "ApusMetrics", "Broker/Metrics",
+        [
+            "ApusArchive", "ApusCoordination", "ApusGroupsAndTransactions", "ApusHTTP",
+            "ApusLogEngine", "ApusMetadata", "ApusNetworking", "ApusPrimitives", "ApusRecordFormat",
+            "ApusReplication", "ApusRequests", "ApusSettings", "ApusWireProtocol",
+        ]),
+    cModule("CApusConsolePage", "Broker/CConsolePage"),
+    module(
+        "ApusConsole", "Broker/Console",
+        [
+            "ApusHTTP", "ApusHealth", "ApusJSONText", "ApusKeyPlacement", "ApusNetworking",
+            "ApusPrimitives", "ApusRecordFormat", "ApusSecurity", "ApusWireProtocol",
+            "CApusConsolePage",
         ], exclude: ["Page"]),
     module(
-        "Broker/ClusterArchive",
+        "ApusClusterArchive", "Broker/ClusterArchive",
         [
-            "Archive", "Metadata", "Networking", "ObjectStorage", "Primitives", "RecordFormat",
-            "Settings", "WireProtocol",
+            "ApusArchive", "ApusMetadata", "ApusNetworking", "ApusObjectStorage", "ApusPrimitives",
+            "ApusRecordFormat", "ApusSettings", "ApusWireProtocol",
         ]),
     module(
-        "Broker/Server",
+        "ApusServer", "Broker/Server",
         [
-            "ClusterArchive", "Connections", "Console", "Coordination", "HTTP", "Healing",
-            "LogCore", "LogEngine", "Metadata", "Metrics", "Networking", "ObjectStorage",
-            "Primitives", "RecordFormat", "Replication", "Requests", "S3", "Security", "Settings",
-            "WireProtocol", "ZooKeeper",
+            "ApusClusterArchive", "ApusConnections", "ApusConsole", "ApusCoordination", "ApusHTTP",
+            "ApusHealing", "ApusLogEngine", "ApusMetadata", "ApusMetrics", "ApusNetworking",
+            "ApusObjectStorage", "ApusPrimitives", "ApusRecordFormat", "ApusReplication",
+            "ApusRequests", "ApusS3", "ApusSecurity", "ApusSettings", "ApusWireProtocol",
+            "ApusZooKeeper", "LogCore",
         ]),
     module(
-        "Broker/Daemon",
+        "ApusDaemon", "Broker/Daemon",
         [
-            "Arguments", "Coordination", "LogCore", "LogEngine", "Metadata", "Primitives",
-            "RecordFormat", "Replication", "Requests", "Security", "Server", "Settings",
-            "WireProtocol",
-        ]),
-
-    module(
-        "Clients/Client",
-        [
-            "Codecs", "Connections", "HTTP", "Health", "Networking", "Primitives", "RecordFormat",
-            "Security", "WireProtocol",
-        ]),
-    module(
-        "Clients/Administration",
-        [
-            "Balancing", "Client", "Health", "JSONText", "Metadata", "Networking", "Primitives",
-            "RecordFormat", "Security", "Settings", "WireProtocol",
-        ]),
-    module(
-        "Clients/ClusterBackup",
-        [
-            "Arguments", "Client", "Metadata", "ObjectStorage", "Primitives", "RecordFormat", "S3",
-            "WireProtocol",
-        ]),
-
-    module("Events/Events", ["Codecs", "JSONText", "LogCore", "Primitives", "RecordFormat"]),
-    module(
-        "Events/Catalogs", ["Codecs", "Events", "JSONText", "LogCore", "Primitives", "Revisions"]),
-    module(
-        "Events/EventsClient",
-        ["Client", "Events", "LogCore", "Primitives", "RecordFormat", "WireProtocol"]),
-    module(
-        "Events/EventsNode",
-        ["Client", "Events", "EventsClient", "Metrics", "Primitives", "Server"]),
-
-    cModule("Query/CJSONMembers"),
-    module("Query/SQL", ["CJSONMembers", "JSONText", "Primitives", "Revisions"]),
-    module(
-        "Query/EventsSQL",
-        [
-            "Catalogs", "Codecs", "Events", "JSONText", "LogCore", "Primitives", "RecordFormat",
-            "Revisions", "SQL",
-        ]),
-
-    module("Registry/Schemas", ["JSONText", "Patterns", "Primitives"]),
-    module(
-        "Registry/SchemaClient",
-        ["Client", "Codecs", "HTTP", "JSONText", "Networking", "Primitives", "Schemas", "Security"]),
-    module("Registry/SchemaFoundation", ["JSONText", "Primitives", "SchemaClient", "Schemas"]),
-    module(
-        "Registry/SchemaSQL",
-        ["EventsSQL", "JSONText", "Primitives", "SQL", "SchemaClient", "Schemas"]),
-
-    cModule("Connect/CCipher", ["CPlatform"]),
-    cModule("Connect/CPostgres", ["CPlatform"]),
-    module("Connect/ConnectData", ["Events", "JSONText", "LogCore", "Patterns", "Primitives"]),
-    module(
-        "Connect/ConnectTransforms",
-        ["ConnectData", "Events", "JSONText", "LogCore", "Patterns", "Primitives", "SQL"]),
-    module("Connect/ConnectFiles", ["ConnectData", "Events", "JSONText", "Primitives"]),
-    module(
-        "Connect/ConnectAvro",
-        [
-            "ConnectData", "Events", "JSONText", "LogCore", "Patterns", "Primitives",
-            "SchemaClient", "Schemas",
-        ]),
-    module(
-        "Connect/ConnectPostgres",
-        ["CPostgres", "ConnectData", "Events", "JSONText", "LogCore", "Primitives"]),
-    module(
-        "Connect/ConnectSinks",
-        [
-            "ConnectData", "Events", "HTTP", "JSONText", "LogCore", "Networking", "ObjectStorage",
-            "Primitives", "RecordFormat", "S3", "SQL",
-        ]),
-    module(
-        "Connect/Connectors",
-        [
-            "CCipher", "Catalogs", "Codecs", "ConnectAvro", "ConnectData", "ConnectFiles",
-            "ConnectPostgres", "ConnectSinks", "ConnectTransforms", "Events", "JSONText", "LogCore",
-            "Primitives", "Revisions", "Security",
-        ]),
-    module(
-        "Connect/ConnectSQL",
-        [
-            "Client", "ConnectData", "Connectors", "EventsSQL", "HTTP", "JSONText", "Networking",
-            "Primitives", "SQL", "Security",
+            "ApusArguments", "ApusCoordination", "ApusLogEngine", "ApusMetadata", "ApusPrimitives",
+            "ApusRecordFormat", "ApusReplication", "ApusRequests", "ApusSecurity", "ApusServer",
+            "ApusSettings", "ApusWireProtocol", "LogCore",
         ]),
 
     module(
-        "Gateway",
+        "ApusClient", "Clients/Client",
         [
-            "AccessControl", "Arguments", "Catalogs", "Client", "ConnectData", "ConnectSQL",
-            "Connectors",
-            "Events", "EventsClient", "EventsSQL", "HTTP",
-            "JSONText", "LogCore", "Networking", "Primitives", "RecordFormat", "SQL",
-            "SchemaClient", "SchemaSQL", "Schemas", "Security", "WireProtocol",
+            "ApusCodecs", "ApusConnections", "ApusHTTP", "ApusHealth", "ApusNetworking",
+            "ApusPrimitives", "ApusRecordFormat", "ApusSecurity", "ApusWireProtocol",
+        ]),
+    module(
+        "ApusAdministration", "Clients/Administration",
+        [
+            "ApusBalancing", "ApusClient", "ApusHealth", "ApusJSONText", "ApusMetadata",
+            "ApusNetworking", "ApusPrimitives", "ApusRecordFormat", "ApusSecurity", "ApusSettings",
+            "ApusWireProtocol",
+        ]),
+    module(
+        "ApusClusterBackup", "Clients/ClusterBackup",
+        [
+            "ApusArguments", "ApusClient", "ApusMetadata", "ApusObjectStorage", "ApusPrimitives",
+            "ApusRecordFormat", "ApusS3", "ApusWireProtocol",
         ]),
 
-    program("brokerd", ["Daemon", "Primitives"]),
-    program("controllerd", ["Daemon", "Primitives"]),
-    program("gatewayd", ["Gateway", "Primitives"]),
+    module(
+        "ApusEvents", "Events/Events",
+        ["ApusCodecs", "ApusJSONText", "ApusPrimitives", "ApusRecordFormat", "LogCore"]),
+    module(
+        "ApusCatalogs", "Events/Catalogs",
+        ["ApusCodecs", "ApusEvents", "ApusJSONText", "ApusPrimitives", "ApusRevisions", "LogCore"]),
+    module(
+        "ApusEventsClient", "Events/EventsClient",
+        [
+            "ApusClient", "ApusEvents", "ApusPrimitives", "ApusRecordFormat", "ApusWireProtocol",
+            "LogCore",
+        ]),
+    module(
+        "ApusEventsNode", "Events/EventsNode",
+        [
+            "ApusClient", "ApusEvents", "ApusEventsClient", "ApusMetrics", "ApusPrimitives",
+            "ApusServer",
+        ]),
+
+    cModule("CApusJSONMembers", "Query/CJSONMembers"),
+    module(
+        "ApusSQL", "Query/SQL",
+        [
+            "ApusJSONText", "ApusPatterns", "ApusPrimitives", "ApusRevisions", "ApusTime",
+            "CApusJSONMembers",
+        ]),
+    module(
+        "ApusEventsSQL", "Query/EventsSQL",
+        [
+            "ApusCatalogs", "ApusCodecs", "ApusEvents", "ApusJSONText", "ApusPrimitives",
+            "ApusRecordFormat", "ApusRevisions", "ApusSQL", "LogCore",
+        ]),
+
+    module("ApusSchemas", "Registry/Schemas", ["ApusJSONText", "ApusPatterns", "ApusPrimitives"]),
+    module(
+        "ApusSchemaClient", "Registry/SchemaClient",
+        [
+            "ApusClient", "ApusCodecs", "ApusHTTP", "ApusJSONText", "ApusNetworking",
+            "ApusPrimitives", "ApusSchemas", "ApusSecurity",
+        ]),
+    module(
+        "ApusSchemaFoundation", "Registry/SchemaFoundation",
+        ["ApusJSONText", "ApusPrimitives", "ApusSchemaClient", "ApusSchemas"]),
+    module(
+        "ApusSchemaSQL", "Registry/SchemaSQL",
+        [
+            "ApusEventsSQL", "ApusJSONText", "ApusPrimitives", "ApusSQL", "ApusSchemaClient",
+            "ApusSchemas",
+        ]),
+
+    cModule("CApusCipher", "Connect/CCipher", ["CApusPlatform"]),
+    cModule("CApusPostgres", "Connect/CPostgres", ["CApusPlatform"]),
+    module(
+        "ApusConnectData", "Connect/ConnectData",
+        ["ApusEvents", "ApusJSONText", "ApusPatterns", "ApusPrimitives", "LogCore"]),
+    module(
+        "ApusConnectTransforms", "Connect/ConnectTransforms",
+        [
+            "ApusConnectData", "ApusEvents", "ApusJSONText", "ApusPatterns", "ApusPrimitives",
+            "ApusTime", "LogCore",
+        ]),
+    module(
+        "ApusConnectFiles", "Connect/ConnectFiles",
+        ["ApusConnectData", "ApusEvents", "ApusJSONText", "ApusPrimitives"]),
+    module(
+        "ApusConnectAvro", "Connect/ConnectAvro",
+        [
+            "ApusConnectData", "ApusEvents", "ApusJSONText", "ApusPatterns", "ApusPrimitives",
+            "ApusSchemaClient", "ApusSchemas", "LogCore",
+        ]),
+    module(
+        "ApusConnectPostgres", "Connect/ConnectPostgres",
+        [
+            "ApusConnectData", "ApusEvents", "ApusJSONText", "ApusPrimitives", "CApusPostgres",
+            "LogCore",
+        ]),
+    module(
+        "ApusConnectSinks", "Connect/ConnectSinks",
+        [
+            "ApusConnectData", "ApusEvents", "ApusHTTP", "ApusJSONText", "ApusNetworking",
+            "ApusObjectStorage", "ApusPrimitives", "ApusRecordFormat", "ApusS3", "ApusTime",
+            "LogCore",
+        ]),
+    module(
+        "ApusConnectors", "Connect/Connectors",
+        [
+            "ApusCatalogs", "ApusCodecs", "ApusConnectAvro", "ApusConnectData", "ApusConnectFiles",
+            "ApusConnectPostgres", "ApusConnectSinks", "ApusConnectTransforms", "ApusEvents",
+            "ApusJSONText", "ApusPrimitives", "ApusRevisions", "ApusSecurity", "CApusCipher",
+            "LogCore",
+        ]),
+    module(
+        "ApusConnectSQL", "Connect/ConnectSQL",
+        [
+            "ApusClient", "ApusConnectData", "ApusConnectors", "ApusEventsSQL", "ApusHTTP",
+            "ApusJSONText", "ApusNetworking", "ApusPrimitives", "ApusSQL", "ApusSecurity",
+        ]),
+
+    module(
+        "ApusGateway", "Gateway",
+        [
+            "ApusAccessControl", "ApusArguments", "ApusCatalogs", "ApusClient", "ApusConnectData",
+            "ApusConnectSQL", "ApusConnectors", "ApusEvents", "ApusEventsClient", "ApusEventsSQL",
+            "ApusHTTP", "ApusJSONText", "ApusNetworking", "ApusPrimitives", "ApusRecordFormat",
+            "ApusSQL", "ApusSchemaClient", "ApusSchemaSQL", "ApusSchemas", "ApusSecurity",
+            "ApusWireProtocol", "LogCore",
+        ]),
+
+    program("brokerd", "brokerd", ["ApusDaemon", "ApusPrimitives"]),
+    program("controllerd", "controllerd", ["ApusDaemon", "ApusPrimitives"]),
+    program("gatewayd", "gatewayd", ["ApusGateway", "ApusPrimitives"]),
     program(
-        "apus",
+        "apus", "apus",
         [
-            "Administration", "Arguments", "Balancing", "CChildren", "CPlatform", "Catalogs",
-            "Client", "ClusterBackup",
-            "ConnectData", "ConnectSQL", "Connectors", "EventsClient", "HTTP",
-            "EventsSQL", "Health", "KeyPlacement",
-            "JSONText", "LogCore", "LogEngine", "LogInspection", "Metadata", "Networking",
-            "ObjectStorage", "Patterns",
-            "Primitives", "RecordFormat", "S3", "SQL", "SchemaClient", "SchemaSQL", "Schemas",
-            "Security",
-            "Settings",
-            "WireProtocol", "ZooKeeper",
+            "ApusAdministration", "ApusArguments", "ApusBalancing", "ApusCatalogs", "ApusClient",
+            "ApusClusterBackup", "ApusConnectData", "ApusConnectSQL", "ApusConnectors",
+            "ApusEventsClient", "ApusEventsSQL", "ApusHTTP", "ApusHealth", "ApusJSONText",
+            "ApusKeyPlacement", "ApusLogEngine", "ApusLogInspection", "ApusMetadata",
+            "ApusNetworking", "ApusObjectStorage", "ApusPatterns", "ApusPrimitives",
+            "ApusRecordFormat", "ApusS3", "ApusSQL", "ApusSchemaClient", "ApusSchemaSQL",
+            "ApusSchemas", "ApusSecurity", "ApusSettings", "ApusTime", "ApusWireProtocol",
+            "ApusZooKeeper", "CApusChildren", "CApusPlatform", "LogCore",
         ]),
 
     module(
-        "Development/Simulation",
+        "ApusSimulation", "Development/Simulation",
         [
-            "Archive", "CAllocations", "Client", "ClusterArchive", "Codecs", "Coordination",
-            "Daemon", "Events", "EventsClient", "Health", "LogCore", "LogEngine", "Metadata",
-            "Networking", "ObjectStorage", "Primitives", "RecordFormat", "Server", "Settings",
-            "WireProtocol",
+            "ApusArchive", "ApusClient", "ApusClusterArchive", "ApusCodecs", "ApusCoordination",
+            "ApusDaemon", "ApusEvents", "ApusEventsClient", "ApusHealth", "ApusLogEngine",
+            "ApusMetadata", "ApusNetworking", "ApusObjectStorage", "ApusPrimitives",
+            "ApusRecordFormat", "ApusServer", "ApusSettings", "ApusWireProtocol",
+            "CApusAllocations", "LogCore",
         ]),
     tool(
-        "Development/simulate",
+        "ApusSimulate", "Development/simulate",
         [
-            "Archive", "Arguments", "Daemon", "Gateway", "HTTP", "JSONText", "LogCore", "LogEngine",
-            "Metadata", "Networking", "ObjectStorage", "Primitives", "RecordFormat", "S3",
-            "SQL", "Schemas", "Security", "Server", "Settings", "Simulation", "WireProtocol",
+            "ApusArchive", "ApusArguments", "ApusDaemon", "ApusGateway", "ApusHTTP", "ApusJSONText",
+            "ApusLogEngine", "ApusMetadata", "ApusNetworking", "ApusObjectStorage",
+            "ApusPrimitives", "ApusRecordFormat", "ApusS3", "ApusSQL", "ApusSchemas",
+            "ApusSecurity", "ApusServer", "ApusSettings", "ApusSimulation", "ApusWireProtocol",
+            "LogCore",
         ]),
-    tool("Development/wiregen", ["Arguments"]),
+    tool("ApusWiregen", "Development/wiregen", ["ApusArguments"]),
 ]
 
 /// The folders below `Tests`. Each may also import what lies below the modules that it names.
 let testTargets: [Target] = [
-    testSupport("Support/TestSupport", []),
-    testSupport("Support/TestDoubles", ["ObjectStorage"]),
-    testSupport("Support/LogShapes", ["LogCore", "TestDoubles"]),
-    testSupport("Support/BrokerHarness", ["Client", "Server", "TestSupport"]),
-    testSupport("Support/ConnectHarness", ["Connectors", "TestSupport"]),
+    .target(name: "CApusTestStart", path: "Tests/Support/CTestStart"),
+    testSupport("ApusTestSupport", "Support/TestSupport", ["CApusTestStart"]),
+    testSupport("ApusTestDoubles", "Support/TestDoubles", ["ApusObjectStorage"]),
+    testSupport("ApusLogShapes", "Support/LogShapes", ["ApusTestDoubles", "LogCore"]),
+    testSupport(
+        "ApusBrokerHarness", "Support/BrokerHarness",
+        ["ApusClient", "ApusServer", "ApusTestSupport"]),
+    testSupport(
+        "ApusConnectHarness", "Support/ConnectHarness", ["ApusConnectors", "ApusTestSupport"]),
 
-    tests("Base/PrimitivesTests", ["Primitives"]),
-    tests("Base/ArgumentsTests", ["Arguments"]),
-    tests("Base/JSONTextTests", ["JSONText"]),
-    tests("Storage/RecordFormatTests", ["JSONText", "RecordFormat"]),
-    tests("Storage/ArchiveTests", ["LogShapes"]),
-    tests("LogCoreTests", ["JSON", "LogInspection", "LogShapes"]),
-    tests("Network/WireProtocolTests", ["WireProtocol", "wiregen"], exclude: ["Golden"]),
-    tests("Network/NetworkingTests", ["CTLS", "HTTP"]),
-    tests("Network/SecurityTests", ["Security"]),
-    tests("Network/S3Tests", ["S3"]),
-    tests("Network/ZooKeeperSimulationTests", ["Simulation"]),
-    tests("Cluster/HealingTests", ["Healing"], exclude: ["Scenarios"]),
-    tests("Cluster/BalancingTests", ["Balancing"]),
+    tests("Base/PrimitivesTests", ["ApusPrimitives"]),
+    tests("Base/ArgumentsTests", ["ApusArguments"]),
+    tests("Base/JSONTextTests", ["ApusJSONText"]),
+    tests("Storage/RecordFormatTests", ["ApusJSONText", "ApusRecordFormat"]),
+    tests("Storage/ArchiveTests", ["ApusLogShapes"]),
+    tests("LogCoreTests", ["ApusJSON", "ApusLogInspection", "ApusLogShapes"]),
+    tests("Network/WireProtocolTests", ["ApusWireProtocol", "ApusWiregen"], exclude: ["Golden"]),
+    tests("Network/NetworkingTests", ["ApusHTTP", "CApusTLS"]),
+    tests("Network/SecurityTests", ["ApusSecurity"]),
+    tests("Network/S3Tests", ["ApusS3"]),
+    tests("Network/ZooKeeperSimulationTests", ["ApusSimulation"]),
+    tests("Cluster/HealingTests", ["ApusHealing"], exclude: ["Scenarios"]),
+    tests("Cluster/BalancingTests", ["ApusBalancing"]),
     tests(
-        "CoordinationTests", ["CAllocations", "Coordination", "GroupsAndTransactions"],
+        "CoordinationTests", ["ApusCoordination", "ApusGroupsAndTransactions", "CApusAllocations"],
         exclude: ["Quorum/Golden"]),
-    tests("ReplicationTests", ["Replication"], exclude: ["Scenarios"]),
-    tests("Broker/ConsoleTests", ["Console"]),
-    tests("Broker/ClusterArchiveTests", ["BrokerHarness", "apus"]),
-    tests("Broker/ServerTests", ["Daemon", "LogShapes", "apus"]),
-    tests("Broker/TieringTests", ["Client", "Server"]),
-    tests("Clients/ClientTests", ["BrokerHarness", "JSON", "LogShapes"]),
-    tests("Clients/ClientErrorTests", ["Simulation"]),
-    tests("Clients/AdministrationTests", ["Administration"]),
-    tests("Clients/ClusterBackupTests", ["ClusterBackup"]),
-    tests("Registry/SchemaLanguageTests", ["Schemas"]),
-    tests("Registry/SchemasTests", ["Schemas"]),
+    tests("ReplicationTests", ["ApusReplication"], exclude: ["Scenarios"]),
+    tests("Broker/ConsoleTests", ["ApusConsole"]),
+    tests("Broker/ClusterArchiveTests", ["ApusBrokerHarness", "apus"]),
+    tests("Broker/ServerTests", ["ApusDaemon", "ApusLogShapes", "apus"]),
+    tests("Broker/TieringTests", ["ApusClient", "ApusServer"]),
+    tests("Clients/ClientTests", ["ApusBrokerHarness", "ApusJSON", "ApusLogShapes"]),
+    tests("Clients/ClientErrorTests", ["ApusSimulation"]),
+    tests("Clients/AdministrationTests", ["ApusAdministration"]),
+    tests("Clients/ClusterBackupTests", ["ApusClusterBackup"]),
+    tests("Registry/SchemaLanguageTests", ["ApusSchemas"]),
+    tests("Registry/SchemasTests", ["ApusSchemas"]),
     tests(
         "Registry/SchemaClientTests",
-        ["BrokerHarness", "EventsClient", "Gateway", "SchemaFoundation", "apus"]),
-    tests("Registry/GatewayHTTPTests", ["BrokerHarness", "Gateway"]),
-    tests("Registry/GatewayTests", ["BrokerHarness", "Gateway"]),
-    tests("Events/EventsTests", ["EventsNode", "EventsSQL", "LogShapes"]),
-    tests("Query/SQLTests", ["EventsSQL"]),
-    tests("Connect/ConnectorsTests", ["ConnectHarness", "EventsNode"]),
-    tests("Connect/ConnectPluginTests", ["ConnectHarness"]),
-    tests("ApusTests", ["BrokerHarness", "LogShapes", "apus"]),
+        ["ApusBrokerHarness", "ApusEventsClient", "ApusGateway", "ApusSchemaFoundation", "apus"]),
+    tests("Registry/GatewayHTTPTests", ["ApusBrokerHarness", "ApusGateway"]),
+    tests("Registry/GatewayTests", ["ApusBrokerHarness", "ApusGateway"]),
+    tests("Events/EventsTests", ["ApusEventsNode", "ApusEventsSQL", "ApusLogShapes"]),
+    tests("Query/SQLTests", ["ApusEventsSQL"]),
+    tests("Connect/ConnectorsTests", ["ApusConnectHarness", "ApusEventsNode"]),
+    tests("Connect/ConnectPluginTests", ["ApusConnectHarness"]),
+    tests("ApusTests", ["ApusBrokerHarness", "ApusLogShapes", "apus"]),
     tests(
-        "Development/SimulationTests", ["LogInspection", "Simulation"],
+        "Development/SimulationTests", ["ApusLogInspection", "ApusSimulation"],
         exclude: ["Quorum/Scenarios"]),
     tests("Development/TidyTests", []),
 ]
@@ -384,7 +441,9 @@ let testTargets: [Target] = [
 let others: [Target] = [
     .target(
         name: "ApusBenchmarkSuite",
-        dependencies: named(["Arguments", "CEpoll", "CTLS", "Daemon", "EventsClient"]),
+        dependencies: [
+            "ApusArguments", "ApusDaemon", "ApusEventsClient", "CApusEpoll", "CApusTLS",
+        ],
         path: "Benchmarks",
         exclude: [
             "CEpoll", "Main", "README.md", "RESULTS.md", "KAFKA.md", "METHOD.md",
@@ -395,7 +454,7 @@ let others: [Target] = [
     .executableTarget(
         name: "Benchmarks", dependencies: ["ApusBenchmarkSuite"], path: "Benchmarks/Main",
         swiftSettings: settings),
-    .systemLibrary(name: targetName("CEpoll"), path: "Benchmarks/CEpoll"),
+    .systemLibrary(name: "CApusEpoll", path: "Benchmarks/CEpoll"),
     // What the interop suite runs as a user's program, so it sees only the public API.
     .executableTarget(
         name: "ApusClientWorker", dependencies: ["ApusClient"], path: "Tests/Support/ClientWorker",

@@ -26,10 +26,24 @@ struct CharacterClass: Sendable {
         }
     }
 
+    init(_ kind: ScalarClass, isInverted: Bool) {
+        let members = ASCIISet.named(kind.rawValue) ?? .none
+        ascii = isInverted ? members.inverted : members
+        wide.classes = [(kind, isInverted)]
+    }
+
+    /// With the other case of each letter, also outside ASCII.
+    var foldingAllCases: CharacterClass {
+        var result = self
+        result.ascii = ascii.foldingCase
+        result.wide.foldedASCII = ascii
+        return result
+    }
+
     var inverted: CharacterClass {
         var result = self
         result.ascii = ascii.inverted
-        if wide.ranges.isEmpty {
+        if wide.hasOnlyCategories {
             result.wide.categories = ~wide.categories
         } else {
             result.wide.isInverted.toggle()
@@ -42,6 +56,7 @@ struct CharacterClass: Sendable {
         precondition(!wide.isInverted && !other.wide.isInverted, "inverted ranges have no union")
         ascii = ascii.union(other.ascii)
         wide.ranges += other.wide.ranges
+        wide.classes += other.wide.classes
         wide.categories |= other.wide.categories
     }
 }
@@ -51,6 +66,9 @@ struct WideSet: Sendable {
     var ranges: [ClosedRange<UInt32>] = []
     /// A bit for each of `categoryNames`.
     var categories: UInt32 = 0
+    var classes: [(kind: ScalarClass, isInverted: Bool)] = []
+    /// nil unless case is ignored. Then it has the members in ASCII, which may be another character's other case.
+    var foldedASCII: ASCIISet?
     var isInverted = false
 
     static let categoryNames: KeyValuePairs<String, Unicode.GeneralCategory> = [
@@ -64,15 +82,28 @@ struct WideSet: Sendable {
         "Cc": .control, "Cf": .format, "Cs": .surrogate, "Co": .privateUse, "Cn": .unassigned,
     ]
 
-    var isEmpty: Bool { ranges.isEmpty && categories == 0 }
+    var hasOnlyCategories: Bool { ranges.isEmpty && classes.isEmpty && foldedASCII == nil }
+    var isEmpty: Bool { hasOnlyCategories && categories == 0 }
+    /// The steps that a test takes.
+    var cost: Int { (4 + ranges.count + 4 * classes.count) * (foldedASCII == nil ? 1 : 8) }
 
     func contains(_ scalar: Unicode.Scalar) -> Bool {
-        var isListed = categories == .max || ranges.contains { $0.contains(scalar.value) }
+        if lists(scalar) { return !isInverted }
+        guard let foldedASCII else { return isInverted }
+        let other = scalar.otherCase
+        return (other.isASCII ? foldedASCII.contains(UInt8(other.value)) : lists(other))
+            != isInverted
+    }
+
+    private func lists(_ scalar: Unicode.Scalar) -> Bool {
+        var isListed =
+            categories == .max || ranges.contains { $0.contains(scalar.value) }
+            || classes.contains { $0.kind.contains(scalar) != $0.isInverted }
         if !isListed, categories != 0 {
             let category = scalar.properties.generalCategory
             let index = Self.categoryNames.firstIndex { $0.value == category } ?? 0
             isListed = categories >> UInt32(index) & 1 == 1
         }
-        return isListed != isInverted
+        return isListed
     }
 }

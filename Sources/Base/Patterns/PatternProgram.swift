@@ -163,7 +163,7 @@ package struct PatternRun: Sendable {
             step += 1
             steps += waiting.count
             if byte >= 0x80 {
-                takeWide(beginningWith: byte)
+                takeWide()
                 continue
             }
             for place in waiting {
@@ -175,21 +175,18 @@ package struct PatternRun: Sendable {
         return isAccepted
     }
 
-    /// Reads the rest of a character outside ASCII. The text is valid UTF-8, since it is a string's.
-    private mutating func takeWide(beginningWith first: UInt8) {
-        let length = (~first).leadingZeroBitCount
-        let rest = text[position..<position + length - 1]
-        let value = rest.reduce(UInt32(first & (0x7f >> length))) { $0 << 6 | UInt32($1 & 0x3f) }
-        position = rest.endIndex
-        guard let scalar = Unicode.Scalar(value) else { return }
+    /// Takes the character outside ASCII whose first byte was just passed.
+    private mutating func takeWide() {
+        guard let scalar = text.scalar(at: position - 1) else { return }
+        position += UTF8.width(scalar) - 1
         for place in waiting {
             guard let set = program.wide[place] else { continue }
-            steps += 4 + set.ranges.count
+            steps += set.cost
             if set.contains(scalar) { follow(place + 1) }
         }
     }
 
-    /// Goes from an instruction as far as no character is needed.
+    /// Follows the instructions from `start` up to those that take a character.
     private mutating func follow(_ start: Int) {
         pending.append(start)
         while let place = pending.popLast() {

@@ -50,17 +50,21 @@ package struct PatternReplacement: Sendable {
     package func rewrite(_ name: String) -> String? {
         var whole = PatternRun(of: program)
         whole.begin(name)
-        guard whole.resume(until: .max) == true,
-            let groups = CaptureRun.groups(groupNames.count, of: program, in: name)
-        else { return nil }
+        guard whole.resume(until: .max) == true else { return nil }
+        let text = Array(name.utf8)
+        var run = CaptureRun(program, groups: groupNames.count, .preferred, in: text)
+        guard let marks = run.match(charge: { _ in }) else { return nil }
         var bytes: [UInt8] = []
         for piece in pieces {
             switch piece {
             case .byte(let byte): bytes.append(byte)
-            case .group(let number): bytes += groups[number]
+            case .group(let number):
+                if marks[2 * number] >= 0 {
+                    bytes += text[marks[2 * number]..<marks[2 * number + 1]]
+                }
             }
         }
-        return String(decoding: bytes + name.utf8.dropFirst(groups[0].count), as: UTF8.self)
+        return String(decoding: bytes + text[marks[1]...], as: UTF8.self)
     }
 
     /// Reads what follows a dollar sign. A number has as many digits as still name a group.

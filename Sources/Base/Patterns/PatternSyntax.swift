@@ -8,7 +8,7 @@ indirect enum PatternSyntax: Sendable {
     case alternatives([PatternSyntax])
     /// At least `minimum` times, and at most `maximum` times if there is one.
     case repetition(PatternSyntax, minimum: Int, maximum: Int?, isLazy: Bool = false)
-    /// A group that captures, numbered from 1. Only a pattern in Java's syntax has them.
+    /// A group that captures, numbered from 1. Only Java's and PostgreSQL's patterns have them.
     case group(PatternSyntax, number: Int)
 }
 
@@ -18,10 +18,24 @@ enum PatternAssertion: Sendable {
     case end
     case wordBoundary
     case noWordBoundary
+    case lineStart
+    case lineEnd
+    /// PostgreSQL's words have letters outside ASCII too.
+    case wordStart, wordEnd, wordEdge, noWordEdge
 
     /// Whether it holds before `text[position]`.
     func holds(in text: [UInt8], at position: Int) -> Bool {
-        switch self {
+        var isAfterWord: Bool {
+            text.scalar(before: position).map(ScalarClass.word.contains) == true
+        }
+        var isAtWord: Bool { text.scalar(at: position).map(ScalarClass.word.contains) == true }
+        return switch self {
+        case .lineStart: position == 0 || text[position - 1] == 0x0a
+        case .lineEnd: position == text.count || text[position] == 0x0a
+        case .wordStart: !isAfterWord && isAtWord
+        case .wordEnd: isAfterWord && !isAtWord
+        case .wordEdge: isAfterWord != isAtWord
+        case .noWordEdge: isAfterWord == isAtWord
         case .start: position == 0
         case .end: position == text.count
         case .wordBoundary: Self.isBoundary(in: text, at: position)

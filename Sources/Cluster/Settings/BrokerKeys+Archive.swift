@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// Settings of tiered storage.
 extension ConfigurationKey {
     static let archiveKeys = bucketKeys + tieringKeys + archiveTestKeys

@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// Settings of the active controller's balancer.
 extension ConfigurationKey {
     static let balanceKeys: [ConfigurationKey] = [

@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// Settings of compaction: those of the work itself, and the defaults of topic settings.
 extension ConfigurationKey {
     static let logCleanerKeys: [ConfigurationKey] = [

@@ -1,4 +1,5 @@
 internal import ApusMetadata
+internal import ApusPrimitives
 
 /// Settings of groups of the new consumer protocol (KIP-848).
 extension ConfigurationKey {

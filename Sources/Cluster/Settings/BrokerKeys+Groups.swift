@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// Settings of consumer groups and of the topic that holds their offsets.
 extension ConfigurationKey {
     static let groupKeys: [ConfigurationKey] = [

@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// Settings of logs. Most are the defaults of topic settings; which, `topicKeys` says.
 extension ConfigurationKey {
     static let logSegmentKeys: [ConfigurationKey] = [

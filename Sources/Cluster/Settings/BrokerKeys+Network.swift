@@ -1,3 +1,4 @@
+internal import ApusPrimitives
 internal import ApusSecurity
 
 /// Settings of listeners and connections.

@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// Settings of the node, its directories, the quorum, and what applies to topics as a whole.
 extension ConfigurationKey {
     static let nodeKeys: [ConfigurationKey] = [

@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// Settings of the metadata quorum and of the brokers' sessions with it.
 extension ConfigurationKey {
     static let quorumKeys: [ConfigurationKey] = [

@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// Settings of how this broker's replicas are read, compared and mended.
 extension ConfigurationKey {
     static let replicaKeys: [ConfigurationKey] = [

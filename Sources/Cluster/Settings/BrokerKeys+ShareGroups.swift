@@ -1,4 +1,5 @@
 internal import ApusMetadata
+internal import ApusPrimitives
 internal import ApusRecordFormat
 
 /// Settings of share groups (KIP-932) and of the topic that holds their state.

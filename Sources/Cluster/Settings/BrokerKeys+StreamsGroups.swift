@@ -1,4 +1,5 @@
 internal import ApusMetadata
+internal import ApusPrimitives
 
 /// Settings of streams groups (KIP-1071).
 extension ConfigurationKey {

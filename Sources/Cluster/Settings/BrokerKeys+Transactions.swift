@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// Settings of transactions and of the topic that holds their state.
 extension ConfigurationKey {
     static let transactionKeys: [ConfigurationKey] = [

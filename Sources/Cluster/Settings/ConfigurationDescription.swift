@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// One setting as DescribeConfigs shows it.
 package struct ConfigurationEntry: Sendable {
     /// A value for the same setting that was given under some name, somewhere.

@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// docs/config.md, made from the declarations.
 package enum ConfigurationDocumentation {
     /// Ends without a line feed, as what `print` takes.
@@ -95,20 +97,14 @@ package enum ConfigurationDocumentation {
             "|---|---|---|---|---|---|",
         ]
             + keys.filter { !$0.isInternal }.map { key in
-                let limit = key.limit.description.map { ", \($0)" } ?? ""
                 let names = key.synonyms.map { "`\($0.name)`" }.joined(separator: ", ")
-                let cells = [
-                    "`\(key.name)`", key.kind.name + limit, defaultText(key),
-                    hasSynonyms ? names : key.update.rawValue, key.importance.rawValue,
-                    meaning(key),
-                ]
+                let cells =
+                    key.declaration.cells + [
+                        hasSynonyms ? names : key.update.rawValue, key.importance.rawValue,
+                        meaning(key),
+                    ]
                 return "| " + cells.joined(separator: " | ") + " |"
             }
-    }
-
-    private static func defaultText(_ key: ConfigurationKey) -> String {
-        guard let text = key.defaultText else { return "none" }
-        return text.isEmpty ? "empty" : "`\(text)`"
     }
 
     private static func meaning(_ key: ConfigurationKey) -> String {

@@ -1,5 +1,5 @@
 internal import ApusMetadata
-internal import ApusPrimitives
+package import ApusPrimitives
 
 // Configuration, from the text in a file to the typed values the server works with:
 // declarations (this type; `BrokerKeys+*.swift`, `TopicKeys.swift`, `GroupConfiguration.swift`; names taken without effect or
@@ -9,11 +9,14 @@ internal import ApusPrimitives
 // (`ConfigurationRules`, `ConfigurationDescription.swift`), docs/config.md
 // (`ConfigurationDocumentation`), the daemons' arguments (`CommandLine.swift`).
 
-/// The declaration of one setting: everything there is to know about it, in one place.
+/// One setting of a broker, a topic or a group: its declaration, and what Kafka knows of a setting besides.
 ///
 /// Parsing, validation, DescribeConfigs and docs/config.md all read these; nothing else states a
 /// name, a default or a range. The tables are `brokerKeys`, `topicKeys` and `ownGroupKeys`.
 package struct ConfigurationKey: Sendable {
+    package typealias Kind = SettingDeclaration.Kind
+    package typealias Limit = SettingDeclaration.Limit
+
     package enum Importance: String, Sendable { case high, medium, low }
 
     /// When a new value of a broker setting can take effect.
@@ -41,16 +44,10 @@ package struct ConfigurationKey: Sendable {
         package let factor: Int64
     }
 
-    package let name: String
-    package let kind: Kind
-    /// As it would stand in a file; nil where there is no value unless one is given.
-    package let defaultText: String?
-    package let limit: Limit
+    package let declaration: SettingDeclaration
     package let importance: Importance
     package let update: Update
     package let effect: Effect
-    /// For operators: one sentence or a few.
-    package let documentation: String
     /// Of a topic's or a group's setting: the broker settings behind it, the one that wins first.
     package let synonyms: [Synonym]
     /// Kept out of the documentation and of DescribeConfigs.
@@ -61,17 +58,20 @@ package struct ConfigurationKey: Sendable {
         _ importance: Importance, update: Update = .readOnly, effect: Effect = .full,
         synonyms: [Synonym] = [], isInternal: Bool = false, _ documentation: String
     ) {
-        self.name = name
-        self.kind = kind
-        self.defaultText = defaultText
-        self.limit = limit
+        declaration = SettingDeclaration(
+            name, kind, default: defaultText, limit: limit, documentation)
         self.importance = importance
         self.update = update
         self.effect = effect
         self.synonyms = synonyms
         self.isInternal = isInternal
-        self.documentation = documentation
     }
+
+    package var name: String { declaration.name }
+    package var kind: Kind { declaration.kind }
+    package var defaultText: String? { declaration.defaultText }
+    package var limit: Limit { declaration.limit }
+    package var documentation: String { declaration.documentation }
 
     /// Never shown to a client.
     package var isSensitive: Bool { kind == .password }
@@ -89,7 +89,7 @@ package struct ConfigurationKey: Sendable {
     package func problem(with text: String) -> String? {
         let most = MetadataLogCodec.stringLimit
         if text.utf8.count > most { return "has \(text.utf8.count) bytes; the limit is \(most)" }
-        return kind.problem(with: text) ?? limit.problem(with: text, kind: kind)
+        return declaration.problem(with: text)
     }
 
     /// The value itself, or where it is a number below the least, that; nil for what is no value.
@@ -118,116 +118,11 @@ package struct ConfigurationKey: Sendable {
     }
 }
 
-extension ConfigurationKey {
-    /// A setting's type. The raw value is DescribeConfigs' type code.
-    package enum Kind: Int8, Sendable {
-        case boolean = 1
-        case string = 2
-        case int = 3
-        case short = 4
-        case long = 5
-        case double = 6
-        case list = 7
-        case password = 9
-
-        package var name: String {
-            switch self {
-            case .boolean: "boolean"
-            case .string: "string"
-            case .int: "int"
-            case .short: "short"
-            case .long: "long"
-            case .double: "double"
-            case .list: "list"
-            case .password: "password"
-            }
-        }
-
-        /// The whole numbers of the type, or nil where it has none.
-        package var wholeNumbers: ClosedRange<Int64>? {
-            switch self {
-            case .short: Int64(Int16.min)...Int64(Int16.max)
-            case .int: Int64(Int32.min)...Int64(Int32.max)
-            case .long: Int64.min...Int64.max
-            case .boolean, .string, .double, .list, .password: nil
-            }
-        }
-
-        package func problem(with text: String) -> String? {
-            let trimmed = ConfigurationText.trim(text)
-            if let range = wholeNumbers {
-                if let number = Int64(trimmed), range.contains(number) { return nil }
-                return
-                    "is not a whole number from \(range.lowerBound) to \(range.upperBound)"
-            }
-            switch self {
-            case .boolean:
-                return ConfigurationText.boolean(trimmed) == nil ? "is neither true nor false" : nil
-            case .double:
-                guard let number = Double(trimmed), number.isFinite else {
-                    return "is not a number"
-                }
-                return nil
-            case .int, .short, .long, .string, .list, .password:
-                return nil
-            }
-        }
-    }
-
-    /// The values a setting takes, beyond what its type says.
-    package enum Limit: Sendable {
-        case any
-        case atLeast(Int64)
-        case between(Int64, Int64)
-        /// The range, or one value outside it that means something of its own.
-        case betweenOr(Int64, Int64, Int64)
-        case fraction
-        case oneOf([String])
-        /// The same in any letter case. The values are in lower case.
-        case oneOfAnyCase([String])
-        /// Of a list: each element is one of these.
-        case elements([String])
-        /// Of a list: replicas as `partition:broker`, or `*` alone for all of them.
-        case replicas
-        /// Where a share group starts.
-        case offsetReset
-
-        /// For people; nil where everything goes.
-        package var description: String? {
-            switch self {
-            case .any: nil
-            case .atLeast(let least): "at least \(least)"
-            case .between(let least, let most): "\(least) to \(most)"
-            case .betweenOr(let least, let most, let other): "\(least) to \(most), or \(other)"
-            case .fraction: "0 to 1"
-            case .oneOf(let values): "one of \(values.joined(separator: ", "))"
-            case .oneOfAnyCase(let values): "one of \(values.joined(separator: ", ")) (any case)"
-            case .elements(let values): "any of \(values.joined(separator: ", "))"
-            case .replicas: "partition:broker, or * alone"
-            case .offsetReset: "earliest, latest, or by_duration:PnDTnHnMn.nS"
-            }
-        }
-
-        /// `text` has already passed as the setting's kind.
-        package func problem(with text: String, kind: Kind) -> String? {
-            let trimmed = ConfigurationText.trim(text)
-            let number = Int64(trimmed) ?? 0
-            let good: Bool
-            switch self {
-            case .any: good = true
-            case .atLeast(let least): good = number >= least
-            case .between(let least, let most): good = (least...most).contains(number)
-            case .betweenOr(let least, let most, let other):
-                good = (least...most).contains(number) || number == other
-            case .fraction: good = (0...1).contains(Double(trimmed) ?? -1)
-            case .oneOf(let values): good = values.contains(trimmed)
-            case .oneOfAnyCase(let values): good = values.contains(trimmed.lowercased())
-            case .elements(let values):
-                good = ConfigurationText.list(text).allSatisfy(values.contains)
-            case .replicas: good = ThrottledReplicas(text) != nil
-            case .offsetReset: good = ShareGroupSettings.OffsetReset(trimmed) != nil
-            }
-            return good ? nil : "is not allowed: \(description ?? "")"
-        }
+extension SettingDeclaration.Limit {
+    /// Of a list: replicas as `partition:broker`, or `*` alone for all of them.
+    static let replicas = form("partition:broker, or * alone") { ThrottledReplicas($0) != nil }
+    /// Where a share group starts.
+    static let offsetReset = form("earliest, latest, or by_duration:PnDTnHnMn.nS") {
+        ShareGroupSettings.OffsetReset(ConfigurationText.trim($0)) != nil
     }
 }

@@ -1,4 +1,5 @@
 internal import ApusMetadata
+internal import ApusPrimitives
 
 /// The settings of a single group: its own, else the broker's. The coordinators work with them as
 /// `ConsumerGroupSettings`, `ShareGroupSettings` and `StreamsGroupSettings`.

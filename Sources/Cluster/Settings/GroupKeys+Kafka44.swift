@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// The settings of single groups that Kafka 4.4 adds, apart from those of dead letters.
 extension ConfigurationKey {
     static let groupKeysOfKafka44: [ConfigurationKey] =

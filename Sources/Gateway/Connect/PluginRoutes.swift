@@ -48,7 +48,7 @@ struct PluginRoutes {
         guard let entry = entries.first(where: { $0.isNamed(name) }) else {
             throw Self.unknown(name, status: 404)
         }
-        let definitions: [SettingDefinition]
+        let definitions: [SettingDeclaration]
         if entry.isConnector {
             let settings = ConnectSettings([("connector.class", name)])
             definitions = ConnectorPlan(settings, host: cluster.host).definitions
@@ -82,10 +82,12 @@ struct PluginRoutes {
         let all = definitions + reader.definitions
         let configs = all.enumerated().map { index, definition -> JSONValue in
             let errors = problems.filter { $0.name.exact == definition.name.exact }
+            let choices =
+                if case .oneOfAnyCase(let names) = definition.limit { names } else { [String]() }
             let value: JSONValue = [
                 "name": .string(definition.name),
-                "value": .optional(shown[definition.name] ?? definition.defaultValue),
-                "recommended_values": .array(definition.choices.map(JSONValue.string)),
+                "value": .optional(shown[definition.name] ?? definition.defaultText),
+                "recommended_values": .array(choices.map(JSONValue.string)),
                 "errors": .array(errors.map { .string($0.text) }), "visible": true,
             ]
             return ["definition": Self.json(of: definition, order: index + 1), "value": value]
@@ -96,11 +98,11 @@ struct PluginRoutes {
         ]
     }
 
-    private static func json(of definition: SettingDefinition, order: Int) -> JSONValue {
+    private static func json(of definition: SettingDeclaration, order: Int) -> JSONValue {
         [
-            "name": .string(definition.name), "type": .string(definition.kind.rawValue),
+            "name": .string(definition.name), "type": .string(definition.kind.name.uppercased()),
             "required": .bool(definition.isRequired),
-            "default_value": .optional(definition.defaultValue),
+            "default_value": .optional(definition.defaultText),
             "importance": definition.isRequired ? "HIGH" : "MEDIUM",
             "documentation": .string(definition.documentation), "group": .string(group),
             "order_in_group": .integer(order), "width": "NONE",

@@ -70,15 +70,9 @@ enum GatewayCommandLine {
     }
 
     private static var help: String {
-        let rows =
-            [("bootstrap.servers", "the cluster (127.0.0.1:9092)")]
-            + GatewayKey.all.map { ($0.name, $0.help) }
-            + [
-                ("connect.encryption.key.file", "a file with the value of connect.encryption.key"),
-                ("schema.registry.url", "another registry, from which records and SQL get schemas"),
-                ("kafkastore.*", "a property of the Kafka client, such as security.protocol"),
-                ("ssl.*", "the key store and trust store of https listeners, by Kafka's names"),
-            ]
+        let rows = (GatewayKey.others + GatewayKey.all.map(\.declaration)).map {
+            ($0.name, $0.documentation + ($0.defaultText.map { " (\($0))" } ?? ""))
+        }
         let table = rows.map {
             "  \($0)\(String(repeating: " ", count: max(37 - $0.count, 1)))\($1)"
         }

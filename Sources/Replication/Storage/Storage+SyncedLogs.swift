@@ -2,7 +2,7 @@ internal import ApusLogEngine
 package import ApusMetadata
 package import ApusPrimitives
 internal import ApusSettings
-package import ApusWireProtocol
+internal import ApusWireProtocol
 
 /// Keeps each directory's `SyncedLogs` true. They let a replica be elected after a power cut while another one
 /// is still down (`LogComparison`), and `__transaction_state` go on without a gap.

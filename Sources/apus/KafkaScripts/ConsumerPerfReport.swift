@@ -1,7 +1,7 @@
 internal import ApusArguments
 internal import ApusClient
 internal import ApusPrimitives
-internal import ApusSQL
+internal import ApusTime
 internal import Synchronization
 
 /// The figures of `kafka-consumer-perf-test.sh`. The measurement begins when this is created.

@@ -1,9 +1,10 @@
 import ApusClient
+import ApusTestSupport
 import ApusWireProtocol
 import Foundation
 import Testing
 
-@Suite("The table of errors") struct ErrorTableTests {
+@Suite("The table of errors", .needsOptimiser) struct ErrorTableTests {
     private static var markdown: String {
         let lines = ErrorTable.rows.map { row in
             let apis = row.apis.isEmpty ? "any" : row.apis.map(\.name).joined(separator: ", ")

@@ -8,7 +8,7 @@ import Testing
 ///
 /// By default it runs a sample. `APUS_CLIENT_FAULTS=all` runs every case, `rows` one code for each
 /// row of the table at each site, and any other text the cases whose descriptions contain it.
-@Suite("Every fault in every response") struct FaultMatrixTests {
+@Suite("Every fault in every response", .needsOptimiser) struct FaultMatrixTests {
     private static let choice = ProcessInfo.processInfo.environment["APUS_CLIENT_FAULTS"]
 
     private static func chosen(_ cases: [FaultCase]) -> [FaultCase] {

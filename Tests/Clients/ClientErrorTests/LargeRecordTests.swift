@@ -1,8 +1,9 @@
 import ApusClient
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
-@Suite("A record so large that the broker hangs up") struct LargeRecordTests {
+@Suite("A record so large that the broker hangs up", .needsOptimiser) struct LargeRecordTests {
     /// Sends a small record, then one of 3,000 bytes with small ones behind it.
     private func send(_ trial: Trial) -> [String] {
         trial.settings.producer.maxRequestSize = 1000

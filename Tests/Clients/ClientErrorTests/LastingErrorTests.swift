@@ -1,8 +1,9 @@
 import ApusClient
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
-@Suite("Errors that pass, and errors that last") struct LastingErrorTests {
+@Suite("Errors that pass, and errors that last", .needsOptimiser) struct LastingErrorTests {
     private func trial(_ program: Program, _ api: APIKey, _ code: ErrorCode, isLasting: Bool) throws
         -> Trial
     {

@@ -1,10 +1,11 @@
 import ApusClient
 import ApusNetworking
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A client on a slow link") struct SlowLinkTests {
+@Suite("A client on a slow link", .needsOptimiser) struct SlowLinkTests {
     @Test("a response that keeps arriving does not time out") func largeResponse() throws {
         let trial = try Trial(nil)
         trial.broker.log.padding = String(repeating: "x", count: 200_000)

@@ -21,9 +21,9 @@ import Testing
             ("-4294967296", "/wAAAAA="), ("18446744073709551616.0", "CgAAAAAAAAAA"),
         ])
     func decimals(text: String, base64: String) throws {
-        let number = try #require(ConnectDecimal(text.utf8))
+        let number = try #require(BigDecimal(text.utf8))
         #expect(Base64.encode(bytes: number.unscaled).text == base64)
-        #expect(ConnectDecimal(unscaled: number.unscaled, scale: number.scale)?.description == text)
+        #expect(BigDecimal(unscaled: number.unscaled, scale: number.scale)?.description == text)
     }
 
     @Test("JSON with a schema is written again as it was read, also when the schema is known")

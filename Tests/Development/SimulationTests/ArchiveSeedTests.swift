@@ -1,7 +1,8 @@
 import ApusSimulation
+import ApusTestSupport
 import Testing
 
-@Suite("Tiered storage in the simulator")
+@Suite("Tiered storage in the simulator", .needsOptimiser)
 struct ArchiveSeedTests {
     @Test("the archive stays whole through each event", arguments: ArchiveSeed.Event.allCases)
     func legal(event: ArchiveSeed.Event) throws {

@@ -1,10 +1,11 @@
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("The checker of an archive's sequence numbers") struct ArchivedLogTests {
+@Suite("The checker of an archive's sequence numbers", .needsOptimiser) struct ArchivedLogTests {
     /// What it says of the last of these batches of one record. nil among them is a gap.
     private func problem(of sequences: [Int32?], isTransactional: Bool = false) throws -> String? {
         var log = ArchivedLog()

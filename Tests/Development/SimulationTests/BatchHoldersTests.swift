@@ -1,9 +1,10 @@
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("The nodes that hold an acknowledged batch")
+@Suite("The nodes that hold an acknowledged batch", .needsOptimiser)
 struct BatchHoldersTests {
     @Test(
         "a leader without the batch counts only if it lost power since", arguments: [true, false])

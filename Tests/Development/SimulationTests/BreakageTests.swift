@@ -1,8 +1,9 @@
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("One broken node costs neither writes nor records")
+@Suite("One broken node costs neither writes nor records", .needsOptimiser)
 struct BreakageTests {
     /// `simulate breakages` runs all cases. A prime step meets every harm and every kind of file.
     private static let step = 13

@@ -1,8 +1,9 @@
 import ApusSimulation
+import ApusTestSupport
 import Synchronization
 import Testing
 
-@Suite("The server in the simulator")
+@Suite("The server in the simulator", .needsOptimiser)
 struct BrokerSeedTests {
     @Test(
         "what clients are promised is kept, whatever goes wrong",

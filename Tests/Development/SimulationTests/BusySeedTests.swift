@@ -1,7 +1,8 @@
 import ApusSimulation
+import ApusTestSupport
 import Testing
 
-@Suite("A busy server in the simulator")
+@Suite("A busy server in the simulator", .needsOptimiser)
 struct BusySeedTests {
     @Test("whoever wants little gets it soon, whatever others do", arguments: 1...3)
     func legal(seed: UInt64) throws {

@@ -1,12 +1,13 @@
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
 /// What the checkers accuse, and what they let pass, shown to them without a server.
-@Suite("The checkers of the simulator")
+@Suite("The checkers of the simulator", .needsOptimiser)
 struct CheckTests {
     private let clock = SimulatedClock()
     private let judge: Judge

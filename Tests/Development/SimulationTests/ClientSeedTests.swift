@@ -1,7 +1,8 @@
 import ApusSimulation
+import ApusTestSupport
 import Testing
 
-@Suite("ApusClient in the simulator")
+@Suite("ApusClient in the simulator", .needsOptimiser)
 struct ClientSeedTests {
     @Test("its programs lose and repeat nothing, and a seed runs the same way twice")
     func legal() throws {

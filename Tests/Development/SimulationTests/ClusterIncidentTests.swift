@@ -1,11 +1,12 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("Broken machines and recoveries in cluster runs")
+@Suite("Broken machines and recoveries in cluster runs", .needsOptimiser)
 struct ClusterIncidentTests {
     @Test(
         "the cluster keeps its promises through an incident",

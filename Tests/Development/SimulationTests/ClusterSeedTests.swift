@@ -1,7 +1,8 @@
 import ApusSimulation
+import ApusTestSupport
 import Testing
 
-@Suite("A cluster in the simulator")
+@Suite("A cluster in the simulator", .needsOptimiser)
 struct ClusterSeedTests {
     @Test("what clients are promised is kept, whatever goes wrong, and a run can be repeated")
     func legal() throws {

@@ -2,12 +2,13 @@ import ApusLogEngine
 import ApusLogInspection
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
 /// In a `JournalScene`, frames 0 to 2 have offsets 1 to 3 of both logs, and fill one sector each.
-@Suite("A damaged journal")
+@Suite("A damaged journal", .needsOptimiser)
 struct DamagedJournalTests {
     /// Positions in a frame.
     private static let (length, firstPartition, firstBatch) = (13, 22, 80)

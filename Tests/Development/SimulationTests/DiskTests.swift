@@ -1,8 +1,9 @@
 import ApusPrimitives
 import ApusSimulation
+import ApusTestSupport
 import Testing
 
-@Suite("A simulated disk")
+@Suite("A simulated disk", .needsOptimiser)
 struct DiskTests {
     private let disk = SimulatedDisk()
 

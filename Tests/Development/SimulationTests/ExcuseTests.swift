@@ -1,9 +1,10 @@
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("The limits of excuses")
+@Suite("The limits of excuses", .needsOptimiser)
 struct ExcuseTests {
     private let clock = SimulatedClock()
     private let judge: Judge

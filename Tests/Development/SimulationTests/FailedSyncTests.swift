@@ -1,10 +1,11 @@
 import ApusLogEngine
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A failed sync is never missed") struct FailedSyncTests {
+@Suite("A failed sync is never missed", .needsOptimiser) struct FailedSyncTests {
     private static let last = "/logs/t-6/" + LogFileName.name(.zero, .log)
 
     @Test(

@@ -3,9 +3,10 @@ import ApusLogInspection
 import ApusPrimitives
 import ApusRecordFormat
 import ApusSimulation
+import ApusTestSupport
 import Testing
 
-@Suite("A bit flips in what was synced")
+@Suite("A bit flips in what was synced", .needsOptimiser)
 struct FlipTests {
     private static let partition = TopicPartition(topic: "t", partition: PartitionIndex(0))
     private static let path = "/logs"

@@ -3,11 +3,12 @@ import ApusLogInspection
 import ApusPrimitives
 import ApusRecordFormat
 import ApusSimulation
+import ApusTestSupport
 import Testing
 
 /// The log has five segments of three offsets. Its leader epochs begin at 0, 4 and 10. One transaction begins at 1
 /// and is aborted at 5, and another begins at 7 and is aborted at 13.
-@Suite("A log takes lost records back in place") struct GapFillTests {
+@Suite("A log takes lost records back in place", .needsOptimiser) struct GapFillTests {
     private let id = TopicPartition(topic: "t", partition: PartitionIndex(0))
     private let end = Offset(15)
     private let whole: DiskState

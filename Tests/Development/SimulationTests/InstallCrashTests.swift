@@ -3,9 +3,10 @@ import ApusLogInspection
 import ApusPrimitives
 import ApusRecordFormat
 import ApusSimulation
+import ApusTestSupport
 import Testing
 
-@Suite("A power cut during an install or an eviction") struct InstallCrashTests {
+@Suite("A power cut during an install or an eviction", .needsOptimiser) struct InstallCrashTests {
     private let id = TopicPartition(topic: "t", partition: PartitionIndex(0))
     private let head = ArchiveHead(
         archive: UUID128(high: 1, low: 1), version: 1, manifest: UUID128(high: 2, low: 2),

@@ -1,9 +1,11 @@
 import ApusLogEngine
 import ApusPrimitives
 import ApusSimulation
+import ApusTestSupport
 import Testing
 
-@Suite("Which lives of a broker left a log directory with all that they had written")
+@Suite(
+    "Which lives of a broker left a log directory with all that they had written", .needsOptimiser)
 struct IntactIncarnationsTests {
     private let first = UUID128(high: 1, low: 1)
     private let second = UUID128(high: 2, low: 2)

@@ -1,7 +1,8 @@
 import ApusSimulation
+import ApusTestSupport
 import Testing
 
-@Suite("A cluster with interleaved threads")
+@Suite("A cluster with interleaved threads", .needsOptimiser)
 struct InterleavedSeedTests {
     @Test("keeps its promises, and a run can be repeated")
     func legal() throws {

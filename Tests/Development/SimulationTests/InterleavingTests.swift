@@ -1,9 +1,10 @@
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("Threads that the simulator interleaves")
+@Suite("Threads that the simulator interleaves", .needsOptimiser)
 struct InterleavingTests {
     /// One process with background threads and nothing else.
     private final class Process: @unchecked Sendable {

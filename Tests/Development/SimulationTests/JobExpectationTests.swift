@@ -1,9 +1,10 @@
 import ApusEvents
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("What the simulator expects of a stream job")
+@Suite("What the simulator expects of a stream job", .needsOptimiser)
 struct JobExpectationTests {
     private let topic = JobPlan.Topic(name: "input", partitions: 1)
 

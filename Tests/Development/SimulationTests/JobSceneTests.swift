@@ -1,9 +1,10 @@
 import ApusEvents
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("Scripted scenes of stream jobs")
+@Suite("Scripted scenes of stream jobs", .needsOptimiser)
 struct JobSceneTests {
     private let topic = JobPlan.Topic(name: "input", partitions: 1)
     private let catchUp = JobScript.Step.catchUp(milliseconds: 1000)

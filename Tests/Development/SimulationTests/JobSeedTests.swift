@@ -1,8 +1,9 @@
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("Stream jobs in the simulator")
+@Suite("Stream jobs in the simulator", .needsOptimiser)
 struct JobSeedTests {
     @Test(
         "a generated job equals its model on a store and on a broker, and a seed runs the same way twice"

@@ -2,6 +2,7 @@ import ApusLogEngine
 import ApusLogInspection
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import LogCore
 import Testing
 
@@ -63,7 +64,7 @@ struct JournalScene {
     var afterPowerCut: DiskState { disk.state.after(.nothing) }
 }
 
-@Suite("The journal")
+@Suite("The journal", .needsOptimiser)
 struct JournalTests {
     @Test("one write and one sync commit many logs")
     func oneSync() throws {

@@ -1,12 +1,13 @@
 import ApusLogEngine
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-/// docs/reference/limits.md has each of these.
-@Suite("Defects for which a seed can fail") struct KnownDefectTests {
+/// docs/reference/rare-cases.md has each of these.
+@Suite("Defects for which a seed can fail", .needsOptimiser) struct KnownDefectTests {
     private func send(to log: Log) throws {
         var builder = RecordBatchBuilder(
             producer: .init(id: ProducerID(1), epoch: ProducerEpoch(0), baseSequence: 0))

@@ -1,12 +1,13 @@
 import ApusLogEngine
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
 /// The judges of logs on a simulated disk, before whom wrong logs are brought.
-@Suite("Judges of logs find what is wrong")
+@Suite("Judges of logs find what is wrong", .needsOptimiser)
 struct LogCheckTests {
     /// One record in a batch of its own; without value a tombstone.
     private struct Entry {

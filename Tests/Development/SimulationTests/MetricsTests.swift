@@ -1,9 +1,10 @@
 import ApusNetworking
 import ApusPrimitives
 import ApusSimulation
+import ApusTestSupport
 import Testing
 
-@Suite("Metrics in the simulator")
+@Suite("Metrics in the simulator", .needsOptimiser)
 struct MetricsTests {
     /// One that connects and keeps what comes.
     private final class Browser: ConnectionHandler, @unchecked Sendable {

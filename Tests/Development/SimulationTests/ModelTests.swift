@@ -1,7 +1,8 @@
 import ApusSimulation
+import ApusTestSupport
 import Testing
 
-@Suite("Logs and a model of them")
+@Suite("Logs and a model of them", .needsOptimiser)
 struct ModelTests {
     @Test(
         "random operations leave a log as the model says",

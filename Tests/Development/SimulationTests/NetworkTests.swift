@@ -1,9 +1,10 @@
 import ApusNetworking
 import ApusPrimitives
 import ApusSimulation
+import ApusTestSupport
 import Testing
 
-@Suite("Time and network in one thread")
+@Suite("Time and network in one thread", .needsOptimiser)
 struct NetworkTests {
     @Test("what is scheduled happens by its time, and what has one time in order")
     func agenda() {

@@ -1,8 +1,9 @@
 import ApusSimulation
+import ApusTestSupport
 import Testing
 
 /// Seed 5 has a single node, and seed 1 has three.
-@Suite("An operator of a tiered cluster in the simulator")
+@Suite("An operator of a tiered cluster in the simulator", .needsOptimiser)
 struct OperatorStoryTests {
     @Test("a topic that is deleted and then restored is not swept", arguments: [5, 1])
     func deletedTopics(seed: UInt64) throws { try ArchiveSeed(seed: seed).play(.deletedTopics) }

@@ -4,12 +4,13 @@ import ApusMetadata
 import ApusObjectStorage
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
 /// A single node with a story's two topics. The bucket has no mishap but the one that a test arranges.
-@Suite("An operator's story at an awkward moment")
+@Suite("An operator's story at an awkward moment", .needsOptimiser)
 final class OperatorTimingTests {
     private let seed: ArchiveSeed
     private let story: StoryRun

@@ -2,11 +2,12 @@ import ApusLogEngine
 import ApusPrimitives
 import ApusRecordFormat
 import ApusSimulation
+import ApusTestSupport
 import Testing
 
 /// What losses of power once broke, each in the shortest course of events that shows it. Every
 /// moment of that is tried with many ways to end there.
-@Suite("What losses of power once broke")
+@Suite("What losses of power once broke", .needsOptimiser)
 struct PowerCutTests {
     private static let log = TopicPartition(topic: "t", partition: PartitionIndex(0))
 

@@ -1,9 +1,10 @@
 import ApusLogEngine
 import ApusPrimitives
 import ApusSimulation
+import ApusTestSupport
 import Testing
 
-@Suite("Power lost at every moment")
+@Suite("Power lost at every moment", .needsOptimiser)
 struct ScheduleTests {
     @Test(
         "each moment of each schedule leaves a legal log with all that was acknowledged",
@@ -94,7 +95,7 @@ struct ScheduleTests {
     }
 }
 
-@Suite("Disks that lie are found out")
+@Suite("Disks that lie are found out", .needsOptimiser)
 struct DefectTests {
     @Test(
         "a lie breaks a promise within a few seeds",

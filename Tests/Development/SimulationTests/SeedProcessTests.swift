@@ -1,3 +1,4 @@
+import ApusTestSupport
 import Foundation
 import Testing
 
@@ -37,7 +38,7 @@ private struct Run {
     }
 }
 
-@Suite("Seeds in processes")
+@Suite("Seeds in processes", .needsOptimiser)
 struct SeedProcessTests {
     @Test("seeds that are all legal are counted, with code 0")
     func legal() throws {

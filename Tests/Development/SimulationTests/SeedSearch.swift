@@ -1,4 +1,5 @@
 import ApusSimulation
+import ApusTestSupport
 import Testing
 
 /// A list of ways to break something, with one that does nothing.
@@ -39,7 +40,7 @@ func searchSeeds<Kind: Breakage>(
         sourceLocation: sourceLocation)
 }
 
-@Suite("The search for a seed that shows a sabotage")
+@Suite("The search for a seed that shows a sabotage", .needsOptimiser)
 struct SeedSearchTests {
     @Test(
         "goes on past other violations, and repeats the first symptom's seed without the sabotage")

@@ -1,7 +1,8 @@
 import ApusSimulation
+import ApusTestSupport
 import Testing
 
-@Suite("Share groups in the simulator")
+@Suite("Share groups in the simulator", .needsOptimiser)
 struct ShareSeedTests {
     @Test("every record is finished, and a seed runs the same way twice")
     func legal() throws {

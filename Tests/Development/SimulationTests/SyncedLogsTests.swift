@@ -1,12 +1,14 @@
 import ApusLogEngine
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("The list of synced logs") struct SyncedLogsTests {
+@Suite("The list of synced logs", .needsOptimiser) struct SyncedLogsTests {
     private let scene: JournalScene
-    private let (first, second) = (UUID128(high: 3, low: 4), UUID128(high: 3, low: 5))
+    private let first = UUID128(high: 3, low: 4)
+    private let second = UUID128(high: 3, low: 5)
     private let synced: SyncedLogs
     private var ids: [TopicPartition] { scene.logs.map(\.topicPartition) }
 

@@ -1,7 +1,8 @@
 import ApusSimulation
+import ApusTestSupport
 import Testing
 
-@Suite("Transactions in the simulator")
+@Suite("Transactions in the simulator", .needsOptimiser)
 struct TransactionSeedTests {
     @Test(
         "transactions are whole, once, and end, whatever goes wrong",

@@ -1,10 +1,11 @@
 import ApusLogEngine
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("Writing back on the simulated disk") struct WriteBackTests {
+@Suite("Writing back on the simulated disk", .needsOptimiser) struct WriteBackTests {
     private let disk = SimulatedDisk(hasVolume: true)
 
     @Test("a power cut takes records that were written back and not synced")

@@ -24,6 +24,14 @@ struct ImportTests {
         }
     }
 
+    @Test("a module is named after its folder, and only LogCore and the programs lack the prefix")
+    func names() {
+        for module in graph.modules {
+            #expect(folder(ofModule: module.target).lowercased() == module.name.lowercased())
+            #expect(module.target.contains("Apus") || module.isProgram || module.name == "LogCore")
+        }
+    }
+
     @Test("a module imports only those before it, so a folder of Sources does too")
     func order() { #expect(graph.disorder == []) }
 
@@ -32,10 +40,10 @@ struct ImportTests {
         let graph = ModuleGraph(
             manifest: """
                 let sources: [Target] = [
-                    cModule("Low/C"),
-                    module("High/A", ["B", "C"]),
+                    cModule("ApusC", "Low/C"),
+                    module("ApusA", "High/A", ["ApusB", "ApusC"]),
                     module(
-                        "Low/B", ["C"], exclude: ["Page"]),
+                        "ApusB", "Low/B", ["ApusC"], exclude: ["Page"]),
                 ]
 
                 """)
@@ -74,6 +82,7 @@ struct ImportTests {
             ("EventsClient", ["Server"]),
             ("EventsSQL", ["Client", "Networking"]),
             ("brokerd", ["SQL"]),
+            ("Connectors", ["SQL"]),
             ("gatewayd", ["Metadata", "Server"]),
             ("apus", ["Coordination", "Replication", "GroupsAndTransactions"]),
             ("Server", ["Client", "Daemon", "Arguments"]),
@@ -117,12 +126,6 @@ private func importedModule(_ line: String) -> String? {
     else { return nil }
     let rest = words[(place + 1)...].drop(while: importKinds.contains)
     return rest.first?.split(separator: ".").first.map(String.init)
-}
-
-/// The folder of a module: the names of all but LogCore have an "Apus" that their folders lack.
-private func folder(ofModule name: String) -> String {
-    if name.hasPrefix("CApus") { return "C" + name.dropFirst(5) }
-    return name.hasPrefix("Apus") ? String(name.dropFirst(4)) : name
 }
 
 private let accessLevels: Set<String> = [

@@ -3,6 +3,8 @@ import Foundation
 /// The modules below `Sources`, as the list `sources` in `Package.swift` declares them.
 struct ModuleGraph {
     struct Module {
+        /// The name by which it is imported.
+        let target: String
         /// Below `Sources`, such as "Storage/Archive" or "LogCore".
         let folder: String
         let imports: Set<String>
@@ -22,11 +24,12 @@ struct ModuleGraph {
     init(manifest: String) {
         let list = manifest.components(separatedBy: "let sources: [Target] = [\n").last ?? ""
         let calls = list.components(separatedBy: "\n]\n")[0]
-            .matches(of: /(\w+)\(\s*"([^"]+)"(?:,\s*\[([^\]]*)\])?/)
+            .matches(of: /(\w+)\(\s*"(\w+)",\s*"([^"]+)"(?:,\s*\[([^\]]*)\])?/)
         modules = calls.map { call in
-            let names = (call.3 ?? "").split { !$0.isLetter && !$0.isNumber }
+            let names = (call.4 ?? "").split { !$0.isLetter && !$0.isNumber }
             return Module(
-                folder: String(call.2), imports: Set(names.map(String.init)),
+                target: String(call.2), folder: String(call.3),
+                imports: Set(names.map { folder(ofModule: String($0)) }),
                 isProgram: call.1 == "program")
         }
     }
@@ -58,4 +61,10 @@ struct ModuleGraph {
                 + (isApart ? ["\(module.name) stands apart from the rest of \(module.group)"] : [])
         }
     }
+}
+
+/// The folder of a module: the names of all but LogCore have an "Apus" that their folders lack.
+func folder(ofModule name: String) -> String {
+    if name.hasPrefix("CApus") { return "C" + name.dropFirst(5) }
+    return name.hasPrefix("Apus") ? String(name.dropFirst(4)) : name
 }

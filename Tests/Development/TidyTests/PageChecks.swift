@@ -3,7 +3,8 @@ import Foundation
 /// The rules for Markdown pages. Each returns one message per violation.
 enum PageChecks {
     private static let generated = [
-        "docs/config.md", "Benchmarks/RESULTS.md", "Benchmarks/KAFKA.md",
+        "docs/config.md", "docs/reference/commands.md", "docs/reference/connector-settings.md",
+        "Benchmarks/RESULTS.md", "Benchmarks/KAFKA.md",
     ]
     private static let months: Set<Substring> = [
         "January", "February", "March", "April", "May", "June", "July", "August", "September",

@@ -2,11 +2,12 @@ import ApusMetadata
 import ApusPrimitives
 import ApusRequests
 import ApusSettings
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A controller that has not loaded the ACLs")
+@Suite("A controller that has not loaded the ACLs", .needsOptimiser)
 struct NodePrincipalTests {
     private static let login = [
         "listeners": "SASL_PLAINTEXT://h:1", "sasl.enabled.mechanisms": "PLAIN",

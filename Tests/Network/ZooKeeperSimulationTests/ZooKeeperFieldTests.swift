@@ -2,12 +2,13 @@ import ApusDaemon
 import ApusMetadata
 import ApusPrimitives
 import ApusServer
+import ApusTestSupport
 import ApusZooKeeper
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("Brokers with zookeeper.connect")
+@Suite("Brokers with zookeeper.connect", .needsOptimiser)
 struct ZooKeeperFieldTests {
     @Test("of five that join a running broker, two get a vote")
     func voterLimit() throws {

@@ -1,11 +1,14 @@
 import ApusPrimitives
+import ApusTestSupport
 import Foundation
 import Testing
 
 @testable import ApusSimulation
 
 /// A third of the cases run, unless `APUS_ZOOKEEPER_FAULTS=all`.
-@Suite("Three brokers that meet at ZooKeeper become one cluster, wherever that is interrupted")
+@Suite(
+    "Three brokers that meet at ZooKeeper become one cluster, wherever that is interrupted",
+    .needsOptimiser)
 struct ZooKeeperKillTests {
     enum Fault: CaseIterable {
         case writerRestarts, writerLosesDisk, writerStaysAway

@@ -1,10 +1,11 @@
 import ApusJSONText
 import ApusPrimitives
 import ApusSecurity
+import ApusTestSupport
 import ApusZooKeeper
 import Testing
 
-@Suite("What is read from ZooKeeper, and written there")
+@Suite("What is read from ZooKeeper, and written there", .needsOptimiser)
 struct ZooKeeperWireTests {
     private static let member = MeetingMember(
         id: BrokerID(7), directory: UUID128(high: 1, low: 2),

@@ -1,5 +1,6 @@
 import ApusEventsSQL
 import ApusPrimitives
+import ApusTime
 import Testing
 
 @testable import ApusSQL
@@ -95,7 +96,7 @@ import Testing
             let rules = try #require(TimeZoneRules(fixed: zone))
             #expect(try TimePattern(pattern).format(time, in: rules) == wanted)
         }
-        #expect(throws: Failure.self) { try TimePattern(String(repeating: "[", count: 17)) }
+        #expect(throws: TimeError.self) { try TimePattern(String(repeating: "[", count: 17)) }
     }
 
     @Test("each function has its dialect")

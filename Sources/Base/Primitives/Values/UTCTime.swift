@@ -1,6 +1,6 @@
 /// Timestamps as people write them: `2023-11-14T22:13:20.000Z`, always UTC.
 package enum UTCTime {
-    private static let millisecondsInDay: Int64 = 86_400_000
+    package static let millisecondsInDay: Int64 = 86_400_000
 
     package static func text(_ time: Timestamp) -> String {
         let (days, inDay) = time.rawValue.floorDivided(by: millisecondsInDay)

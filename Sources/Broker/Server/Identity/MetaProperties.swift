@@ -105,7 +105,7 @@ package struct MetaProperties: Sendable, Equatable {
         var values: [String: String] = [:]
         for property in PropertiesFile.parse(text, name: path).properties {
             // Outside a comment, a byte that is not UTF-8 is damage rather than Latin-1.
-            if !content.isUTF8,
+            if content.text == nil,
                 (property.key + property.value).utf8.contains(where: { $0 >= 0x80 })
             {
                 return .damaged(reason: "it is not UTF-8")

@@ -188,7 +188,7 @@ struct AvroSamples {
             within: -largest...largest, usual: 0...largest, scale: scale)
         return { dice in
             try dice.spend(size ?? 0)
-            let short = ConnectDecimal(String(try next(&dice)).utf8)?.unscaled
+            let short = BigDecimal(String(try next(&dice)).utf8)?.unscaled
             guard let bytes = short?.signExtended(to: size ?? short?.count ?? 0) else {
                 throw ConnectError(.failure, "\(type.title) is too short for its precision")
             }

@@ -1,5 +1,6 @@
 internal import ApusConnectData
 internal import ApusJSONText
+internal import ApusPrimitives
 internal import ApusSchemas
 
 /// Draws the next value. It keeps the state of iterations.
@@ -23,7 +24,7 @@ struct NumberSamples {
         func number(_ name: String, of property: String) throws -> Int128? {
             try member(name, of: property).map { json in
                 let digits = json.numberText.flatMap {
-                    ConnectDecimal($0.utf8)?.rescaled(to: scale)
+                    BigDecimal($0.utf8)?.rescaled(to: scale)
                 }
                 guard let number = digits.flatMap({ Int128($0.description.filter { $0 != "." }) }),
                     number.magnitude <= 1 << 63

@@ -94,7 +94,7 @@ package struct JSONDecoding: Sendable {
     {
         switch schema.kind {
         case .int8, .int16, .int32, .int64:
-            let number = json.int64 ?? json.numberText.flatMap { ConnectDecimal($0.utf8)?.int64 }
+            let number = json.int64 ?? json.numberText.flatMap { BigDecimal($0.utf8)?.int64 }
             return number.flatMap { schema.kind.range?.contains($0) == true ? .integer($0) : nil }
         case .float: return Self.real(json, as: Float.self).map(ConnectValue.float)
         case .double: return Self.real(json, as: Double.self).map(ConnectValue.double)
@@ -104,7 +104,7 @@ package struct JSONDecoding: Sendable {
             guard let scale = schema.scale, let number = json.numberText else {
                 return json.text.flatMap { Base64.decode(bytes: Bytes($0)) }.map(ConnectValue.bytes)
             }
-            return ConnectDecimal(number.utf8)?.rescaled(to: scale).map { .bytes($0.unscaled) }
+            return BigDecimal(number.utf8)?.rescaled(to: scale).map { .bytes($0.unscaled) }
         case .array:
             guard let elements = json.elements else { return nil }
             return .array(

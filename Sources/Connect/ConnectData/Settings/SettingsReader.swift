@@ -1,24 +1,4 @@
-internal import ApusPrimitives
-
-/// What a plug-in says about one of its settings.
-package struct SettingDefinition: Sendable {
-    /// The raw values are Kafka's names.
-    package enum Kind: String, Sendable {
-        case boolean = "BOOLEAN"
-        case string = "STRING"
-        case long = "LONG"
-        case list = "LIST"
-        case password = "PASSWORD"
-    }
-
-    package let name: String
-    package let kind: Kind
-    package let isRequired: Bool
-    package let defaultValue: String?
-    package let documentation: String
-    /// Empty if it takes any value of its kind.
-    package var choices: [String] = []
-}
+package import ApusPrimitives
 
 /// Reads a configuration, and learns from that which settings there are. Used by one task.
 ///
@@ -27,7 +7,7 @@ package struct SettingDefinition: Sendable {
 package final class SettingsReader {
     /// What all scopes of one configuration share.
     private final class Findings {
-        var definitions: [SettingDefinition] = []
+        var definitions: [SettingDeclaration] = []
         var problems: [(name: String, text: String)] = []
         var notices: [String] = []
         var read: Set<ExactString> = []
@@ -97,7 +77,8 @@ package final class SettingsReader {
     package func integer(
         _ name: String, default preset: Int, in range: ClosedRange<Int>, _ documentation: String
     ) -> Int {
-        integer(declare(name, .long, "\(preset)", documentation), name, range) ?? preset
+        integer(declare(name, .long, "\(preset)", documentation, limit: .init(range)), name, range)
+            ?? preset
     }
 
     package func optionalInteger(
@@ -105,7 +86,7 @@ package final class SettingsReader {
     )
         -> Int?
     {
-        integer(declare(name, .long, nil, documentation), name, range)
+        integer(declare(name, .long, nil, documentation, limit: .init(range)), name, range)
     }
 
     /// The elements between commas, without empty ones.
@@ -121,7 +102,8 @@ package final class SettingsReader {
         _ name: String, default preset: Choice, _ documentation: String
     ) -> Choice {
         let names = Choice.allCases.map(\.rawValue)
-        let text = declare(name, .string, preset.rawValue, documentation, choices: names)
+        let text = declare(
+            name, .string, preset.rawValue, documentation, limit: .oneOfAnyCase(names))
         return parse(text, name, "one of the supported values: " + names.joined(separator: ", ")) {
             text in
             Choice.allCases.first { $0.rawValue.lowercased() == text.lowercased() }
@@ -207,7 +189,7 @@ package final class SettingsReader {
         }
     }
 
-    package var definitions: [SettingDefinition] { findings.definitions }
+    package var definitions: [SettingDeclaration] { findings.definitions }
 
     package var problems: [(name: String, text: String)] { findings.problems }
 
@@ -218,16 +200,16 @@ package final class SettingsReader {
     }
 
     private func declare(
-        _ name: String, _ kind: SettingDefinition.Kind, _ preset: String?, _ documentation: String,
-        isRequired: Bool = false, choices: [String] = []
+        _ name: String, _ kind: SettingDeclaration.Kind, _ preset: String?, _ documentation: String,
+        isRequired: Bool = false, limit: SettingDeclaration.Limit = .any
     ) -> String? {
         let full = prefix + name
         findings.read.insert(full)
         if !findings.definitions.contains(where: { $0.name.exact == full.exact }) {
             findings.definitions.append(
-                SettingDefinition(
-                    name: full, kind: kind, isRequired: isRequired, defaultValue: preset,
-                    documentation: documentation, choices: choices))
+                SettingDeclaration(
+                    full, kind, default: preset, limit: limit, isRequired: isRequired, documentation
+                ))
         }
         if isRequired, !has(name) { refuse(name, "this setting is required") }
         return peek(name)

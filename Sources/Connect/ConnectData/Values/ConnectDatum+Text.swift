@@ -1,10 +1,10 @@
-internal import ApusPrimitives
+package import ApusPrimitives
 
 extension ConnectDatum {
     /// nil unless it is a valid decimal.
-    package var decimal: ConnectDecimal? {
+    package var decimal: BigDecimal? {
         guard case .bytes(let bytes) = value, let scale = schema?.scale else { return nil }
-        return ConnectDecimal(unscaled: bytes, scale: scale)
+        return BigDecimal(unscaled: bytes, scale: scale)
     }
 
     /// The value as Java's `toString` spells it, such as `Struct{id=1}`. Java has no useful text for bytes and times, so

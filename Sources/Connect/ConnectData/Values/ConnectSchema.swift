@@ -92,7 +92,7 @@ package final class ConnectSchema: Sendable, Equatable {
         let stated = parts.parameters.last { $0.name == "scale" }.flatMap { Int($0.value) }
         scale =
             logical == .decimal
-            ? stated.flatMap { ConnectDecimal.fixedScales ~= $0 ? $0 : nil } : nil
+            ? stated.flatMap { BigDecimal.fixedScales ~= $0 ? $0 : nil } : nil
     }
 
     package convenience init(

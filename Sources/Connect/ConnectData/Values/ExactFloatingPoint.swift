@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 // Decimal text becomes a `Float` or a `Double` only here, so that no digit is lost unseen.
 
 extension BinaryFloatingPoint where Self: LosslessStringConvertible {
@@ -9,8 +11,8 @@ extension BinaryFloatingPoint where Self: LosslessStringConvertible {
             text.utf8.count <= Self.significandBitCount * 3 / 10
             && text.utf8.allSatisfy { $0 <= UInt8(ascii: "9") }
         if !isShort, case let shortest = nearest.description, shortest != text {
-            guard let given = ConnectDecimal(text.utf8),
-                given.trimmed == ConnectDecimal(shortest.utf8)?.trimmed
+            guard let given = BigDecimal(text.utf8),
+                given == BigDecimal(shortest.utf8)
             else { return nil }
         }
         self = nearest
@@ -24,7 +26,7 @@ extension BinaryFloatingPoint where Self: LosslessStringConvertible {
             return
         }
         guard let nearest = Self(text), nearest.isFinite,
-            ConnectDecimal(text.utf8)?.isRounded(from: ConnectDecimal(finite: Double(nearest)))
+            BigDecimal(text.utf8)?.isRounded(from: BigDecimal(finite: Double(nearest)))
                 == true
         else { return nil }
         self = nearest

@@ -90,7 +90,7 @@ struct PollingColumn {
         guard let text else { return .null }
         switch schema.logical {
         case .decimal?:
-            return ConnectDecimal(text.utf8)?.rescaled(to: schema.scale ?? 0).map {
+            return BigDecimal(text.utf8)?.rescaled(to: schema.scale ?? 0).map {
                 .bytes($0.unscaled)
             }
         case .date?: return TableTime.read(text).map { .integer($0.milliseconds / 86_400_000) }
@@ -111,9 +111,9 @@ struct PollingColumn {
         case .string: return .string(text)
         case .double where type == .money:
             // Beyond 15 digits, a double may be another amount.
-            let amount = ConnectDecimal(text.utf8)
+            let amount = BigDecimal(text.utf8)
             return Double(text).flatMap {
-                ConnectDecimal("\($0)".utf8)?.rescaled(to: amount?.scale ?? 0) == amount
+                BigDecimal("\($0)".utf8)?.rescaled(to: amount?.scale ?? 0) == amount
                     ? .double($0) : nil
             }
         case .boolean: return .boolean(text == "t" || text == "1")

@@ -173,7 +173,7 @@ struct PollingQuery {
 
     private func wholeNumber(_ text: String) throws(ConnectError) -> Int64 {
         let found =
-            Int64(text) ?? ConnectDecimal(text.utf8)?.rescaled(to: 0).flatMap { Int64("\($0)") }
+            Int64(text) ?? BigDecimal(text.utf8)?.rescaled(to: 0).flatMap { Int64("\($0)") }
         if let found { return found }
         throw ConnectError(
             .failure,

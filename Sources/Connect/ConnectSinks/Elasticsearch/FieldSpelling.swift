@@ -142,7 +142,7 @@ indirect enum FieldSpelling {
         if let scale = datum["scale"]?.value.integer,
             case .bytes(let bytes)? = datum["value"]?.value
         {
-            found = ConnectDecimal(unscaled: bytes, scale: Int(clamping: scale))
+            found = BigDecimal(unscaled: bytes, scale: Int(clamping: scale))
         }
         guard let number = found else {
             throw ConnectError(.record, "a decimal is empty or too long, or has no valid scale")
@@ -154,7 +154,7 @@ indirect enum FieldSpelling {
                     + "reindex into an index in which it is a double")
         }
         let double = number.double
-        let isExact = ConnectDecimal("\(double)".utf8)?.rescaled(to: number.scale) == number
+        let isExact = BigDecimal("\(double)".utf8)?.rescaled(to: number.scale) == number
         return isExact && !isAlwaysText ? .double(double) : .string(number.description)
     }
 }

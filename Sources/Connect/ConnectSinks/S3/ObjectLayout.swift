@@ -2,7 +2,7 @@ internal import ApusConnectData
 internal import ApusEvents
 internal import ApusObjectStorage
 internal import ApusPrimitives
-internal import ApusSQL
+internal import ApusTime
 
 /// Chooses the folders and names of objects, as Confluent's partitioners do.
 struct ObjectLayout {

@@ -1,7 +1,7 @@
 internal import ApusConnectData
 internal import ApusEvents
 internal import ApusPrimitives
-internal import ApusSQL
+internal import ApusTime
 
 /// Finds the time of a record, and the periods of a day in the connector's zone. Times are milliseconds since 1970.
 struct RecordTimes {

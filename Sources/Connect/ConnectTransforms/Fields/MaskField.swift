@@ -48,7 +48,7 @@ final class MaskField: DatumChange {
             case .double, .number: number(.double)
             case .bytes:
                 schema?.scale.flatMap {
-                    ConnectDecimal((replacement ?? "0").utf8)?.rescaled(to: $0)
+                    BigDecimal((replacement ?? "0").utf8)?.rescaled(to: $0)
                 }
                 .map { .bytes($0.unscaled) }
             case _ where replacement != nil: nil

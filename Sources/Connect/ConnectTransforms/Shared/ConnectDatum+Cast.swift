@@ -59,7 +59,7 @@ extension ConnectDatum {
         }
         if kind == .float { return real(Float.self).map(ConnectValue.float) }
         if kind == .double { return real(Double.self).map(ConnectValue.double) }
-        guard let number = ConnectDecimal(digits.utf8),
+        guard let number = BigDecimal(digits.utf8),
             let whole = (rounds ? number.wholePart : number).int64
         else { return nil }
         return cast(integer: whole, to: kind, rounds: rounds)
@@ -82,8 +82,8 @@ extension ConnectDatum {
     }
 
     /// Java's `BigDecimal.toString`, which has an exponent if the scale is negative or the number is very small.
-    private static func scientificText(of decimal: ConnectDecimal) -> String {
-        let unscaled = ConnectDecimal(unscaled: decimal.unscaled, scale: 0)?.description ?? "0"
+    private static func scientificText(of decimal: BigDecimal) -> String {
+        let unscaled = BigDecimal(unscaled: decimal.unscaled, scale: 0)?.description ?? "0"
         let digits = unscaled.drop { $0 == "-" }
         let exponent = digits.count - 1 - decimal.scale
         if decimal.scale >= 0, exponent >= -6 { return decimal.description }

@@ -1,7 +1,7 @@
 internal import ApusConnectData
 internal import ApusEvents
 internal import ApusPrimitives
-internal import ApusSQL
+internal import ApusTime
 
 /// A pattern of Java's `SimpleDateFormat`, in UTC and with the weeks of the United States.
 ///

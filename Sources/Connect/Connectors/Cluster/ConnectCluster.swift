@@ -1,7 +1,7 @@
 package import ApusCatalogs
 package import ApusConnectData
 package import ApusEvents
-internal import ApusPrimitives
+package import ApusPrimitives
 internal import ApusRevisions
 
 /// Why the connectors could not be changed as asked. Wrong settings are a `ConnectError`.
@@ -67,7 +67,7 @@ package final class ConnectCluster: Sendable {
 
     /// What a configuration's settings are, and what is wrong with them. It changes nothing.
     package func validate(_ given: ConnectSettings) async throws -> (
-        definitions: [SettingDefinition], problems: [(name: String, text: String)]
+        definitions: [SettingDeclaration], problems: [(name: String, text: String)]
     ) {
         let (former, unreadable) = try await wholeSettings(
             of: topics.catalog()[given["name"] ?? ""])

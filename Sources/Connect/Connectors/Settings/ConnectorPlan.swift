@@ -1,5 +1,5 @@
 package import ApusConnectData
-internal import ApusPrimitives
+package import ApusPrimitives
 
 /// What a configuration comes to: a task, with its transforms and converters. Used by one task.
 ///
@@ -72,7 +72,7 @@ package final class ConnectorPlan {
     /// What a source leaves outside when it stops.
     package var leftover: String? { source?.leftover.map { redaction($0) } }
 
-    package var definitions: [SettingDefinition] { reader.definitions }
+    package var definitions: [SettingDeclaration] { reader.definitions }
 
     package var problems: [(name: String, text: String)] {
         reader.problems.map { ($0, redaction($1)) }

@@ -1,7 +1,7 @@
 package import ApusBalancing
 internal import ApusMetadata
-internal import ApusPrimitives
-package import ApusWireProtocol
+package import ApusPrimitives
+internal import ApusWireProtocol
 
 extension ControllerMachine {
     /// nil while the balancer is off.

@@ -1,5 +1,5 @@
 internal import ApusMetadata
-internal import ApusPrimitives
+package import ApusPrimitives
 package import ApusWireProtocol
 
 extension ElectLeadersRequest {

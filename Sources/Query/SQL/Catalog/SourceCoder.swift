@@ -1,4 +1,5 @@
 package import ApusPrimitives
+internal import ApusTime
 
 /// Turns the records of a stream or a table into rows, and rows into records. Immutable.
 ///
@@ -39,7 +40,8 @@ package final class SourceCoder: Sendable {
                 source.keyFormat, fields: keys, isKey: true, hints: source.keyHints)
             value = try ColumnCoder(
                 source.valueFormat, fields: values, isKey: false, hints: source.valueHints)
-            timePattern = try source.timePattern.map { text throws(Failure) in try TimePattern(text)
+            timePattern = try source.timePattern.map { text throws(Failure) in
+                try TimePattern(written: text)
             }
         } catch {
             throw SQLError("\(source.title): \(error.reason)", at: place)

@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusTime
 
 extension SQLType {
     func cast(_ value: SQLValue) throws(Failure) -> SQLValue {

@@ -1,3 +1,5 @@
+internal import ApusTime
+
 /// Compiles the conditions that can surprise. Each gives its documented value, and also follows the logic of standard
 /// SQL, in which a comparison with null is unknown.
 extension Compiler {

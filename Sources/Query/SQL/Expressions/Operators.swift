@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusTime
 
 /// The values of one row, by the slots that `Columns` has given out.
 typealias Row = [SQLValue]

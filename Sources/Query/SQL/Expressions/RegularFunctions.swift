@@ -1,3 +1,5 @@
+internal import ApusPatterns
+
 /// The functions of regular expressions. Each takes the text first, and the pattern second.
 extension Function {
     static let regular: [String: Function] = [
@@ -27,19 +29,18 @@ extension Function {
 
     /// One text and a pattern. All its work is charged to the row.
     private struct Search {
-        let text: [Unicode.Scalar]
-        let pattern: RegularExpression
+        let text: [UInt8]
+        let pattern: PostgresPattern
         let work: WorkBudget
 
         func match(from start: Int = 0, needsMarks: Bool = true) throws(Failure)
-            -> RegularExpression.Marks?
+            -> PostgresPattern.Marks?
         {
             try pattern.match(
                 in: text, from: start, needsMarks: needsMarks, charge: work.take(steps:))
         }
 
-        func forEachMatch(_ body: (RegularExpression.Marks) throws(Failure) -> Void) throws(Failure)
-        {
+        func forEachMatch(_ body: (PostgresPattern.Marks) throws(Failure) -> Void) throws(Failure) {
             var start = 0
             while start <= text.count, let marks = try match(from: start) {
                 try work.take(steps: 256)
@@ -48,11 +49,15 @@ extension Function {
             }
         }
 
-        func group(_ number: Int, of marks: RegularExpression.Marks) -> SQLValue {
+        func group(_ number: Int, of marks: PostgresPattern.Marks) -> SQLValue {
             guard number <= pattern.groupCount, case let start = marks[2 * number], start >= 0,
                 start <= marks[2 * number + 1]
             else { return .null }
-            return string(text[start..<marks[2 * number + 1]])
+            return .string(part(start..<marks[2 * number + 1]))
+        }
+
+        func part(_ range: some RangeExpression<Int>) -> String {
+            String(decoding: text[range], as: UTF8.self)
         }
     }
 
@@ -65,12 +70,15 @@ extension Function {
         return Function(arity, .of(.string, gives: result)) {
             literals, surroundings throws(Failure) in
             let work = surroundings.work
-            var last: (source: SQLValue, flags: SQLValue, pattern: RegularExpression)?
-            func pattern(_ source: SQLValue, _ flags: SQLValue) throws(Failure) -> RegularExpression
-            {
+            var last: (source: SQLValue, flags: SQLValue, pattern: PostgresPattern)?
+            func pattern(_ source: SQLValue, _ flags: SQLValue) throws(Failure) -> PostgresPattern {
                 if let last, last.source == source, last.flags == flags { return last.pattern }
                 let letters = try flags.text().filter { $0 != "g" || flagsIndex == 2 }
-                let pattern = try RegularExpression(source.text(), flags: letters)
+                let text = try source.text()
+                let pattern: PostgresPattern
+                do { pattern = try PostgresPattern(text, flags: letters) } catch {
+                    throw Failure("the regular expression has \(error)")
+                }
                 last = (source, flags, pattern)
                 return pattern
             }
@@ -84,7 +92,7 @@ extension Function {
                 if !isConstant { try work.take(steps: 1 << 20) }
                 let flags = values.count > flagsIndex ? values[flagsIndex] : ""
                 let search = Search(
-                    text: Array(try values[0].text().unicodeScalars),
+                    text: Array(try values[0].text().utf8),
                     pattern: try pattern(values[1], flags), work: work)
                 return try body(search, values)
             }
@@ -98,10 +106,10 @@ extension Function {
         var start = 0
         try search.forEachMatch { marks in
             guard marks[0] < search.text.count, marks[1] > start else { return }
-            pieces.append(string(search.text[start..<marks[0]]))
+            pieces.append(.string(search.part(start..<marks[0])))
             start = marks[1]
         }
-        return .array(pieces + [string(search.text[start...])])
+        return .array(pieces + [.string(search.part(start...))])
     }
 
     /// In the replacement, `\1` to `\9` are the groups, `\&` is the match, and `\\` is a backslash.
@@ -111,9 +119,9 @@ extension Function {
         let replacement = Array(try values[2].text().unicodeScalars)
         var result = ""
         var start = 0
-        func replace(_ marks: RegularExpression.Marks) throws(Failure) {
+        func replace(_ marks: PostgresPattern.Marks) throws(Failure) {
             try search.work.take(steps: 8 * replacement.count)
-            result.unicodeScalars.append(contentsOf: search.text[start..<marks[0]])
+            result += search.part(start..<marks[0])
             start = marks[1]
             var rest = replacement[...]
             while let scalar = rest.popFirst() {
@@ -132,7 +140,7 @@ extension Function {
         } else if let marks = try search.match() {
             try replace(marks)
         }
-        result.unicodeScalars.append(contentsOf: search.text[start...])
+        result += search.part(start...)
         return try .text(result)
     }
 }

@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusTime
 
 /// A documented rule that has given another value than PostgreSQL would. The value stays, and a warning counts it.
 ///

@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusTime
 
 /// PostgreSQL's functions that write and read by a pattern, and that make times of their parts.
 extension Function {

@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusTime
 
 /// Arithmetic on times and intervals.
 extension Expression.Arithmetic {

@@ -1,9 +1,8 @@
 internal import ApusPrimitives
+internal import ApusTime
 
 /// Times are in UTC unless a call names a zone.
 extension Function {
-    private static let zoneFolder = "/usr/share/zoneinfo/"
-
     static let time: [String: Function] = [
         "UNIX_TIMESTAMP": Function(0...1, .of(.timestamp, gives: .bigint)) { _, surroundings in
             { values throws(Failure) in .integer(try values.first?.instant() ?? surroundings.now())
@@ -62,7 +61,7 @@ extension Function {
         return Function(letters == nil ? 2...3 : 2...2, signature) {
             literals, surroundings throws(Failure) in
             let patterns = LastResult<TimePattern> { text throws(Failure) in
-                let pattern = try TimePattern(text, dialect)
+                let pattern = try TimePattern(written: text, dialect)
                 if let letters, !pattern.hasOnly(letters) {
                     throw Failure("a pattern for a \(type) has only the letters \(letters)")
                 }
@@ -83,18 +82,6 @@ extension Function {
     static func zone(_ name: String, _ files: any FileSystem) throws(Failure)
         -> TimeZoneRules
     {
-        if let fixed = TimeZoneRules(fixed: name) { return fixed }
-        // Without a dot, the name cannot lead out of the folder.
-        let isPlain = name.utf8.allSatisfy {
-            ($0 | 0x20) &- 0x61 < 26 || "0123456789/_+-".utf8.contains($0)
-        }
-        guard isPlain, let file = try? files.readAll(zoneFolder + name, limit: 1 << 20),
-            let rules = TimeZoneRules(file: file)
-        else {
-            throw Failure(
-                "\(SQLValue.string(name).sample) names no time zone in \(zoneFolder); "
-                    + "use one such as 'Europe/Berlin' or '+02:00', and install tzdata")
-        }
-        return rules
+        do { return try TimeZoneRules(named: name, files) } catch { throw Failure("\(error)") }
     }
 }

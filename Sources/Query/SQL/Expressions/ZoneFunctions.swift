@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusTime
 
 /// PostgreSQL's functions that take a time zone.
 extension Function {

@@ -23,7 +23,7 @@ struct WindowCall: Hashable, Sendable {
 }
 
 /// The functions that exist only with OVER.
-enum WindowFunction: String {
+enum WindowFunction: String, CaseIterable {
     case rowNumber = "ROW_NUMBER"
     case rank = "RANK"
     case denseRank = "DENSE_RANK"

@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusTime
 
 /// A pattern of PostgreSQL's `TO_CHAR`, `TO_DATE` and `TO_TIMESTAMP`, with English names. Times are in UTC.
 struct TimeTemplate {

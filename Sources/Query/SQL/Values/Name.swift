@@ -22,7 +22,7 @@ struct Name: Sendable, Hashable {
         !isQuoted && ["CURRENT_DATE", "CURRENT_TIME", "CURRENT_TIMESTAMP"].contains(declared)
     }
 
-    static func folded(_ byte: UInt8) -> UInt8 { byte &- 0x41 < 26 ? byte | 0x20 : byte }
+    static func folded(_ byte: UInt8) -> UInt8 { byte.lowercasedASCII }
 
     func resembles(_ other: String) -> Bool {
         text == other.exact

@@ -47,7 +47,8 @@ enum AvroJavaSpelling {
         case .number("-0"): return .number("0")
         case .number(let text) where text.utf8.contains(where: ".eE".utf8.contains):
             guard let near = double(text)?.numberText else { return value }
-            return rounds || DecimalNumber(near) == DecimalNumber(text) ? .number(near) : value
+            return rounds || BigDecimal(json: near) == BigDecimal(json: text)
+                ? .number(near) : value
         default: return value
         }
     }

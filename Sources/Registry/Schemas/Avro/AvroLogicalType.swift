@@ -135,7 +135,7 @@ extension AvroType {
     /// Whether this is a decimal, and a string of its bytes reads like a number. The bytes of "19.99"
     /// are quite another amount.
     func couldTakeForNumber(_ text: String) -> Bool {
-        if case .decimal? = logical { DecimalNumber(text) != nil } else { false }
+        if case .decimal? = logical { BigDecimal(json: text) != nil } else { false }
     }
 
     /// Whether a decimal's string in Avro's own JSON is more likely an amount than bytes. Libraries

@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// What a number loses as a `float` or a `double`, least first.
 enum AvroRounding: Comparable {
     case exact, toDouble, toFloat
@@ -22,6 +24,6 @@ enum AvroRounding: Comparable {
             if overflows { return false }
             digits = product
         }
-        return DecimalNumber("\(digits)e-\(places)") == DecimalNumber(text)
+        return BigDecimal(json: "\(digits)e-\(places)") == BigDecimal(json: text)
     }
 }

@@ -18,8 +18,8 @@ struct JSONSchemaNode: Sendable {
 
     struct Containment: Sendable {
         var node: Int
-        var minimum: DecimalNumber
-        var maximum: DecimalNumber?
+        var minimum: BigDecimal
+        var maximum: BigDecimal?
         /// Whether `unevaluatedItems` passes over the items that match.
         var evaluates: Bool
     }
@@ -38,7 +38,7 @@ struct JSONSchemaNode: Sendable {
     /// `enum` and `const`, by `JSONValue.identity`.
     var values: Members<JSONValue>?
     var bounds: [JSONBound] = []
-    var multipleOf: DecimalNumber?
+    var multipleOf: BigDecimal?
     var pattern: String?
 
     var properties = Members<Int>()
@@ -219,16 +219,16 @@ struct JSONBound: Sendable, CustomStringConvertible {
     var measure: Measure
     var isUpper: Bool
     var isExclusive = false
-    var limit = DecimalNumber.zero
+    var limit = BigDecimal.zero
 
     var keyword: String {
         if isExclusive { return isUpper ? "exclusiveMaximum" : "exclusiveMinimum" }
         return (isUpper ? "max" : "min") + measure.rawValue
     }
 
-    var description: String { "\(keyword) \(limit.description.abridged)" }
+    var description: String { "\(keyword) \(limit.shortText.abridged)" }
 
-    func admits(_ number: DecimalNumber) -> Bool {
+    func admits(_ number: BigDecimal) -> Bool {
         number == limit ? !isExclusive : isUpper == (number < limit)
     }
 
@@ -244,7 +244,7 @@ extension JSONValue {
         switch self {
         case .null: .null
         case .bool: .boolean
-        case .number(let text): DecimalNumber(text)?.isInteger == true ? .integer : .fraction
+        case .number(let text): BigDecimal(json: text)?.isInteger == true ? .integer : .fraction
         case .string: .string
         case .array: .array
         case .object: .object
@@ -263,7 +263,7 @@ extension JSONValue {
         switch self {
         case .null: text += "n"
         case .bool(let flag): text += flag ? "t" : "f"
-        case .number(let number): text += (DecimalNumber(number)?.description ?? number) + ";"
+        case .number(let number): text += (BigDecimal(json: number)?.shortText ?? number) + ";"
         case .string(let content): text += "\(content.utf8.count):\(content)"
         case .array(let elements):
             text += "["

@@ -110,11 +110,11 @@ extension JSONSchemaReader {
         node.pattern = try text("pattern", in: source)
         node.multipleOf = try number("multipleOf", in: source)
         if let divisor = node.multipleOf,
-            divisor <= .zero || divisor.digits.count > DecimalNumber.divisorDigits
+            divisor <= .zero || divisor.digits.count > BigDecimal.divisorDigits
         {
             throw mismatch(
                 "multipleOf", in: source,
-                "above 0, with at most \(DecimalNumber.divisorDigits) digits")
+                "above 0, with at most \(BigDecimal.divisorDigits) digits")
         }
     }
 
@@ -190,7 +190,7 @@ extension JSONSchemaReader {
             node.contains = JSONSchemaNode.Containment(
                 node: wanted,
                 minimum: try (hasCounts ? count("minContains", in: source) : nil)
-                    ?? DecimalNumber(1),
+                    ?? BigDecimal(1),
                 maximum: hasCounts ? try count("maxContains", in: source) : nil,
                 evaluates: source.draft == .v2020)
         }
@@ -232,16 +232,15 @@ extension JSONSchemaReader {
         return text
     }
 
-    private func number(_ keyword: String, in source: Source) throws(SchemaError) -> DecimalNumber?
-    {
+    private func number(_ keyword: String, in source: Source) throws(SchemaError) -> BigDecimal? {
         guard let given = source[keyword] else { return nil }
-        guard let number = given.numberText.flatMap({ DecimalNumber($0) }) else {
+        guard let number = given.numberText.flatMap({ BigDecimal(json: $0) }) else {
             throw mismatch(keyword, in: source, "a number")
         }
         return number
     }
 
-    private func count(_ keyword: String, in source: Source) throws(SchemaError) -> DecimalNumber? {
+    private func count(_ keyword: String, in source: Source) throws(SchemaError) -> BigDecimal? {
         guard let number = try number(keyword, in: source) else { return nil }
         guard number.isInteger, number >= .zero else {
             throw mismatch(keyword, in: source, "an integer from 0 on")

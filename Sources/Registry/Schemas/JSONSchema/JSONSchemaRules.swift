@@ -362,12 +362,13 @@ struct JSONSchemaRules {
         }
         if let divisor = node.multipleOf, written.allows(.number) {
             let given = members.compactMap(\.multipleOf)
-            let whole = written.allows(.fraction) ? [] : [DecimalNumber(1)]
+            let whole = written.allows(.fraction) ? [] : [BigDecimal(1)]
             if !(given + whole).contains(where: { $0.isMultiple(of: divisor) }) {
                 let rule = given.isEmpty ? "MULTIPLE_OF_ADDED" : "MULTIPLE_OF_CHANGED"
                 grounds.findings.append(
                     stricter(
-                        rule, "multipleOf \(divisor)", than: given.first.map { "multipleOf \($0)" })
+                        rule, "multipleOf \(divisor.shortText)",
+                        than: given.first.map { "multipleOf \($0.shortText)" })
                 )
             }
         }

@@ -144,18 +144,18 @@ struct JSONSchemaValidator {
             let count =
                 value.text?.unicodeScalars.count ?? value.members?.count ?? value.elements?.count
             let size =
-                count.map { DecimalNumber($0) } ?? value.numberText.flatMap { DecimalNumber($0) }
+                count.map { BigDecimal($0) } ?? value.numberText.flatMap { BigDecimal(json: $0) }
                 ?? .zero
             if !bound.admits(size) {
-                return Failure("\(size.description.abridged) does not meet \(bound)")
+                return Failure("\(size.shortText.abridged) does not meet \(bound)")
             }
         }
         if let divisor = node.multipleOf,
-            let number = value.numberText.flatMap({ DecimalNumber($0) })
+            let number = value.numberText.flatMap({ BigDecimal(json: $0) })
         {
             try budget.spend(4 + number.digits.count / 8)
             if !number.isMultiple(of: divisor) {
-                return Failure("expected a multiple of \(divisor)")
+                return Failure("expected a multiple of \(divisor.shortText)")
             }
         }
         if let pattern = node.pattern, let text = value.text,
@@ -335,7 +335,7 @@ struct JSONSchemaValidator {
             }
         }
         guard let wanted = frame.node.contains, frame.value.elements != nil else { return nil }
-        let found = DecimalNumber(frame.contained)
+        let found = BigDecimal(frame.contained)
         if found >= wanted.minimum, found <= wanted.maximum ?? found { return nil }
         return Failure(
             "too \(found < wanted.minimum ? "few" : "many") items fit 'contains': \(found)")

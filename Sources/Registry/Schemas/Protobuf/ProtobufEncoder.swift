@@ -215,10 +215,11 @@ struct ProtobufEncoder {
         if scalar == .bool { return value.flag.map { $0 ? 1 : 0 } }
         guard let text = value.numberText ?? value.text else { return nil }
         if scalar.range != nil {
-            return DecimalNumber(text)?.integer.flatMap(scalar.bits(ofInteger:))
+            return BigDecimal(json: text)?.integer.flatMap(scalar.bits(ofInteger:))
         }
         guard
-            DecimalNumber(text) != nil || ["NaN", "Infinity", "-Infinity"].contains(exactly: text)
+            BigDecimal(json: text) != nil
+                || ["NaN", "Infinity", "-Infinity"].contains(exactly: text)
         else {
             return nil
         }

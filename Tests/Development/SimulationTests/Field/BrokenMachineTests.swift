@@ -1,9 +1,10 @@
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("What the simulator can do to a machine")
+@Suite("What the simulator can do to a machine", .needsOptimiser)
 struct BrokenMachineTests {
     private func end(on node: SimulatedNode) -> Int {
         StoredLog("/data/\(ClusterField.partition)", on: node.content).end

@@ -1,5 +1,6 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -7,7 +8,7 @@ import Testing
 
 /// Replication that is broken in ways that random runs meet seldom. Each scenario passes with the shipping code, and
 /// finds out the broken one.
-@Suite("Broken replication that a scenario finds out")
+@Suite("Broken replication that a scenario finds out", .needsOptimiser)
 struct BrokenReplicationTests {
     private func requireNotice(
         of sabotage: Sabotage, by scenario: (Sabotage) throws -> Void

@@ -1,12 +1,13 @@
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("With dedicated controllers, a topic that is created on first use")
+@Suite("With dedicated controllers, a topic that is created on first use", .needsOptimiser)
 struct BrokerDefaultsTests {
     @Test("gets what the broker's file sets, and the controller's defaults for the rest")
     func autoCreation() throws {

@@ -1,12 +1,13 @@
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("Elections do not wait for the logs of other topics")
+@Suite("Elections do not wait for the logs of other topics", .needsOptimiser)
 struct BulkWorkTests {
     /// A watched topic whose leader is not the active controller.
     private struct Field {

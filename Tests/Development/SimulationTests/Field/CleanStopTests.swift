@@ -1,11 +1,14 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A node that stops cleanly sends its clients on before it closes their connections")
+@Suite(
+    "A node that stops cleanly sends its clients on before it closes their connections",
+    .needsOptimiser)
 struct CleanStopTests {
     @Test("a coordinator that was in use responds with NOT_COORDINATOR for a while")
     func coordinator() throws {

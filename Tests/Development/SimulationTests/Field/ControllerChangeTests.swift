@@ -1,11 +1,12 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("When the active controller changes") struct ControllerChangeTests {
+@Suite("When the active controller changes", .needsOptimiser) struct ControllerChangeTests {
     @Test("after a rolling restart the active controller still hands over", arguments: 1...3)
     func handsOver(seed: UInt64) throws {
         let field = try ControllerField(seed: seed)

@@ -1,11 +1,12 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A coordinator whose log is damaged")
+@Suite("A coordinator whose log is damaged", .needsOptimiser)
 struct DamagedCoordinatorTests {
     @Test("has it repaired at once: a base offset, a record", arguments: [5, 70])
     func repairedAtOnce(position: Int) throws {

@@ -1,12 +1,13 @@
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A retry of a batch that was deleted before a restart")
+@Suite("A retry of a batch that was deleted before a restart", .needsOptimiser)
 struct DeletedBatchTests {
     /// Each batch has two records, and a segment of its own.
     private let field: ClusterField

@@ -1,12 +1,14 @@
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("Elections outside the in-sync and eligible sets") struct ElectionFieldTests {
+@Suite("Elections outside the in-sync and eligible sets", .needsOptimiser) struct ElectionFieldTests
+{
     private static let flushed = [("acknowledge.after.flush", "true")]
 
     private func write(_ numbers: Range<Int32>, _ field: ClusterField) throws {

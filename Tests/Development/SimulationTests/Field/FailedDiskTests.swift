@@ -1,10 +1,11 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A node whose only disk fails or hangs")
+@Suite("A node whose only disk fails or hangs", .needsOptimiser)
 struct FailedDiskTests {
     @Test("after an I/O error every partition acknowledges within 2 s", arguments: 1...3)
     func fails(number: Int) throws {

@@ -1,8 +1,9 @@
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("Members that pause for longer than their session")
+@Suite("Members that pause for longer than their session", .needsOptimiser)
 struct FencedMemberTests {
     /// Two members share two partitions. By turns one of them pauses, is thrown out, and goes on as
     /// if nothing had happened.

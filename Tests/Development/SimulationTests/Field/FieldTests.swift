@@ -1,12 +1,13 @@
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
 /// What users of brokers like this one have met, by name: each was a bug in the field.
-@Suite("Scenarios from the field")
+@Suite("Scenarios from the field", .needsOptimiser)
 struct FieldTests {
     @Test(
         "a consumer that waits in a long poll reads on after a restart",

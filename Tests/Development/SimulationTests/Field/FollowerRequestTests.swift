@@ -1,11 +1,12 @@
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("Requests that a follower serves")
+@Suite("Requests that a follower serves", .needsOptimiser)
 struct FollowerRequestTests {
     @Test("a follower describes the producers of its replica")
     func followerDescribesProducers() throws {

@@ -1,9 +1,10 @@
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A node that is killed while its disk is full")
+@Suite("A node that is killed while its disk is full", .needsOptimiser)
 struct FullDiskStartTests {
     @Test("it starts although the metadata log's index must be rebuilt", arguments: [1, 3])
     func rebuildsIndex(count: Int) throws {

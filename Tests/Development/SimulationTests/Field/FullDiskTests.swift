@@ -1,11 +1,12 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A node whose disk is full")
+@Suite("A node whose disk is full", .needsOptimiser)
 struct FullDiskTests {
     @Test("it leaves the in-sync sets within 2 s, and rejoins once there is room", arguments: 1...3)
     func givesWay(number: Int) throws {

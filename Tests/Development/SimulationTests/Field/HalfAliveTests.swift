@@ -1,12 +1,13 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
 /// What the enumeration of breakages does not check: acks=1, settings, and more than one broken node.
-@Suite("A node counts as alive only while it does its work")
+@Suite("A node counts as alive only while it does its work", .needsOptimiser)
 struct HalfAliveTests {
     /// A topic whose leader is not the active controller.
     private struct Field {

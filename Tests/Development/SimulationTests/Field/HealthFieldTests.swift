@@ -1,13 +1,14 @@
 import ApusHealth
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Synchronization
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("The health check tells the truth")
+@Suite("The health check tells the truth", .needsOptimiser)
 struct HealthFieldTests {
     private let cluster: WatchedCluster
 

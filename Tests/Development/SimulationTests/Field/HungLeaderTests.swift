@@ -1,11 +1,12 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A leader that hangs or loses its link")
+@Suite("A leader that hangs or loses its link", .needsOptimiser)
 struct HungLeaderTests {
     enum Fault: CaseIterable { case hang, lostLink }
 

@@ -2,13 +2,15 @@ import ApusLogEngine
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
 /// The replicas are on brokers 3, 4 and 5.
-@Suite("Only a known loss makes a gap, and the log ends at its last record") struct KnownLossTests {
+@Suite("Only a known loss makes a gap, and the log ends at its last record", .needsOptimiser)
+struct KnownLossTests {
     private static let log = "/data/\(ClusterField.partition)/"
     private static let notes = "/data/\(EpochNotes.fileName)"
 

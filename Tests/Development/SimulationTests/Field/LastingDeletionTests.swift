@@ -1,11 +1,12 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("An acknowledged DeleteRecords lasts")
+@Suite("An acknowledged DeleteRecords lasts", .needsOptimiser)
 struct LastingDeletionTests {
     private let field: ClusterField
     private let leader: Int32

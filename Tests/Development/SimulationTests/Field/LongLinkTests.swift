@@ -1,12 +1,13 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Synchronization
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("Replication over links with a round trip of 40 ms")
+@Suite("Replication over links with a round trip of 40 ms", .needsOptimiser)
 struct LongLinkTests {
     private final class Times: Sendable { let all = Mutex<[Int64]>([]) }
 

@@ -1,11 +1,12 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A leader loses its followers in turn, or on and off")
+@Suite("A leader loses its followers in turn, or on and off", .needsOptimiser)
 struct LostFollowerTests {
     /// A topic with `min.insync.replicas=2`, whose leader is not the active controller.
     private struct Field {

@@ -1,12 +1,13 @@
 import ApusMetadata
 import ApusNetworking
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A follower of many partitions")
+@Suite("A follower of many partitions", .needsOptimiser)
 struct ManyPartitionsTests {
     private static let topic = "many"
     private static let indices: Range<Int32> = 0..<60

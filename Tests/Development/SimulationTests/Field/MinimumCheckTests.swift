@@ -1,10 +1,11 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("The check of acknowledgements below min.insync.replicas")
+@Suite("The check of acknowledgements below min.insync.replicas", .needsOptimiser)
 struct MinimumCheckTests {
     private let field: ClusterField
     private let link: ClusterLink

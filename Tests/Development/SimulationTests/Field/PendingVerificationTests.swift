@@ -1,12 +1,15 @@
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A write does not wait for its transaction's coordinator once its leader is replaced")
+@Suite(
+    "A write does not wait for its transaction's coordinator once its leader is replaced",
+    .needsOptimiser)
 struct PendingVerificationTests {
     /// Three nodes, of which `old` cannot reach the coordinator of the transaction.
     private struct Field {

@@ -1,8 +1,9 @@
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A broker with two log directories")
+@Suite("A broker with two log directories", .needsOptimiser)
 struct PlacementTests {
     @Test("creates a log where there is room", arguments: ClusterScene.allDirectories)
     func fullDirectory(full: String) throws {

@@ -1,8 +1,9 @@
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("Races that are too rare for seeds")
+@Suite("Races that are too rare for seeds", .needsOptimiser)
 struct RaceScenarioTests {
     private static let races = Sabotage.allCases.filter(\.isScripted)
 

@@ -1,11 +1,12 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A consumer reads from the follower in its rack, which falls behind")
+@Suite("A consumer reads from the follower in its rack, which falls behind", .needsOptimiser)
 struct RackConsumerTests {
     /// Broker 4 is alone in the rack "near", and follows a partition with three records.
     private final class Field {

@@ -2,12 +2,13 @@ import ApusHealth
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A replica fetches only what it lacks, from whichever replica has it")
+@Suite("A replica fetches only what it lacks, from whichever replica has it", .needsOptimiser)
 struct RefillTests {
     /// Removes the segments at these places of the node's log.
     private func remove(_ places: [Int], on node: SimulatedNode) {

@@ -1,12 +1,13 @@
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("Batches that a replica has refused") struct RefusedBatchFieldTests {
+@Suite("Batches that a replica has refused", .needsOptimiser) struct RefusedBatchFieldTests {
     @Test("a new leader takes the batch after one that it refused as a follower, also after a gap")
     func refusalAsFollower() throws {
         let field = try ClusterField(of: 5, settings: [("min.insync.replicas", "1")])

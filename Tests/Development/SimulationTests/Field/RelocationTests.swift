@@ -1,10 +1,11 @@
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A stopped cluster moves")
+@Suite("A stopped cluster moves", .needsOptimiser)
 struct RelocationTests {
     @Test(
         "it elects a leader at its new addresses, and records them",

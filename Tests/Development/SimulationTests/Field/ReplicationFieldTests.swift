@@ -1,13 +1,14 @@
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
 /// What has cost users of replicated logs their records, by name.
-@Suite("Scenarios from the field, with replicas")
+@Suite("Scenarios from the field, with replicas", .needsOptimiser)
 struct ReplicationFieldTests {
     @Test(
         "the last replica in sync comes back without its log, and what was acknowledged is still there"

@@ -1,11 +1,12 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A forwarded request that is sent again") struct ResentRequestTests {
+@Suite("A forwarded request that is sent again", .needsOptimiser) struct ResentRequestTests {
     enum Loss: CaseIterable { case connection, controller }
 
     private let field: ControllerField

@@ -1,12 +1,13 @@
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A replica is moved off a stopped broker, and back")
+@Suite("A replica is moved off a stopped broker, and back", .needsOptimiser)
 struct ReturningReplicaTests {
     private let field: ClusterField
 

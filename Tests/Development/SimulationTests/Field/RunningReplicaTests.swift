@@ -1,12 +1,13 @@
 import ApusHealth
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("Files of a replica are changed by hand while its broker runs")
+@Suite("Files of a replica are changed by hand while its broker runs", .needsOptimiser)
 struct RunningReplicaTests {
     private func harm(_ name: String, _ harm: FileBreakage.Harm = .removed, on node: SimulatedNode)
     {

@@ -1,11 +1,12 @@
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A producer gets OUT_OF_ORDER_SEQUENCE_NUMBER only when that is certain")
+@Suite("A producer gets OUT_OF_ORDER_SEQUENCE_NUMBER only when that is certain", .needsOptimiser)
 struct SequenceErrorTests {
     private func batch(_ sequences: Range<Int32>, in field: ClusterField) throws -> Bytes {
         try field.records(

@@ -1,11 +1,12 @@
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A share group that reads records which no producer waits for")
+@Suite("A share group that reads records which no producer waits for", .needsOptimiser)
 struct ShareFlushTests {
     /// The case without the setting shows that nothing else flushes the record meanwhile.
     @Test(

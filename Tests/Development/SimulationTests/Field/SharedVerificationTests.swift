@@ -1,12 +1,14 @@
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("Produce requests of a transaction that follow each other on one connection")
+@Suite(
+    "Produce requests of a transaction that follow each other on one connection", .needsOptimiser)
 struct SharedVerificationTests {
     /// Three nodes, one of which leads all partitions. The transaction has all but the last one.
     private struct Field {

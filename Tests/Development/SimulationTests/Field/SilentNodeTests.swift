@@ -1,11 +1,12 @@
 import ApusCoordination
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A node that hears nothing, or says nothing")
+@Suite("A node that hears nothing, or says nothing", .needsOptimiser)
 struct SilentNodeTests {
     @Test(
         "a broker that can send but not receive is fenced one session after its next heartbeat",

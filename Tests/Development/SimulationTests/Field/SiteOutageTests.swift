@@ -1,13 +1,16 @@
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
 /// Each scenario passes with the shipping code, and fails if the server lacks one of its guards.
-@Suite("Power cuts of the whole site, unclean elections and planned changes of leader")
+@Suite(
+    "Power cuts of the whole site, unclean elections and planned changes of leader", .needsOptimiser
+)
 struct SiteOutageTests {
     private static let synced = [("acknowledge.after.flush", "true")]
 

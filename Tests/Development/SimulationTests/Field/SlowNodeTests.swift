@@ -1,12 +1,13 @@
 import ApusHealth
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A slow node gives up its work, but only to a successor")
+@Suite("A slow node gives up its work, but only to a successor", .needsOptimiser)
 struct SlowNodeTests {
     enum Fault: Sendable {
         case syncs(milliseconds: Int64)

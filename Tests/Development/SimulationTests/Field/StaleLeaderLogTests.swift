@@ -1,11 +1,12 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A former leader's uncommitted records in an election that compares logs")
+@Suite("A former leader's uncommitted records in an election that compares logs", .needsOptimiser)
 struct StaleLeaderLogTests {
     private static let log = "/data/\(ClusterField.partition)"
 

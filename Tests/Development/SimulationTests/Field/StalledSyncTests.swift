@@ -1,11 +1,12 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A broker that waits for its disk compares it with its peers'")
+@Suite("A broker that waits for its disk compares it with its peers'", .needsOptimiser)
 struct StalledSyncTests {
     private func isFenced(_ id: Int32, in field: DiskField) -> Bool {
         field.scene.nodes.image?.broker(BrokerID(id))?.isFenced != false

@@ -1,10 +1,11 @@
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
 /// A rebalance that never ends was met in many forms. Here a settled group is joined by another
 /// member, and its coordinator goes down at a chosen point of what follows.
-@Suite("Groups whose coordinator is restarted in a rebalance")
+@Suite("Groups whose coordinator is restarted in a rebalance", .needsOptimiser)
 struct StuckGroupTests {
     /// How far a rebalance of a classic group has got.
     enum ClassicMoment: CaseIterable {

@@ -1,6 +1,7 @@
 import ApusLogEngine
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -65,7 +66,7 @@ private struct SyncedTopic {
     }
 }
 
-@Suite("Records that are acknowledged on three disks")
+@Suite("Records that are acknowledged on three disks", .needsOptimiser)
 struct SyncedAcknowledgementTests {
     @Test("no record waits for the end of a follower's long poll")
     func noStall() throws {

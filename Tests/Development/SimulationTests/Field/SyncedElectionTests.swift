@@ -1,12 +1,14 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
 /// The replicas are on brokers 3, 4 and 5, and 5 does not come back from the power cut.
-@Suite("Elections after a power cut of a synced topic") struct SyncedElectionTests {
+@Suite("Elections after a power cut of a synced topic", .needsOptimiser) struct SyncedElectionTests
+{
     private static let setting = "acknowledge.after.flush"
 
     private func field(isSynced: Bool = true) throws -> ClusterField {

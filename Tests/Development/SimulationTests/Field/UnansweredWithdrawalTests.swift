@@ -1,9 +1,10 @@
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A withdrawal that no controller decides")
+@Suite("A withdrawal that no controller decides", .needsOptimiser)
 struct UnansweredWithdrawalTests {
     @Test("a follower that is still in the in-sync set goes on fetching")
     func keepsFetching() throws {

@@ -1,12 +1,13 @@
 import ApusHealth
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A replica counts only while its log is whole")
+@Suite("A replica counts only while its log is whole", .needsOptimiser)
 struct WholeReplicaTests {
     private static func kind(_ name: String) -> FileKind { FileKind("/data/watched-0/\(name)") }
 

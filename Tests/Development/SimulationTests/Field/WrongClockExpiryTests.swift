@@ -1,12 +1,13 @@
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("Expiry and time-outs when one clock is wrong")
+@Suite("Expiry and time-outs when one clock is wrong", .needsOptimiser)
 struct WrongClockExpiryTests {
     private static let month: Int64 = 30 * 86_400_000
 

@@ -1,11 +1,12 @@
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("Retention when clocks disagree")
+@Suite("Retention when clocks disagree", .needsOptimiser)
 struct WrongClockTests {
     private static let month: Int64 = 30 * 86_400_000
 

@@ -2,12 +2,13 @@ import ApusCoordination
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A voter that comes back empty under its old name")
+@Suite("A voter that comes back empty under its old name", .needsOptimiser)
 struct EmptyVoterTests {
     /// A static quorum that has a leader and a few records.
     private func quorum(of count: Int = 3, isStatic: Bool = true) throws -> (

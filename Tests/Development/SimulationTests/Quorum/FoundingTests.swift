@@ -2,11 +2,12 @@ import ApusCoordination
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("Controllers without a cluster")
+@Suite("Controllers without a cluster", .needsOptimiser)
 struct FoundingTests {
     @Test(
         "found one together, at once when all are there",

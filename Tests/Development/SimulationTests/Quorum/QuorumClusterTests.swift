@@ -2,12 +2,13 @@ import ApusCoordination
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("A quorum in virtual time")
+@Suite("A quorum in virtual time", .needsOptimiser)
 struct QuorumClusterTests {
     @Test("a sole voter leads without waiting")
     func soleVoter() {

@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import Glibc
 import Testing
 
@@ -6,7 +7,7 @@ import Testing
 ///
 /// To write them again after a change, run the tests with `REWRITE_SCENARIOS=1`, and read the
 /// difference.
-@Suite("Quorum scenarios come out as written")
+@Suite("Quorum scenarios come out as written", .needsOptimiser)
 struct QuorumScenarioTests {
     private static let folder =
         #filePath.split(separator: "/", omittingEmptySubsequences: false).dropLast()

@@ -1,7 +1,8 @@
 import ApusSimulation
+import ApusTestSupport
 import Testing
 
-@Suite("A quorum in the simulator")
+@Suite("A quorum in the simulator", .needsOptimiser)
 struct QuorumSeedTests {
     @Test("keeps its rules through any faults, and works again after them")
     func legal() {

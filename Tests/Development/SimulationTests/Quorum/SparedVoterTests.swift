@@ -1,12 +1,13 @@
 import ApusCoordination
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("The voter that a quorum seed leaves out when its faults end")
+@Suite("The voter that a quorum seed leaves out when its faults end", .needsOptimiser)
 struct SparedVoterTests {
     private let cluster = QuorumCluster(seed: 1, voters: 3)
     private let leader: BrokerID

@@ -2,12 +2,13 @@ import ApusCoordination
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import Testing
 
 @testable import ApusSimulation
 
 /// `QuorumRules` knows one history, so these tests compare the disks themselves.
-@Suite("Two metadata logs that began separately")
+@Suite("Two metadata logs that began separately", .needsOptimiser)
 struct TwoHistoriesTests {
     private func quorum(isStatic: Bool, seed: UInt64 = 1) throws -> QuorumCluster {
         let cluster = QuorumCluster(seed: seed, voters: 3, isStatic: isStatic)

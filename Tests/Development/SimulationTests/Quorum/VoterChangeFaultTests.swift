@@ -2,12 +2,13 @@ import ApusCoordination
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 @testable import ApusSimulation
 
-@Suite("Nodes fail while the voters change")
+@Suite("Nodes fail while the voters change", .needsOptimiser)
 struct VoterChangeFaultTests {
     private func running(voters: Int, observers: Int = 0) throws -> (QuorumCluster, BrokerID) {
         let cluster = QuorumCluster(seed: 1, voters: voters, observers: observers)

@@ -26,7 +26,7 @@ extension CaptureCodec {
                 let sign = bytes.contains { "-(".utf8.contains($0) } ? "-" : ""
                 let digits =
                     Array(sign.utf8) + bytes.filter { $0 &- 0x30 < 10 } + "e-\(moneyDigits)".utf8
-                guard let number = ConnectDecimal(digits)?.rescaled(to: format.moneyScale) else {
+                guard let number = BigDecimal(digits)?.rescaled(to: format.moneyScale) else {
                     throw ConnectError(
                         .record, "set money.fraction.digits to \(moneyDigits), as the server has")
                 }
@@ -55,8 +55,8 @@ extension CaptureCodec {
             "NaN": "NAN", "Infinity": "POSITIVE_INFINITY", "-Infinity": "NEGATIVE_INFINITY",
         ]
         /// nil for NaN and the infinities.
-        func finite(_ text: Bytes) throws -> ConnectDecimal? {
-            if let number = ConnectDecimal(text.array) {
+        func finite(_ text: Bytes) throws -> BigDecimal? {
+            if let number = BigDecimal(text.array) {
                 guard let scaled = number.rescaled(to: scale ?? number.scale) else {
                     throw CapturedText.malformed
                 }

@@ -119,8 +119,8 @@ enum SinkLimit {
     private static func isDigit(_ byte: UInt8) -> Bool { byte &- 0x30 < 10 }
     private static func isNonzeroDigit(_ byte: UInt8) -> Bool { byte &- 0x31 < 9 }
 
-    private static func number(_ text: String) -> ConnectDecimal? {
-        ConnectDecimal(text.utf8.filter { $0 > 0x20 })
+    private static func number(_ text: String) -> BigDecimal? {
+        BigDecimal(text.utf8.filter { $0 > 0x20 })
     }
 
     private static func fraction(of text: Substring.UTF8View, fits digits: Int) -> Bool {

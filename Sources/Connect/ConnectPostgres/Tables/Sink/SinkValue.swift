@@ -190,7 +190,7 @@ struct SinkValue {
         return column.typeName == "bit" && !isVarying ? column.modifier : 1
     }
 
-    private func text(of decimal: ConnectDecimal?) throws(ConnectError) -> String {
+    private func text(of decimal: BigDecimal?) throws(ConnectError) -> String {
         guard let decimal else {
             throw ConnectError(.record, "a decimal is empty or too long, or has no valid scale")
         }
@@ -206,7 +206,7 @@ struct SinkValue {
         if type == .variableDecimal || column.kind == .number,
             let scale = datum["scale"]?.value.integer, let unscaled = bytes("value")
         {
-            return try text(of: ConnectDecimal(unscaled: unscaled, scale: Int(clamping: scale)))
+            return try text(of: BigDecimal(unscaled: unscaled, scale: Int(clamping: scale)))
         }
         if column.kind == .point, let x = datum["x"], let y = datum["y"] {
             return "(\(x.javaText),\(y.javaText))"

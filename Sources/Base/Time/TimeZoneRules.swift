@@ -1,7 +1,7 @@
-internal import ApusPrimitives
+package import ApusPrimitives
 
 /// A time zone: a fixed offset, or the rules of a zone file (RFC 8536). Offsets are in seconds east of UTC.
-struct TimeZoneRules {
+package struct TimeZoneRules: Sendable {
     /// A change that happens each year, such as at 02:00 on the last Sunday of March.
     private struct YearlyChange {
         let month: Int64, week: Int64, weekday: Int64, seconds: Int64
@@ -27,7 +27,8 @@ struct TimeZoneRules {
         }
     }
 
-    static let utc = TimeZoneRules(offset: 0)
+    private static let folder = "/usr/share/zoneinfo/"
+    package static let utc = TimeZoneRules(offset: 0)
 
     /// Ascending, in seconds since 1970.
     private var changes: [(moment: Int64, offset: Int64)] = []
@@ -35,10 +36,10 @@ struct TimeZoneRules {
     /// What holds after the last change.
     private var yearly: (standard: Int64, summer: Int64, start: YearlyChange, end: YearlyChange)?
 
-    init(offset: Int64) { firstOffset = offset }
+    package init(offset: Int64) { firstOffset = offset }
 
     /// Reads `UTC`, `Z`, or an offset such as `+02:00`, `-0530` or `GMT+2`.
-    init?(fixed text: some StringProtocol) {
+    package init?(fixed text: some StringProtocol) {
         let rest = Substring(
             text.hasPrefix("UTC") || text.hasPrefix("GMT") ? text.dropFirst(3) : text[...])
         if !text.isEmpty, rest.isEmpty || text == "Z" {
@@ -51,6 +52,26 @@ struct TimeZoneRules {
             abs(offset) <= 18 * 3600
         else { return nil }
         self.init(offset: offset)
+    }
+
+    /// A fixed offset, or a zone of the system's `tzdata`.
+    package init(named name: String, _ files: any FileSystem) throws(TimeError) {
+        if let fixed = Self(fixed: name) {
+            self = fixed
+            return
+        }
+        // Without a dot, the name cannot lead out of the folder.
+        let isPlain = name.utf8.allSatisfy {
+            ($0 | 0x20) &- 0x61 < 26 || "0123456789/_+-".utf8.contains($0)
+        }
+        guard isPlain, let file = try? files.readAll(Self.folder + name, limit: 1 << 20),
+            let rules = Self(file: file)
+        else {
+            throw TimeError(
+                "'\(name.prefix(40))' names no time zone in \(Self.folder); "
+                    + "use one such as 'Europe/Berlin' or '+02:00', and install tzdata")
+        }
+        self = rules
     }
 
     /// nil unless it is a zone file of version 2 or later.
@@ -107,7 +128,7 @@ struct TimeZoneRules {
         return text.hasPrefix("-") ? -total : total
     }
 
-    func offset(atSecond moment: Int64) -> Int64 {
+    package func offset(atSecond moment: Int64) -> Int64 {
         if let yearly, moment >= changes.last?.moment ?? .min {
             let year = UTCTime.date(moment.floorDivided(by: 86_400).quotient).year
             let start = yearly.start.moment(in: year) - yearly.standard
@@ -125,7 +146,7 @@ struct TimeZoneRules {
     }
 
     /// The offset of a time on the wall. One that occurs twice or never has the offset before the change, as in Java.
-    func offset(atLocalSecond local: Int64) -> Int64 {
+    package func offset(atLocalSecond local: Int64) -> Int64 {
         let (before, after) = (offset(atSecond: local - 86_400), offset(atSecond: local + 86_400))
         let isAfter =
             offset(atSecond: local - before) != before && offset(atSecond: local - after) == after

@@ -1,8 +1,6 @@
-internal import ApusPrimitives
-
 /// A pattern of Java's `DateTimeFormatter`, with its common letters and English names.
-struct TimePattern {
-    enum Dialect {
+package struct TimePattern: Sendable {
+    package enum Dialect: Sendable {
         case formatter
         /// That of ksqlDB's `PARSE_DATE`, which follows Java's `SimpleDateFormat`. A number has any length,
         /// brackets are plain text, and more text may follow the date.
@@ -32,12 +30,12 @@ struct TimePattern {
         case sectionEnd
     }
 
-    static let months = [
+    package static let months = [
         "January", "February", "March", "April", "May", "June", "July", "August", "September",
         "October", "November", "December",
     ]
     /// They begin with that of 1 January 1970.
-    static let weekdays = [
+    package static let weekdays = [
         "Thursday", "Friday", "Saturday", "Sunday", "Monday", "Tuesday", "Wednesday",
     ]
     private static let greatestWidths: [Unicode.Scalar: Int] = [
@@ -49,7 +47,7 @@ struct TimePattern {
     let dialect: Dialect
     private(set) var parts: [Part] = []
 
-    init(_ pattern: String, _ dialect: Dialect = .formatter) throws(Failure) {
+    package init(_ pattern: String, _ dialect: Dialect = .formatter) throws(TimeError) {
         self.dialect = dialect
         var rest = Array(pattern.unicodeScalars)[...]
         var openSections: [Int] = []
@@ -60,7 +58,7 @@ struct TimePattern {
                 parts.append(.field(try Self.field(scalar, from: &rest)))
             } else if scalar == "[", dialect == .formatter {
                 guard openSections.count < Self.mostLevels else {
-                    throw Failure("a pattern may have \(Self.mostLevels) levels of brackets")
+                    throw TimeError("a pattern may have \(Self.mostLevels) levels of brackets")
                 }
                 openSections.append(parts.count)
                 parts.append(.sectionStart(end: 0))
@@ -79,7 +77,7 @@ struct TimePattern {
     }
 
     /// Reads what follows an opening quote. Two quotes stand for one, inside and outside of quotes.
-    private static func quotedText(from rest: inout ArraySlice<Unicode.Scalar>) throws(Failure)
+    private static func quotedText(from rest: inout ArraySlice<Unicode.Scalar>) throws(TimeError)
         -> [UInt8]
     {
         var text: [UInt8] = []
@@ -90,16 +88,16 @@ struct TimePattern {
             }
             text += scalar.utf8
         }
-        throw Failure("a quote in the pattern is not closed")
+        throw TimeError("a quote in the pattern is not closed")
     }
 
     private static func field(_ letter: Unicode.Scalar, from rest: inout ArraySlice<Unicode.Scalar>)
-        throws(Failure) -> Letters
+        throws(TimeError) -> Letters
     {
         let width = 1 + rest.prefix { $0 == letter }.count
         rest.removeFirst(width - 1)
         guard width <= greatestWidths[letter] ?? 0 else {
-            throw Failure(
+            throw TimeError(
                 "\(String(repeating: String(letter), count: min(width, 20))) is not supported "
                     + "in a pattern; use yyyy MM dd HH hh mm ss SSS a EEE X Z, "
                     + "and quote other letters")
@@ -107,7 +105,7 @@ struct TimePattern {
         return Letters(letter: letter, width: width)
     }
 
-    func hasOnly(_ letters: String) -> Bool {
+    package func hasOnly(_ letters: String) -> Bool {
         for case .field(let field) in parts where !letters.unicodeScalars.contains(field.letter) {
             return false
         }

@@ -1,6 +1,6 @@
 package import ApusPrimitives
 
-/// A Java pattern for times in one zone, for code outside SQL. Times are milliseconds since 1970.
+/// A Java pattern for times in one zone. Times are milliseconds since 1970.
 package struct JavaTimeFormat {
     private let pattern: TimePattern
     private let zone: TimeZoneRules
@@ -12,7 +12,7 @@ package struct JavaTimeFormat {
         _ text: String, isSimpleDate: Bool, zone name: String = "UTC", files: any FileSystem
     ) throws {
         pattern = try TimePattern(text, isSimpleDate ? .simpleDate : .formatter)
-        zone = try Function.zone(name, files)
+        zone = try TimeZoneRules(named: name, files)
     }
 
     /// nil for a time that is more than a million years away.

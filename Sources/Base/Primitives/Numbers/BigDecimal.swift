@@ -1,17 +1,16 @@
-package import ApusPrimitives
-
 /// An exact number of any length that PostgreSQL allows: an integer, and how many of its digits follow the point.
 ///
+/// `1.0` and `1` are equal, but keep their scales.
 /// Bound: converting takes time in the square of the length, so longer numbers are refused.
-package struct ConnectDecimal: Sendable, Equatable, CustomStringConvertible {
+package struct BigDecimal: Sendable, Comparable, CustomStringConvertible {
     private static let mostDigits = 150_000
     private static let scales = -mostDigits...mostDigits
     /// The scales of a column. They also bound how many digits a short text can stand for.
-    static let fixedScales = -1000...1000
+    package static let fixedScales = -1000...1000
 
-    private var isNegative = false
+    private(set) var isNegative = false
     /// The values 0 to 9, the most significant first, without leading zeros. Zero has none.
-    private var digits: [UInt8] = []
+    package private(set) var digits: [UInt8] = []
     /// A negative scale stands for zeros before the point.
     package private(set) var scale = 0
 
@@ -41,6 +40,16 @@ package struct ConnectDecimal: Sendable, Equatable, CustomStringConvertible {
         if digits.isEmpty { isNegative = false }
     }
 
+    /// Drops the zeros at both ends of the digits. The length and the scale are not bounded.
+    init(isNegative: Bool, trimming all: [UInt8], scale: Int) {
+        guard let first = all.firstIndex(where: { $0 != 0 }),
+            let last = all.lastIndex(where: { $0 != 0 })
+        else { return }
+        self.isNegative = isNegative
+        digits = Array(all[first...last])
+        self.scale = scale - (all.count - 1 - last)
+    }
+
     /// - Parameter unscaled: the integer in two's complement, the most significant byte first.
     package init?(unscaled: Bytes, scale: Int) {
         guard (1...Self.mostDigits * 5 / 12).contains(unscaled.count), Self.scales ~= scale else {
@@ -55,7 +64,7 @@ package struct ConnectDecimal: Sendable, Equatable, CustomStringConvertible {
     }
 
     /// All digits of a finite number.
-    init(finite number: Double) {
+    package init(finite number: Double) {
         if number == 0 { return }
         isNegative = number < 0
         let width = Double.significandBitCount
@@ -96,7 +105,7 @@ package struct ConnectDecimal: Sendable, Equatable, CustomStringConvertible {
     }
 
     /// The same number with another scale; nil if that would drop digits, or add thousands.
-    package func rescaled(to wanted: Int) -> ConnectDecimal? {
+    package func rescaled(to wanted: Int) -> BigDecimal? {
         guard Self.scales ~= wanted else { return nil }
         var result = self
         result.scale = wanted
@@ -111,8 +120,9 @@ package struct ConnectDecimal: Sendable, Equatable, CustomStringConvertible {
         return result
     }
 
-    /// With all digits of its scale, and without an exponent.
+    /// With all digits of its scale, and without an exponent unless that is beyond the bound.
     package var description: String {
+        guard Self.scales ~= scale else { return shortText }
         var text =
             repeatElement(0x30, count: max(max(scale, 0) + 1 - digits.count, 0))
             + digits.map { $0 + 0x30 }
@@ -131,7 +141,7 @@ package struct ConnectDecimal: Sendable, Equatable, CustomStringConvertible {
     }
 
     /// Without its fraction.
-    package var wholePart: ConnectDecimal {
+    package var wholePart: BigDecimal {
         guard scale > 0 else { return self }
         var result = self
         result.digits = Array(digits.dropLast(scale))
@@ -140,19 +150,30 @@ package struct ConnectDecimal: Sendable, Equatable, CustomStringConvertible {
         return result
     }
 
-    /// Without zeros at its end, so that equal numbers are `==`.
-    var trimmed: ConnectDecimal {
-        var result = self
-        while result.digits.last == 0 {
-            result.digits.removeLast()
-            result.scale -= 1
-        }
-        if digits.isEmpty { result.scale = 0 }
-        return result
+    /// Without zeros at its end.
+    var trimmed: BigDecimal {
+        digits.last ?? 0 != 0
+            ? self : BigDecimal(isNegative: isNegative, trimming: digits, scale: scale)
+    }
+
+    package static func == (left: BigDecimal, right: BigDecimal) -> Bool {
+        let (left, right) = (left.trimmed, right.trimmed)
+        return left.isNegative == right.isNegative && left.scale == right.scale
+            && left.digits == right.digits
+    }
+
+    package static func < (left: BigDecimal, right: BigDecimal) -> Bool {
+        if left.isNegative != right.isNegative { return left.isNegative }
+        let (small, large) =
+            left.isNegative ? (right.trimmed, left.trimmed) : (left.trimmed, right.trimmed)
+        if small.digits.isEmpty || large.digits.isEmpty { return !large.digits.isEmpty }
+        let (first, second) = (small.digits.count - small.scale, large.digits.count - large.scale)
+        return first == second
+            ? small.digits.lexicographicallyPrecedes(large.digits) : first < second
     }
 
     /// Whether rounding `exact` up or down at some digit gives this number.
-    func isRounded(from exact: ConnectDecimal) -> Bool {
+    package func isRounded(from exact: BigDecimal) -> Bool {
         let own = trimmed
         let full = exact.trimmed
         guard full.scale > own.scale, let last = own.digits.last else { return own == full }

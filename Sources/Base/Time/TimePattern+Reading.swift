@@ -13,7 +13,7 @@ extension TimePattern {
     ///
     /// - Parameter now: in milliseconds. `simpleDate` takes a year of two digits for one of the last 80 years
     ///   or the next 20.
-    func parse(_ text: String, in zone: TimeZoneRules, now: () -> Int64 = { 0 }) -> Int64? {
+    package func parse(_ text: String, in zone: TimeZoneRules, now: () -> Int64 = { 0 }) -> Int64? {
         let text = Array(text.utf8)[...]
         return fields(in: text, isTolerant: false, now)?.milliseconds(in: zone)
             ?? fields(in: text, isTolerant: true, now)?.milliseconds(in: zone)
@@ -78,7 +78,8 @@ extension TimePattern {
         guard dialect == .simpleDate, field.letter == "y", field.width <= 2 else {
             return field.width == 2 ? 2000 + number : sign * number
         }
-        let first = UTCTime.date(now().floorDivided(by: millisecondsInDay).quotient).year - 80
+        let first =
+            UTCTime.date(now().floorDivided(by: UTCTime.millisecondsInDay).quotient).year - 80
         return first + (number - first).floorDivided(by: 100).remainder
     }
 
@@ -169,7 +170,9 @@ extension TimePattern.Letters {
 extension ArraySlice<UInt8> {
     /// Removes the text if it comes next, in any case.
     fileprivate mutating func take(_ text: some Collection<UInt8>) -> Bool {
-        guard starts(with: text, by: { Name.folded($0) == Name.folded($1) }) else { return false }
+        guard starts(with: text, by: { $0.lowercasedASCII == $1.lowercasedASCII }) else {
+            return false
+        }
         removeFirst(text.count)
         return true
     }

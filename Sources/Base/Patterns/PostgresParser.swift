@@ -1,5 +1,5 @@
-/// Reads the text of a regular expression, by recursive descent.
-struct RegularParser {
+/// Reads the text of a `PostgresPattern`, by recursive descent.
+struct PostgresParser {
     private static let mostDepth = 20
     private static let mostGroups = 32
     /// The highest count in `{n,m}`.
@@ -13,7 +13,7 @@ struct RegularParser {
     private(set) var groupCount = 0
 
     /// - Parameter flags: any of `i`, `c`, `n`, `m` and `s`.
-    init(_ pattern: String, flags: String) throws(Failure) {
+    init(_ pattern: String, flags: String) throws(TopicPatternError) {
         rest = Array(pattern.unicodeScalars)[...]
         try set(flags.unicodeScalars)
         guard rest.starts(with: ["(", "?"]),
@@ -24,23 +24,21 @@ struct RegularParser {
         rest.removeFirst(letters.count + 3)
     }
 
-    private mutating func set(_ flags: some Sequence<Unicode.Scalar>) throws(Failure) {
+    private mutating func set(_ flags: some Sequence<Unicode.Scalar>) throws(TopicPatternError) {
         for flag in flags {
             switch flag {
             case "i", "c": ignoresCase = flag == "i"
             case "n", "m", "s": isByLine = flag != "s"
-            default: throw Self.mistake("the flag \(flag), which is not supported here")
+            default: throw TopicPatternError("the flag \(flag), which is not supported here")
             }
         }
     }
 
-    mutating func parse() throws(Failure) -> RegularSyntax {
+    mutating func parse() throws(TopicPatternError) -> PatternSyntax {
         let syntax = try alternatives()
-        guard rest.isEmpty else { throw Self.mistake("a ) without a (") }
+        guard rest.isEmpty else { throw TopicPatternError("a ) without a (") }
         return syntax
     }
-
-    static func mistake(_ what: String) -> Failure { Failure("the regular expression has \(what)") }
 
     private mutating func take(_ scalar: Unicode.Scalar) -> Bool {
         guard rest.first == scalar else { return false }
@@ -48,10 +46,10 @@ struct RegularParser {
         return true
     }
 
-    private mutating func alternatives() throws(Failure) -> RegularSyntax {
-        var choices: [RegularSyntax] = []
+    private mutating func alternatives() throws(TopicPatternError) -> PatternSyntax {
+        var choices: [PatternSyntax] = []
         repeat {
-            var parts: [RegularSyntax] = []
+            var parts: [PatternSyntax] = []
             while let next = rest.first, next != "|", next != ")" {
                 rest.removeFirst()
                 parts.append(try repeated(atom(next)))
@@ -61,7 +59,8 @@ struct RegularParser {
         return choices.count == 1 ? choices[0] : .alternatives(choices)
     }
 
-    private mutating func repeated(_ atom: RegularSyntax) throws(Failure) -> RegularSyntax {
+    private mutating func repeated(_ atom: PatternSyntax) throws(TopicPatternError) -> PatternSyntax
+    {
         var least = 0
         var most: Int?
         if take("+") {
@@ -72,12 +71,13 @@ struct RegularParser {
             least = count() ?? 0
             most = take(",") ? count() : least
             guard take("}"), least <= most ?? least, most ?? least <= Self.mostRepeats else {
-                throw Self.mistake("a {…} without counts in order from 0 to \(Self.mostRepeats)")
+                throw TopicPatternError(
+                    "a {…} without counts in order from 0 to \(Self.mostRepeats)")
             }
         } else if !take("*") {
             return atom
         }
-        return .repetition(atom, least: least, most: most, isLazy: take("?"))
+        return .repetition(atom, minimum: least, maximum: most, isLazy: take("?"))
     }
 
     private mutating func count() -> Int? {
@@ -86,53 +86,56 @@ struct RegularParser {
         return Int(String(String.UnicodeScalarView(digits)))
     }
 
-    private mutating func atom(_ first: Unicode.Scalar) throws(Failure) -> RegularSyntax {
+    private mutating func atom(_ first: Unicode.Scalar) throws(TopicPatternError) -> PatternSyntax {
         switch first {
-        case "*", "+", "?": throw Self.mistake("a \(first) with nothing to repeat")
-        case ".": return .scalar(ScalarSet(ranges: isByLine ? ["\n"..."\n"] : [], isInverted: true))
-        case "^": return .boundary(isByLine ? .lineStart : .textStart)
-        case "$": return .boundary(isByLine ? .lineEnd : .textEnd)
+        case "*", "+", "?": throw TopicPatternError("a \(first) with nothing to repeat")
+        case ".": return .character(isByLine ? CharacterClass(.newline).inverted : .all)
+        case "^": return .assertion(isByLine ? .lineStart : .start)
+        case "$": return .assertion(isByLine ? .lineEnd : .end)
         case "(": return try group()
-        case "[": return .scalar(try brackets())
+        case "[": return .character(try brackets())
         default: break
         }
-        let boundaries: KeyValuePairs<Unicode.Scalar, RegularSyntax.Boundary> = [
-            "A": .textStart, "Z": .textEnd, "m": .wordStart, "M": .wordEnd, "y": .wordEdge,
+        let boundaries: KeyValuePairs<Unicode.Scalar, PatternAssertion> = [
+            "A": .start, "Z": .end, "m": .wordStart, "M": .wordEnd, "y": .wordEdge,
             "Y": .noWordEdge,
         ]
         if first == "\\", let boundary = boundaries.first(where: { $0.key == rest.first }) {
             rest.removeFirst()
-            return .boundary(boundary.value)
+            return .assertion(boundary.value)
         }
-        var set = ScalarSet(ignoresCase: ignoresCase)
-        if let scalar = try member(first, of: &set) { set.ranges = [scalar...scalar] }
-        return .scalar(set)
+        var set = CharacterClass(.none)
+        if let scalar = try member(first, of: &set) {
+            set = CharacterClass(scalar.value...scalar.value)
+        }
+        return .character(ignoresCase ? set.foldingAllCases : set)
     }
 
-    private mutating func group() throws(Failure) -> RegularSyntax {
+    private mutating func group() throws(TopicPatternError) -> PatternSyntax {
         let captures = !take("?")
         guard captures || take(":") else {
-            throw Self.mistake("look-around or another (?…), which is not supported")
+            throw TopicPatternError("look-around or another (?…), which is not supported")
         }
         if captures { groupCount += 1 }
         let number = groupCount
         depth += 1
         defer { depth -= 1 }
         guard depth <= Self.mostDepth, number <= Self.mostGroups else {
-            throw Self.mistake(
+            throw TopicPatternError(
                 "more than \(Self.mostGroups) groups, or \(Self.mostDepth) levels of them")
         }
         let inner = try alternatives()
-        guard take(")") else { throw Self.mistake("a ( without a )") }
-        return captures ? .group(number, inner) : inner
+        guard take(")") else { throw TopicPatternError("a ( without a )") }
+        return captures ? .group(inner, number: number) : inner
     }
 
-    private mutating func brackets() throws(Failure) -> ScalarSet {
-        var set = ScalarSet(isInverted: take("^"), ignoresCase: ignoresCase)
+    private mutating func brackets() throws(TopicPatternError) -> CharacterClass {
+        let isInverted = take("^")
+        var set = CharacterClass(.none)
         repeat {
-            guard let first = rest.popFirst() else { throw Self.mistake("a [ without a ]") }
+            guard let first = rest.popFirst() else { throw TopicPatternError("a [ without a ]") }
             if first == "[", take(":") {
-                set.classes.append((try namedClass(), false))
+                set.add(CharacterClass(try namedClass(), isInverted: false))
                 continue
             }
             guard let low = try member(first, of: &set) else { continue }
@@ -141,38 +144,42 @@ struct RegularParser {
                 rest.removeFirst(2)
                 high = try member(end, of: &set)
             }
-            guard let high, low <= high else { throw Self.mistake("a range that is out of order") }
-            set.ranges.append(low...high)
+            guard let high, low <= high else {
+                throw TopicPatternError("a range that is out of order")
+            }
+            set.add(CharacterClass(low.value...high.value))
         } while !take("]")
-        if set.isInverted, isByLine { set.ranges.append("\n"..."\n") }
-        return set
+        if isInverted, isByLine { set.add(CharacterClass(.newline)) }
+        if ignoresCase { set = set.foldingAllCases }
+        return isInverted ? set.inverted : set
     }
 
-    private mutating func namedClass() throws(Failure) -> ScalarClass {
+    private mutating func namedClass() throws(TopicPatternError) -> ScalarClass {
         let name = rest.prefix(while: ScalarClass.alpha.contains)
         rest.removeFirst(name.count)
         guard let kind = ScalarClass(rawValue: String(String.UnicodeScalarView(name))), take(":"),
             take("]")
-        else { throw Self.mistake("an unknown class") }
+        else { throw TopicPatternError("an unknown class") }
         return kind
     }
 
     /// The scalar that begins with `first`. For an escape such as `\d`, it adds the class and returns nil.
-    private mutating func member(_ first: Unicode.Scalar, of set: inout ScalarSet) throws(Failure)
+    private mutating func member(_ first: Unicode.Scalar, of set: inout CharacterClass)
+        throws(TopicPatternError)
         -> Unicode.Scalar?
     {
         guard first == "\\" else { return first }
-        guard let letter = rest.popFirst() else { throw Self.mistake("a \\ at its end") }
+        guard let letter = rest.popFirst() else { throw TopicPatternError("a \\ at its end") }
         switch letter {
-        case "d", "D": set.classes.append((.digit, letter == "D"))
-        case "s", "S": set.classes.append((.space, letter == "S"))
-        case "w", "W": set.classes.append((.word, letter == "W"))
+        case "d", "D": set.add(CharacterClass(.digit, isInverted: letter == "D"))
+        case "s", "S": set.add(CharacterClass(.space, isInverted: letter == "S"))
+        case "w", "W": set.add(CharacterClass(.word, isInverted: letter == "W"))
         case "n": return "\n"
         case "r": return "\r"
         case "t": return "\t"
-        case "b": throw Self.mistake(#"\b; the edge of a word is \y"#)
+        case "b": throw TopicPatternError(#"\b; the edge of a word is \y"#)
         case _ where ScalarClass.alnum.contains(letter):
-            throw Self.mistake("\\\(letter), which is not supported")
+            throw TopicPatternError("\\\(letter), which is not supported")
         default: return letter
         }
         return nil

@@ -2,9 +2,10 @@ internal import ApusPrimitives
 
 extension TimePattern {
     /// Optional sections are always written.
-    func format(_ milliseconds: Int64, in zone: TimeZoneRules) -> String {
+    package func format(_ milliseconds: Int64, in zone: TimeZoneRules) -> String {
         let offset = zone.offset(atSecond: milliseconds.floorDivided(by: 1000).quotient)
-        let (days, time) = (milliseconds + offset * 1000).floorDivided(by: millisecondsInDay)
+        let (days, time) = (milliseconds + offset * 1000).floorDivided(
+            by: UTCTime.millisecondsInDay)
         let (year, month, day) = UTCTime.date(days)
         let hour = time / 3_600_000
         var output: [UInt8] = []

@@ -1,0 +1,1 @@
+// The module has only a constructor, and nothing to call.
