@@ -77,15 +77,12 @@ package final class ControllerChannel: ControllerAccess, Sendable {
     }
 
     private func attempt<Request>(_ attempt: Attempt<Request>) {
-        let request = attempt.request.sent(knowing: feed.newest)
+        let request = attempt.request
         let origin = attempt.origin
         let retry: @Sendable (Refusal) -> Void = { [self] refusal in
             loop.execute { [self] in tryAgain(attempt.repeated, refusal) }
         }
-        let succeed: @Sendable (Request.Response) -> Void = { response in
-            guard Request.isOutdated(response) else { return attempt.answer(.success(response)) }
-            retry(Refusal(.requestTimedOut, "this node's metadata is behind the controller's"))
-        }
+        let succeed: @Sendable (Request.Response) -> Void = { attempt.answer(.success($0)) }
         if case .leader = quorum.machine.role {
             use(nil)
             return local.call(request, from: origin) { [self] result in

@@ -20,10 +20,6 @@ package protocol ControllerRequest: RequestMessage where Response: Sendable {
     var isPlanned: Bool { get }
     /// What a client's request would change in this metadata; see `Forwarding.targets`.
     func targets(in image: MetadataImage) -> [ExactString: UUID128]
-    /// The request as a node with this metadata sends it. Called for each attempt.
-    func sent(knowing image: MetadataImage) -> Self
-    /// Whether the controller wants the request again, from newer metadata.
-    static func isOutdated(_ response: Response) -> Bool
     /// How long the controller is looked for, in milliseconds.
     var limitMilliseconds: Int64 { get }
     /// How long a connection may owe the answer, in milliseconds. Then it ends, and all requests on it are sent again.
@@ -36,8 +32,6 @@ extension ControllerRequest {
     package func livingBroker(_: Response) -> BrokerID? { nil }
     package var isPlanned: Bool { false }
     package func targets(in _: MetadataImage) -> [ExactString: UUID128] { [:] }
-    package func sent(knowing _: MetadataImage) -> Self { self }
-    package static func isOutdated(_: Response) -> Bool { false }
     package var limitMilliseconds: Int64 { 60_000 }
     package static var answerMilliseconds: Int64 { 60_000 }
 }

@@ -1,4 +1,4 @@
-package import ApusMetadata
+internal import ApusMetadata
 package import ApusPrimitives
 package import ApusWireProtocol
 
@@ -14,16 +14,6 @@ extension BrokerRegistrationRequest: NodeControllerRequest {
     package func decide(
         _ machine: ControllerMachine, _ context: DecisionContext, from _: RequestOrigin
     ) -> Decision<BrokerRegistrationResponse> { machine.registerBroker(self, context) }
-
-    package func sent(knowing image: MetadataImage) -> Self {
-        var request = self
-        request.seenEpoch = image.broker(BrokerID(brokerId))?.epoch ?? BrokerEpoch.none
-        return request
-    }
-
-    package static func isOutdated(_ response: BrokerRegistrationResponse) -> Bool {
-        response.errorCode == ErrorCode.staleBrokerEpoch.rawValue
-    }
 }
 
 extension BrokerHeartbeatRequest: NodeControllerRequest {

@@ -52,6 +52,14 @@ import Testing
         #expect(!next.contains(scene.logs[0]) && next.contains(scene.logs[1]))
     }
 
+    @Test("what was carried over goes when the metadata catches up with a later incarnation")
+    func laterPredecessor() {
+        let next = SyncedLogs(of: scene.directory, incarnation: second)
+        next.carryOver(from: first)
+        next.carryOver(from: UUID128(high: 7, low: 8))
+        #expect(listed(by: second).isEmpty)
+    }
+
     @Test("what was carried over goes if another incarnation has come between")
     func otherPredecessor() {
         let next = SyncedLogs(of: scene.directory, incarnation: second)

@@ -20,7 +20,7 @@ internal import ApusWireProtocol
 struct Registration: Sendable {
     typealias Done = @Sendable (Result<BrokerEpoch, StartError>) -> Void
 
-    /// Between two questions whether the broker may lead, in milliseconds.
+    /// Between two questions whether the broker may lead, or has caught up enough to register, in milliseconds.
     private static let pause: Int64 = 10
     /// As long as another process seems to be this broker: between two attempts to register, and after how
     /// long the start gives up, in milliseconds. A session may be as long as that.
@@ -80,7 +80,10 @@ struct Registration: Sendable {
         _ done: @escaping Done, refused: MonotonicTime? = nil,
         then next: @escaping @Sendable (BrokerEpoch) -> Void
     ) {
-        ask(request, done) { response in
+        // The metadata may have caught up since the last attempt.
+        let image = member.feed.image
+        storage.carryOverSyncedLogs(of: node, in: image)
+        ask(request(knowing: image), done) { response in
             let code = ErrorCode(rawValue: response.errorCode) ?? .unknownServerError
             switch code {
             case .noError:
@@ -89,6 +92,8 @@ struct Registration: Sendable {
                 }
                 storage.inheritSyncedLogs(from: response.predecessor)
                 next(BrokerEpoch(response.brokerEpoch))
+            case .staleBrokerEpoch:
+                after(Self.pause) { register(done, refused: refused, then: next) }
             case .unsupportedVersion:
                 let reason =
                     SupportedFeatures.unsupported(in: member.feed.image)
@@ -179,21 +184,23 @@ struct Registration: Sendable {
         }
     }
 
-    private var request: BrokerRegistrationRequest {
+    /// What it says of losses holds only after the incarnation that `image` has, so the controller refuses it after any other.
+    private func request(knowing image: MetadataImage) -> BrokerRegistrationRequest {
         var request = BrokerRegistrationRequest()
         request.brokerId = configuration.nodeID.rawValue
-        request.clusterId = member.feed.image.clusterID
+        request.clusterId = image.clusterID
         request.incarnationId = storage.incarnation
+        request.seenEpoch = image.broker(node)?.epoch ?? BrokerEpoch.none
         request.rack = configuration.rack
         request.logDirs = storage.partitionPlaces(configuration).map { storage.directoryIDs[$0] }
-        let lost = storage.replicasWithKnownLoss(of: node, in: member.feed.image)
+        let lost = storage.replicasWithKnownLoss(of: node, in: image)
         request.replicasWithKnownLoss = lost
-        let last = member.feed.image.broker(node).flatMap {
+        let last = image.broker(node).flatMap {
             storage.hasAll(of: $0) && !storage.hasLoss && lost.isEmpty ? $0.epoch : nil
         }
         request.previousBrokerEpoch = (last ?? .none).rawValue
         request.replicasWithPossibleLoss = storage.replicasWithPossibleLoss(
-            of: node, in: member.feed.image)
+            of: node, in: image)
         request.features = configuration.supportedFeatures.map { .init($0) }
         request.features.append(
             .with { ($0.name, $0.maxSupportedVersion) = (BrokerImage.recoveryFeature, 1) })

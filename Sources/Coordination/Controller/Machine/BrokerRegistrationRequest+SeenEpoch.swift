@@ -5,7 +5,7 @@ extension BrokerRegistrationRequest {
     /// Far above the tags that Kafka assigns. Its controllers ignore the field.
     private static let seenEpochTag: UInt32 = 10_000
 
-    /// The epoch that this broker id had in the sender's metadata when it sent the request, or `none`.
+    /// The epoch that this broker id had in the sender's metadata when it made the request, or `none`.
     /// nil where the sender does not say, as Kafka's brokers.
     package var seenEpoch: BrokerEpoch? {
         get {

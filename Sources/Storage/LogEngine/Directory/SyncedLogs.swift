@@ -31,6 +31,8 @@ package final class SyncedLogs: Sendable {
         var isDue = false
         /// What the file says until `inherit`.
         var found: [Line] = []
+        /// The argument of the last `carryOver`.
+        var predecessor: UUID128?
     }
 
     private let directory: LogDirectory
@@ -71,10 +73,18 @@ package final class SyncedLogs: Sendable {
     }
 
     /// Lists the logs of `predecessor` for this incarnation too. Call it before the registration: a power cut may follow
-    /// that at once, and the next start looks for the incarnation that is registered. Blocks.
+    /// that at once, and the next start looks for the incarnation that is registered. Blocks if the predecessor is another than last time.
     ///
-    /// - Parameter predecessor: the incarnation that the metadata has.
+    /// - Parameter predecessor: the incarnation that the metadata has. The registration must fail after any other.
     package func carryOver(from predecessor: UUID128) {
+        if state.withLock({ exchange(&$0.predecessor, with: predecessor) }) == predecessor {
+            return
+        }
+        withdrawing { state in
+            let count = state.found.count
+            state.found.removeAll { $0.incarnation == incarnation }
+            return state.found.count < count
+        }
         let whole = wholeLogs(listedBy: predecessor)
         if whole.isEmpty { return }
         state.withLock { state in
