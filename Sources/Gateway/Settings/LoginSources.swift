@@ -65,7 +65,8 @@ struct LoginSources {
             } catch {
                 let place = path == name ? "" : " in \(Self.secretsDirectory)"
                 problems.append(
-                    "\(property.origin): \(property.key) names a file\(place) that cannot be read")
+                    "\(property.origin): \(property.key) names a file\(place) that \(error.secretReason)"
+                )
             }
         }
         return problems

@@ -17,6 +17,10 @@ extension Shell {
         do { return try files.readText(path, limit: 1 << 20) } catch { throw Self.refusal(error) }
     }
 
+    func content(ofFile path: String) throws(UsageError) -> Bytes {
+        do { return try files.readToEnd(path, limit: 1 << 20) } catch { throw Self.refusal(error) }
+    }
+
     func propertiesText(_ path: String) throws(UsageError) -> String {
         do { return try files.readProperties(path, limit: 1 << 20) } catch {
             throw Self.refusal(error)

@@ -24,9 +24,13 @@ struct ConnectorFiles {
 
     init(_ paths: [String], _ shell: Shell) throws(UsageError) {
         for path in paths {
-            let isNamedJSON = path.lowercased().hasSuffix(".json")
-            let text = try isNamedJSON ? shell.text(ofFile: path) : shell.propertiesText(path)
-            let isJSON = isNamedJSON || text.first { !$0.isWhitespace } == "{"
+            let bytes = try shell.content(ofFile: path)
+            let first = bytes.withoutByteOrderMark.array.first { $0 > 0x20 }
+            let isJSON = first == UInt8(ascii: "{") || path.lowercased().hasSuffix(".json")
+            guard let text = (isJSON ? TypedText(bytes) : TypedText(properties: bytes))?.string
+            else {
+                throw UsageError(reason: "\(path) has another encoding; save it as UTF-8")
+            }
             let settings: ConnectSettings
             do {
                 settings =

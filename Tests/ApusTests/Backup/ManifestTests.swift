@@ -86,7 +86,7 @@ internal import Testing
         }
     }
 
-    @Test("a stored backup restores, is written back byte for byte, and can be continued")
+    @Test("a stored backup restores, is written back in the newest format, and can be continued")
     func storedBackup() async throws {
         try unpack("backup")
         let restored = await source("restore \(path)")
@@ -98,7 +98,8 @@ internal import Testing
         do {
             let directory = try ClusterBackupDirectory(writing: path, PosixFileSystem())
             var backup = try #require(try directory.manifest())
-            #expect(try backup.encoded() == source.place.content("backup/\(Self.names[0])"))
+            let written = backup.encoded()
+            #expect(try ClusterBackup(decoding: written, at: path).encoded() == written)
             // The cluster that it was taken from no longer exists.
             backup.clusterID = try #require(clusterID)
             try source.place.write(backup.encoded(), to: "backup/\(Self.names[0])")

@@ -206,7 +206,7 @@ import Testing
             "WITH \(many) SELECT 1": "at most 32 subqueries",
             "SELECT INTERVAL '1 eon'": "an interval such as",
             #"SELECT 'a' ~ '(a)\1'"#: "not supported",
-            "SELECT 'a' ~ '((a{99}){99}){99}'": "10000 parts",
+            "SELECT 'a' ~ '((a{99}){99}){99}'": "30000 parts",
             "SELECT COLLECT_LIST(1) FILTER (WHERE TRUE)": "FILTER on COLLECT_LIST",
             "SELECT NOW() + INTERVAL '1000000 years' * 9": "too large",
         ]

@@ -56,6 +56,13 @@ extension Bytes {
     }
 }
 
+extension FileError {
+    /// What follows "a file that" in a message which must not show the path.
+    package var secretReason: String {
+        code == Self.notText ? "has another encoding; save it as UTF-8" : "cannot be read"
+    }
+}
+
 extension FileSystem {
     /// Reads a file that a person typed or saved. It may be a pipe, as in `<(pass show kafka)`.
     package func readText(_ path: String, limit: Int) throws(FileError) -> TypedText {

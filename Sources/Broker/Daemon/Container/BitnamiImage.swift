@@ -61,7 +61,9 @@ struct BitnamiImage: Sendable {
                     .trimmed
             } catch {
                 // Going on would use other logins than the ones that were meant.
-                throw ConfigurationProblems(lines: ["\(name)_FILE names a file that cannot be read"]
+                throw ConfigurationProblems(lines: [
+                    "\(name)_FILE names a file that \(error.secretReason)"
+                ]
                 )
             }
         }

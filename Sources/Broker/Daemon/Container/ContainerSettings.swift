@@ -269,7 +269,7 @@ struct ContainerSettings: Sendable {
                     : nil
             } catch {
                 // The path is left out: people put the password itself into these variables.
-                let reason = error.isMissing ? "does not exist" : "cannot be read"
+                let reason = error.isMissing ? "does not exist" : error.secretReason
                 let problem = "\(name) names a file in \(paths.secrets) that \(reason)"
                 if isBinding { throw ConfigurationProblems(lines: [problem]) }
                 warnings.append(problem)

@@ -31,7 +31,9 @@ package struct SigningKeys: Sendable {
         }
         let json: JSONValue
         do { json = try JSONValue(document, limits: .forgiving) } catch {
-            throw LoginRefused("the JWKS is \(error)")
+            throw LoginRefused(
+                TypedText(document) == nil
+                    ? "the JWKS has another encoding; save it as UTF-8" : "the JWKS is \(error)")
         }
         guard let entries = json["keys"]?.elements, entries.count <= Self.keyLimit else {
             throw LoginRefused("a JWKS must have a list \"keys\" of at most \(Self.keyLimit) keys")

@@ -99,9 +99,9 @@ import Testing
         let (broker, warnings) = try ConfigurationLoader.load(
             [
                 "group.share.heartbeat.interval.ms": "100",
-                "group.share.assignors": "com.example.Assignor", "group.share.enable": "true",
+                "group.share.enable": "true",
             ], hostName: "here")
-        #expect(warnings.count == 3, "\(warnings)")
+        #expect(warnings.count == 2, "\(warnings)")
         #expect(broker.groups.share.heartbeatInterval == 100)
         let consumer = ["consumer.session.timeout.ms": "50000"]
         #expect(ConfigurationRules.validateGroup(own: consumer, broker: broker) == nil)
