@@ -10,7 +10,10 @@ import Testing
     private func section(_ heading: String, _ settings: [SettingDeclaration], note: String? = nil)
         -> [String]
     {
-        let rows = settings.map { $0.cells + [$0.documentation] }
+        let noBound = ", at least \(Int64.min)"
+        let rows = settings.map {
+            $0.cells.map { $0.replacing(noBound, with: "") } + [$0.documentation]
+        }
         let table =
             rows.isEmpty
             ? ["It has no settings."]
