@@ -153,6 +153,8 @@ class Trial:
             until(lambda: reader.poll() or source.process.poll() is not None, source.tail, 300)
             self.lab.assertIsNone(source.process.poll(), source.tail())
 
+        # A change during the first copy would only be copied, and not streamed.
+        source.says("streams changes", 300)
         settle("copied")
         self.sql("".join(f"CREATE TABLE former.{table} AS TABLE {table};" + case.then.replace("{t}", table)
                          for table, case in self.cases.items()))
