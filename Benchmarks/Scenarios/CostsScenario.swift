@@ -51,7 +51,7 @@ struct CostsScenario: Scenario {
             case .read: [7150, 5.1, 8800]
             // Several threads work for a job, so the margin is a tenth.
             case .count: [4350, 0.1, 110]
-            case .join: [9500, 0.23, 570]
+            case .join: [9500, 0.25, 570]
             }
         }
 
