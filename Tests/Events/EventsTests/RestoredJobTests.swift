@@ -273,6 +273,29 @@ extension LogTests {
         #expect(lacksResults == isLost)
     }
 
+    /// A job seed says that results "are missing", and that "the restore has taken" them.
+    @Test("an output that has lost a result and kept its id is noticed", arguments: [false, true])
+    func hiddenLoss(hasOtherWriter: Bool) async throws {
+        let backend = bench.log.backend
+        var lost = EventOutput()
+        try lost.append(1, key: "k", to: site.output, timestamp: 5)
+        var before = OutputWatch(backend, .init([:]))
+        await before.add(lost.parts)
+        let stored = try #require(before.outputs[site.output.name])
+        if hasOtherWriter {
+            var other = EventOutput()
+            try other.append(2, key: "other", to: site.output, timestamp: 6)
+            try await backend.append(other)
+        }
+        var watch = OutputWatch(backend, .init([:]))
+        let lacksResults = await watch.check(site.output.name, against: stored)
+        withKnownIssue("another instance has filled the output before this one loads") {
+            #expect(lacksResults)
+        } when: {
+            hasOtherWriter
+        }
+    }
+
     @Test("it warns of repeats if only its step shows that it has run")
     func emptyStateBesideStep() async throws {
         func copying(failsAt wrong: Int64?) -> StreamJob {
