@@ -1,5 +1,6 @@
 internal import ApusClient
 internal import ApusPrimitives
+internal import ApusWireProtocol
 
 /// A topic of a `ClientSeed` that is deleted and created again, and what its group has handled.
 ///
@@ -66,10 +67,20 @@ final class RenewedTopic: @unchecked Sendable {
     }
 
     private func create(in process: ClientProcess, with kafka: Kafka) async throws {
-        try await Self.allowing(.topicExists) {
-            try await kafka.admin.createTopic(
-                Self.topic.name, partitions: 2, replicationFactor: 3,
-                settings: ["min.insync.replicas": "2"])
+        while true {
+            do {
+                try await Self.allowing(.topicExists) {
+                    try await kafka.admin.createTopic(
+                        Self.topic.name, partitions: 2, replicationFactor: 3,
+                        settings: ["min.insync.replicas": "2"])
+                }
+                break
+            } catch let error as KafkaError
+                where error.code == ErrorCode.invalidReplicationFactor.rawValue
+            {
+                // As in Kafka, no topic is created while all brokers are stopping.
+                await process.sleep(100...1000)
+            }
         }
         for number in 0..<process.random.pick([10, 40, 80]) {
             try await kafka.enqueue("record", to: Self.topic, partition: Int32(number % 2))
