@@ -2,7 +2,28 @@ import ApusEventsNode
 import ApusTestSupport
 import Testing
 
+@testable import ApusEvents
+
 extension LogTests {
+    /// A job seed says that an instance "has thrown", because its new topic "does not exist".
+    @Test("a new topic is found although a broker learns of it two seconds late")
+    func lateTopic() async throws {
+        let rig = try Rig(.client)
+        let topic = try await rig.topic("late")
+        let admin = try #require(rig.kafka).admin
+        // To the client, the broker now looks as if its metadata were behind.
+        try await admin.deleteTopic(topic.name)
+        let catchUp = Task {
+            try await rig.log.backend.runtime.sleep(milliseconds: 2000)
+            try await admin.createTopic(topic.name, partitions: 1)
+        }
+        let facts = try? await rig.log.backend.describe(topic.name)
+        try await catchUp.value
+        withKnownIssue("the client waits for only a second", isIntermittent: true) {
+            #expect(facts?.partitions == 1)
+        }
+    }
+
     @Test(
         "a deleted topic is not listed, and a new one of its name starts afresh",
         arguments: Backend.allCases)
