@@ -273,7 +273,8 @@ extension LogTests {
         #expect(lacksResults == isLost)
     }
 
-    /// A job seed says that results "are missing", and that "the restore has taken" them.
+    /// A job seed says that results "are missing", and that "the restore has taken" them. The check goes by the
+    /// size, so the records of a transaction that the restore has aborted hide a loss in the same way.
     @Test("an output that has lost a result and kept its id is noticed", arguments: [false, true])
     func hiddenLoss(hasOtherWriter: Bool) async throws {
         let backend = bench.log.backend
