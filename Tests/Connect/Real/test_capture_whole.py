@@ -152,6 +152,19 @@ class Waits(test_capture.Capturing):
             commit()
         self.changes(1, connector, "late")
 
+    def test_a_locked_table_holds_up_no_start_that_has_a_slot_but_no_position(self):
+        self.sql(ORDERS + "CREATE TABLE late (id int PRIMARY KEY); INSERT INTO late VALUES (1)")
+        settings = {"table.include.list": "public.orders"}
+        self.stop(self.streaming(settings))
+        self.assertEqual(self.start(settings, "--reset").wait(), 0)
+        commit = self.transaction("LOCK late")
+        try:
+            connector = self.streaming()
+            self.changes(2, connector)
+        finally:
+            commit()
+        self.assertEqual(self.changes(1, connector, "late"), [("r", {"id": 1})])
+
     @slow
     def test_a_brokers_outage_does_not_hold_up_the_servers_shutdown(self):
         server = lab.Postgres(self)

@@ -75,6 +75,8 @@ final class CaptureRun {
         defer { for task in tasks { task.cancel() } }
         try await progress.send()
         try await firstCopy?.run(orders)
+        // Without a position, a stop would make the next start the first one again, and repeat the copy.
+        if stored == nil { try await progress.commit() }
         try await stream(keeper)
     }
 

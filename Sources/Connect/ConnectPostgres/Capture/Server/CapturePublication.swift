@@ -70,7 +70,8 @@ struct CapturePublication {
                 }
                 continue
             }
-            if position == nil { throw problem }
+            // Once there is a slot, waiting for a lock would hold up the changes of all other tables.
+            if position == nil, !hasSlot || problem.kind != .outage { throw problem }
             problems.append(problem.description)
         }
         if !added.isEmpty { tables = try await PublishedTables(server, publication) }
