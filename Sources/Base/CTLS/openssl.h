@@ -102,11 +102,6 @@
     F(void *, d2i_PUBKEY, (void **, const unsigned char **, long)) \
     F(void *, EVP_MD_CTX_new, (void)) \
     F(void, EVP_MD_CTX_free, (void *)) \
-    F(void *, EVP_MD_fetch, (void *, const char *, const char *)) \
-    F(void, EVP_MD_free, (void *)) \
-    F(int, EVP_DigestInit_ex, (void *, const void *, void *)) \
-    F(int, EVP_DigestUpdate, (void *, const void *, size_t)) \
-    F(int, EVP_DigestFinal_ex, (void *, unsigned char *, unsigned int *)) \
     F(int, EVP_DigestVerifyInit_ex, (void *, void **, const char *, void *, const char *, void *, const void *)) \
     F(int, EVP_DigestVerify, (void *, const unsigned char *, size_t, const unsigned char *, size_t)) \
     F(int, EVP_PKEY_CTX_set_rsa_padding, (void *, int)) \

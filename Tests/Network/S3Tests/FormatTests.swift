@@ -48,32 +48,26 @@ import Testing
             S3Request(method: "GET", key: "a b/é+~*", fields: [("range", "bytes=0-9")]),
             S3Request(
                 method: "GET", key: "", query: [("prefix", "a/b c"), ("a-b", "="), ("a", "")]),
-            S3Request(method: "PUT", key: "k", digest: .md5(MD5.digest([1]))),
-            S3Request(method: "PUT", key: "k", digest: .sha256(SHA2.sha256.digest([1]))),
+            S3Request(method: "PUT", key: "k", digest: MD5.digest([1])),
         ]
         let found = try requests.map {
             try signature.call(for: $0, in: "http://a.test:9000/b").fields.last?.value.suffix(16)
         }
-        #expect(
-            found == [
-                "7207021b5610071a", "5aa726a7d5dd749b", "c0dc8145b1732bb5", "5f2e255fe7862401",
-            ])
+        #expect(found == ["7207021b5610071a", "5aa726a7d5dd749b", "c0dc8145b1732bb5"])
     }
 
-    @Test("MD5 agrees with OpenSSL's, however the message is cut")
+    @Test("MD5 agrees with Python's hashlib at each length, however the message is cut")
     func digests() {
         #expect(Base64.encode(MD5.digest([])) == "1B2M2Y8AsgTpgAmY7PhCfg==")
         let all = Bytes((0..<200).map { UInt8(truncatingIfNeeded: $0 * 37) })
-        let wrong = (0...200).filter { count in
+        let digests = (0...200).flatMap { count in
             let parts = [
                 all.slice(0..<count / 3), all.slice(count / 3..<count / 2),
                 all.slice(count / 2..<count),
             ]
-            return MD5.digest(of: parts) != BodyDigest.byOpenSSL("MD5", parts)
+            return MD5.digest(of: parts)
         }
-        #expect(wrong == [])
-        #expect(BodyDigest.byOpenSSL("SHA256", [all]) == SHA2.sha256.digest(all.array))
-        #expect(BodyDigest.byOpenSSL("none", [all]) == nil)
+        #expect(Base64.encode(MD5.digest(digests)) == "gqifwg4E3mJ+8eh6BBPJDQ==")
     }
 
     @Test("XML is read within its limits")

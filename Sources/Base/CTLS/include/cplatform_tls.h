@@ -42,13 +42,6 @@ enum {
 // Writes 20 bytes. Returns 0 if OpenSSL offers no SHA-1. Needs `apus_tls_load`.
 int apus_sha1(const unsigned char *message, size_t length, unsigned char *digest);
 
-// Begins a digest by its name, such as "MD5". NULL if OpenSSL does not offer it. Needs `apus_tls_load`.
-void *apus_digest_begin(const char *name);
-// Returns 0 on failure.
-int apus_digest_add(void *digest, const void *data, size_t length);
-// Writes up to 64 bytes, frees `digest`, and returns how many it wrote: 0 on failure.
-size_t apus_digest_end(void *digest, unsigned char *result);
-
 // How one side presents itself and what it expects of the other. The caller keeps the stores.
 struct apus_tls_settings {
     int is_server;

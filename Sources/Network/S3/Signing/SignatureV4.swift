@@ -13,8 +13,8 @@ struct S3Request: Sendable {
     /// Names in lower case. All are signed.
     var fields: [(name: String, value: String)] = []
     var body: [Bytes] = []
-    /// nil for a request without a body.
-    var digest: BodyDigest?
+    /// The MD5 by which the server checks the body; nil for a request without one.
+    var digest: [UInt8]?
     var byteLimit = 64 << 10
 }
 
@@ -41,12 +41,9 @@ struct SignatureV4 {
         let stamp = String(UTCTime.text(time).prefix(19).filter { $0 != "-" && $0 != ":" }) + "Z"
         var fields = request.fields
         var content = Self.emptyDigest
-        switch request.digest {
-        case .md5(let digest)?:
+        if let digest = request.digest {
             content = "UNSIGNED-PAYLOAD"
             fields.append(("content-md5", Base64.encode(digest)))
-        case .sha256(let digest)?: content = Self.hex(digest)
-        case nil: break
         }
         fields.append(("x-amz-content-sha256", content))
         fields.append(("x-amz-date", stamp))

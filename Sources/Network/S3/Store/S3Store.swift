@@ -96,7 +96,7 @@ public final class S3Store: ObjectStore {
     public func put(_ key: String, _ data: ObjectData, then: @escaping Completion<Void>) {
         let start: @Sendable () -> Void = { [self] in
             var request = S3Request(method: "PUT", key: key, body: data.chunks)
-            request.digest = BodyDigest(of: data.chunks)
+            request.digest = MD5.digest(of: data.chunks)
             request.fields = encryptionFields
             run(request, then) { [self] outcome throws(S3Error) in
                 let fields = try outcome.get().fields

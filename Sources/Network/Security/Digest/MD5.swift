@@ -15,10 +15,6 @@ package struct MD5 {
         0x6fa8_7e4f, 0xfe2c_e6e0, 0xa301_4314, 0x4e08_11a1, 0xf753_7e82, 0xbd3a_f235, 0x2ad7_d2bb,
         0xeb86_d391,
     ]
-    /// Four for each round.
-    private static let rotations: [UInt32] = [
-        7, 12, 17, 22, 5, 9, 14, 20, 4, 11, 16, 23, 6, 10, 15, 21,
-    ]
 
     private var hash: [UInt32] = [0x6745_2301, 0xefcd_ab89, 0x98ba_dcfe, 0x1032_5476]
     /// The start of the next block.
@@ -28,7 +24,7 @@ package struct MD5 {
     /// 16 bytes. Needs no OpenSSL.
     package static func digest(_ message: [UInt8]) -> [UInt8] { digest(of: [Bytes(message)]) }
 
-    /// The digest of the parts, one after another.
+    /// The digest of the parts, one after another. A MiB takes milliseconds, so keep long messages off the event loops.
     package static func digest(of parts: [Bytes]) -> [UInt8] {
         var state = MD5()
         for part in parts { state.add(part) }
@@ -54,25 +50,34 @@ package struct MD5 {
     }
 
     private mutating func addBlock(_ bytes: Bytes, at start: Int) {
-        let (sines, rotations) = (Self.sines, Self.rotations)
+        let sines = Self.sines
         var (a, b, c, d) = (hash[0], hash[1], hash[2], hash[3])
-        var step = 0
-        while step < 64 {
-            let mixed: UInt32
-            let place: Int
-            switch step >> 4 {
-            case 0: (mixed, place) = (d ^ (b & (c ^ d)), step)
-            case 1: (mixed, place) = (c ^ (d & (b ^ c)), 5 * step + 1)
-            case 2: (mixed, place) = (b ^ c ^ d, 3 * step + 5)
-            default: (mixed, place) = (c ^ (b | ~d), 7 * step)
-            }
-            let word = bytes.load(at: start + 4 * (place & 15), as: UInt32.self).byteSwapped
-            let sum: UInt32 = a &+ mixed &+ sines[step] &+ word
-            let bits = rotations[(step >> 4) * 4 + (step & 3)]
-            let rotated: UInt32 = (sum &<< bits) | (sum &>> (32 - bits))
+        // Inlined, so that the round and the rotation are constants.
+        @inline(__always) func mix(step: Int, round: Int, rotating bits: UInt32) {
+            let (mixed, place): (UInt32, Int) =
+                switch round {
+                case 0: (d ^ (b & (c ^ d)), step)
+                case 1: ((c & ~d) &+ (b & d), 5 &* step &+ 1)
+                case 2: (b ^ (c ^ d), 3 &* step &+ 5)
+                default: (c ^ (b | ~d), 7 &* step)
+                }
+            let word = bytes.load(at: start &+ 4 &* (place & 15), as: UInt32.self).byteSwapped
+            let sum: UInt32 = a &+ sines[16 &* round &+ step] &+ word &+ mixed
+            let rotated: UInt32 = (sum &<< bits) | (sum &>> (32 &- bits))
             (a, b, c, d) = (d, b &+ rotated, b, c)
-            step += 1
         }
+        @inline(__always) func run(round: Int, rotating bits: (UInt32, UInt32, UInt32, UInt32)) {
+            for quarter in 0..<4 {
+                mix(step: 4 &* quarter, round: round, rotating: bits.0)
+                mix(step: 4 &* quarter &+ 1, round: round, rotating: bits.1)
+                mix(step: 4 &* quarter &+ 2, round: round, rotating: bits.2)
+                mix(step: 4 &* quarter &+ 3, round: round, rotating: bits.3)
+            }
+        }
+        run(round: 0, rotating: (7, 12, 17, 22))
+        run(round: 1, rotating: (5, 9, 14, 20))
+        run(round: 2, rotating: (4, 11, 16, 23))
+        run(round: 3, rotating: (6, 10, 15, 21))
         hash[0] &+= a
         hash[1] &+= b
         hash[2] &+= c
