@@ -352,9 +352,7 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
 
     /// A request that a silent peer has left unanswered has timed out, although the connection has noticed it first.
     func closed(_ connection: any Connection, reason: String) {
-        end(
-            reason,
-            isSilence: reason.contains("acknowledged nothing") || reason.hasSuffix("timed out"))
+        end(reason, isSilence: connection.hasTimedOut)
     }
 
     private func end(

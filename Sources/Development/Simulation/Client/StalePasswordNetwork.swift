@@ -66,6 +66,7 @@ private final class SpoilingConnection: Connection {
     var peerAddress: String { real.peerAddress }
     var listenerName: String { real.listenerName }
     var isClosed: Bool { real.isClosed }
+    var hasTimedOut: Bool { real.hasTimedOut }
     var lastSlowProgress: MonotonicTime? { real.lastSlowProgress }
     func mute() { real.mute() }
     func unmute() { real.unmute() }

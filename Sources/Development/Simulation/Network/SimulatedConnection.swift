@@ -26,6 +26,7 @@ package final class SimulatedConnection: Connection, @unchecked Sendable {
     private var link: Link?
     private var handler: (any ConnectionHandler)?
     private var phase = Phase.open
+    package private(set) var hasTimedOut = false
     private var idleTimer: TimerToken?
     private var lastActivity: MonotonicTime
 
@@ -168,6 +169,7 @@ package final class SimulatedConnection: Connection, @unchecked Sendable {
         if options.unacknowledgedSeconds <= 0 || isClosed { return }
         // That is the longest that a socket takes, because its keep-alives begin after half of the limit.
         if missedSeconds >= options.unacknowledgedSeconds * 3 / 2 {
+            hasTimedOut = true
             return close("the peer has acknowledged nothing")
         }
         _ = home.schedule(at: home.now.adding(milliseconds: 1000)) { [weak self] in

@@ -110,7 +110,7 @@ extension SocketConnection {
             waitForInput()
             return 0
         case .failed(let code):
-            end("cannot receive: \(System.text(code))")
+            end("cannot receive", code: code)
             return 0
         case .done(0):
             inputEnded()

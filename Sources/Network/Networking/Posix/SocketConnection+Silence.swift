@@ -22,6 +22,7 @@ extension SocketConnection {
         if milliseconds >= limit {
             // The system would go on sending, and a request could arrive after its retry.
             System.resetAtClose(descriptor)
+            hasTimedOut = true
             return end("the peer has acknowledged nothing for \(limit) ms")
         }
         let deadline = home.now.adding(milliseconds: limit - milliseconds)

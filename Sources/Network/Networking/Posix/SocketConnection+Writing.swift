@@ -124,7 +124,7 @@ extension SocketConnection {
         case .wouldBlock:
             waitForRoomInSocket()
         case .failed(let code):
-            end("cannot send: \(System.text(code))")
+            end("cannot send", code: code)
         }
         return 0
     }

@@ -42,6 +42,7 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
     private var lingerTimer: TimerToken?
     /// It runs while sent bytes may await their acknowledgement.
     var silenceTimer: TimerToken?
+    var hasTimedOut = false
     /// Kept until the handler has heard of the end.
     private(set) var handler: (any ConnectionHandler)?
 
@@ -192,8 +193,7 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
             let code = System.pendingError(descriptor)
             // A peer that refuses our certificate says why, and often resets the connection next.
             if let refusal = tls?.unreadRefusal() { return violation("TLS failed: \(refusal)") }
-            end(code == 0 ? "the peer hung up" : "connection failed: \(System.text(code))")
-            return
+            return code == 0 ? end("the peer hung up") : end("connection failed", code: code)
         }
         // TLS may have to read before it can write, and the other way round.
         let isReadable = !readiness.isDisjoint(with: .readable)
@@ -255,6 +255,12 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
         if isClosed { return }
         home.peerLog.write(.warn, at: home.now, "closing the connection of \(peer): \(what)")
         end(what)
+    }
+
+    /// Closes because of the system's error `code`.
+    func end(_ what: String, code: CInt) {
+        if !isClosed { hasTimedOut = System.isTimeout(code) }
+        end("\(what): \(System.text(code))")
     }
 
     func end(_ reason: String) {

@@ -23,6 +23,8 @@ enum System {
 
     static func text(_ code: CInt) -> String { unsafe String(cString: apus_error_text(code)) }
 
+    static func isTimeout(_ code: CInt) -> Bool { code == ETIMEDOUT }
+
     static func io(_ result: some SignedInteger) -> IOResult {
         if result >= 0 { return .done(Int(truncatingIfNeeded: result)) }
         let code = CInt(truncatingIfNeeded: 0 - result)

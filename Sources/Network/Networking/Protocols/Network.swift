@@ -78,6 +78,9 @@ package protocol Connection: AnyObject, Sendable {
     /// Whether it is closed, so that nothing more can reach the peer.
     var isClosed: Bool { get }
 
+    /// Whether it was closed because the peer stopped acknowledging what was sent. On the loop.
+    var hasTimedOut: Bool { get }
+
     /// The subject of the certificate that the peer has shown, and that was checked, as RFC 2253 writes it;
     /// nil where there is none. On the loop, from the first frame on.
     var peerCertificateName: String? { get }
@@ -214,6 +217,7 @@ package protocol Network: AnyObject, Sendable {
 }
 
 extension Connection {
+    package var hasTimedOut: Bool { false }
     package var peerCertificateName: String? { nil }
     package var hasMoreInput: Bool { false }
     package var lastSlowProgress: MonotonicTime? { nil }
