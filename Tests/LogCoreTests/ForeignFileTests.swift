@@ -46,6 +46,26 @@ struct ForeignFileTests {
         try #require(unsafe symlink(target, name) == 0)
     }
 
+    @Test(
+        "another program's files with 20 digits in their names stay as they are",
+        arguments: ["log", "index", "snapshot"])
+    func numberedFiles(kind: String) throws {
+        let names = [1, 2].map { "0000000000000000000\($0).\(kind)" }
+        try files.createDirectory(path)
+        try put(names, in: path + "/wal-1")
+        for _ in 1...2 {
+            let store = try open()
+            #expect(store.topics().isEmpty)
+            try store.close()
+        }
+        #expect(has(names, in: path + "/wal-1"))
+    }
+
+    @Test("an empty path is not taken for the working directory")
+    func emptyPath() {
+        #expect(storeError { _ = try LogStore.open("") }?.description.contains("is empty") == true)
+    }
+
     @Test("a folder that is only named like a partition is no topic, and stays as it is")
     func folders() throws {
         let full = ["invoices-2024", "t-00", "to-delete", "plans-future", "cat-stray"]

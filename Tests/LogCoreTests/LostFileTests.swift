@@ -518,3 +518,54 @@ struct LostFileTests {
         }
     }
 }
+
+/// Files that are put in the place of others.
+extension LostFileTests {
+    @Test("the directory of an earlier topic of the same name is refused, and changes nothing")
+    func earlierTopic() throws {
+        try using { store in
+            try store.deleteTopic("t")
+            var settings = TopicSettings()
+            settings.segmentBytes = 5000
+            try append(2, to: store.createTopic("t", settings: settings))
+        }
+        let aside = scene.directory.path + "/aside"
+        try files.rename(partition, to: aside)
+        try putBack("t-0")
+        #expect(storeError { try using { _ in } }?.description.contains("another topic") == true)
+        remove(partition)
+        try files.rename(aside, to: partition)
+        try using { store in
+            #expect(try offsets(in: store) == [0, 1])
+            #expect(try store.topic("t").settings.segmentBytes == 5000)
+        }
+    }
+
+    @Test("older checkpoints and an older segment do not make it delete the newer segments")
+    func overlaid() throws {
+        for name in try files.list(older) where name.hasSuffix("-checkpoint") { try putBack(name) }
+        try putBack("t-0/" + LogFileName.name(Offset(6), .log))
+        try using { store in expectLoss("7 to 8") { _ = try offsets(in: store) } }
+        #expect(try files.attributes(segment(9)) != nil)
+    }
+
+    @Test("a file in place of a partition's directory is named when the loss is accepted")
+    func fileInPlace() throws {
+        files.removeTree(partition)
+        try files.open(partition, .replace).write(Bytes("mine"), at: 0)
+        let said = storeError { _ = try LogStore.acceptLoss(scene.path) }?.description
+        #expect(said?.contains("move it out of the store") == true)
+    }
+
+    @Test("a reader notices the lost end of a store that was killed")
+    func readerAfterKill() throws {
+        let killed = scene.directory.path + "/killed"
+        try using { store in
+            try append(4, to: store.topic("t"))
+            try TemporaryDirectory.copy(scene.path, to: killed)
+        }
+        try files.remove(killed + "/t-0/" + LogFileName.name(Offset(15), .log))
+        var reader = try ReadOnlyStore.open(killed).topic("t").reader()
+        expectLoss("15") { _ = try offsets { try reader.next() } }
+    }
+}

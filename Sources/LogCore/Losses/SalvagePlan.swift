@@ -43,7 +43,13 @@ struct SalvagePlan {
     /// - Throws: `FileError`; `damaged` for messages of a format before Kafka 0.11, which are not lost.
     init(_ log: Log, evicted: Offset, archived: Offset, claimed: Offset) throws {
         let files = log.context.world.files
-        let hasDirectory = try files.attributes(log.directoryPath) != nil
+        let hasDirectory = try files.attributes(log.directoryPath)?.kind == .directory
+        if !hasDirectory, try files.list(log.context.path).contains("\(log.topicPartition)") {
+            throw LogStoreError.io(
+                path: log.directoryPath,
+                reason: "\(log.directoryPath) is not a directory, or is a link that leads nowhere; "
+                    + "move it out of the store, and accept the loss again")
+        }
         let names = hasDirectory ? try files.list(log.directoryPath) : []
         let bases = names.compactMap { (name) -> Offset? in
             if case .live(let base, .log) = LogFileName(name) { base } else { nil }

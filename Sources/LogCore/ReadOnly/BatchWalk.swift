@@ -85,6 +85,10 @@ struct BatchWalk: Sendable {
         return nil
     }
 
+    private func syncedEnd() throws(FileError) -> Offset {
+        SyncMark.highest(among: try partition.files.list(partition.directory))
+    }
+
     private mutating func search() throws -> RecordBatch? {
         // From the previous attempt. The checkpoints were read before this attempt began.
         var before: (candidates: Candidates, flushed: Offset, cleaned: Offset, synced: Offset)?
@@ -102,7 +106,7 @@ struct BatchWalk: Sendable {
                 reached = max(reached, segment.reached)
             }
             if invalid == nil, candidates.following == nil, reached == next,
-                try isEndChecked || partition.checkpoint(.recoveryPoint) <= next
+                try isEndChecked || max(partition.checkpoint(.recoveryPoint), syncedEnd()) <= next
             {
                 isEndChecked = true
                 wasLast = segment?.reached == next
@@ -111,8 +115,7 @@ struct BatchWalk: Sendable {
             guard let seen = before, seen.candidates == candidates else {
                 before = (
                     candidates, try partition.checkpoint(.recoveryPoint),
-                    try partition.checkpoint(.cleaner),
-                    SyncMark.highest(among: try partition.files.list(partition.directory))
+                    try partition.checkpoint(.cleaner), try syncedEnd()
                 )
                 continue
             }
@@ -124,7 +127,8 @@ struct BatchWalk: Sendable {
             }
             if candidates.following == nil {
                 let end = max(reached, try partition.checkpoint(.logStart))
-                if end < seen.flushed { throw partition.lost(end..<seen.flushed) }
+                let known = max(seen.flushed, seen.synced)
+                if end < known { throw partition.lost(end..<known) }
                 if reached == next { return nil }
             }
             guard let following = candidates.following, let holder = candidates.holders.first else {

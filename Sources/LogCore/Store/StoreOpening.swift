@@ -42,12 +42,33 @@ struct StoreOpening {
         }
         defer { reserve.refill() }
         let stored = try UnlistedTopics(in: directory).completedCatalog()
+        if !isClusterMember { try requireOwnLogs(of: stored) }
         // First, so that no marker goes to a log that is too short. A member's cursors are its cluster's.
         if !isClusterMember { LossCheck(directory, stored).run() }
         return try reserve.spend(.all) { () throws(LogStoreError) in
             try StoreDirectory.endTransactions(in: directory)
             return try reconcile(stored)
         }
+    }
+
+    /// Throws if a partition's directory is that of another topic, or of an earlier one of the same name. Only a broker can
+    /// create a topic again without changing its line.
+    private func requireOwnLogs(of catalog: TopicCatalog) throws(LogStoreError) {
+        let stranger = directory.logs.first { log in
+            guard let line = catalog[log.topicPartition.topic] else { return false }
+            return line.state == .live && line.cluster == nil
+                && ![line.id, .zero].contains(log.topicID)
+        }
+        guard let stranger,
+            (try? world.files.attributes(directory.path + "/meta.properties")) == nil
+        else { return }
+        try? directory.close(brokerEpoch: directory.report.brokerEpoch)
+        throw .damaged(
+            file: stranger.directoryPath, position: 0,
+            reason: "it belongs to another topic than the \"\(stranger.topicPartition.topic)\" of "
+                + "\(TopicCatalog.fileName); move it out of the store, and put the right directory back or "
+                + "accept the loss. If \(TopicCatalog.fileName) is the older one, remove that file instead"
+        )
     }
 
     private func reconcile(_ stored: TopicCatalog) throws(LogStoreError) -> LogStore.State {

@@ -9,8 +9,12 @@ enum StorePath {
     /// The path that a `file:` URL names (RFC 8089). Any other text is a path already, and so is a URL under
     /// whose own spelling a store or a backup is found.
     ///
-    /// - Throws: `io` for a URL that names no directory of this machine.
+    /// - Throws: `io` for an empty path, and for a URL that names no directory of this machine.
     static func of(_ text: String) throws(LogStoreError) -> String {
+        guard !text.isEmpty else {
+            throw .io(
+                path: text, reason: "the path is empty; write \".\" for the working directory")
+        }
         guard lowercased(text.utf8.prefix(scheme.utf8.count)) == scheme,
             (try? PosixFileSystem().attributes(text + "/" + LogDirectory.lockName)) == nil
         else { return text }

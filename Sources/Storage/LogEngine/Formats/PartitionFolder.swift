@@ -43,7 +43,9 @@ package struct PartitionFolder {
             // No user chooses this name, and the quorum has its own rules for what the log lacks.
             if name == PartitionDirectoryName.metadataTopic + "-0" { return .log }
             let names = try files.list(path).filter { $0 != Self.lostAndFound }
-            if names.contains(where: OwnFileName.provesLog) { return .log }
+            if case let proofs = names.filter(OwnFileName.provesLog), !proofs.isEmpty {
+                return try areOfAnotherProgram(proofs) ? .foreign : .log
+            }
             return names.allSatisfy(OwnFileName.isOfLog) ? .nothing : .foreign
         } catch {
             if error.isMissing { return .nothing }
@@ -52,6 +54,28 @@ package struct PartitionFolder {
             }
             throw error
         }
+    }
+
+    /// Other programs number their files with 20 digits too. So outside a broker's directory, files of only one such kind
+    /// prove a log only if they are empty, or if one is a segment that begins at its offset.
+    private func areOfAnotherProgram(_ names: [String]) throws(FileError) -> Bool {
+        guard case .live = PartitionDirectoryName(name),
+            try files.attributes("\(parent)meta.properties") == nil
+        else { return false }
+        var kinds: [LogFileName.Kind] = []
+        for name in names {
+            guard case .live(let base, let kind) = LogFileName(name),
+                kinds.allSatisfy({ $0 == kind })
+            else { return false }
+            let file = path + "/" + name
+            guard let size = try files.attributes(file)?.size, size > 0 else { continue }
+            kinds = [kind]
+            guard kind == .log, size >= 8 else { continue }
+            let first = try files.open(file, .read).read(count: 8, at: 0).load(
+                at: 0, as: Int64.self)
+            if first >= base.rawValue, first - base.rawValue <= Int32.max { return false }
+        }
+        return !kinds.isEmpty
     }
 
     /// Whether it is the log of the partition that it is named after.

@@ -104,6 +104,10 @@ struct LogLoader {
         contents.hasUnsyncedNames =
             !areNamesOnDisk || found.indexed.count < max(found.logs.count, 1)
         if !isTrusted {
+            // A clean stop has flushed every segment, also if an older checkpoint has been put back since.
+            if plan.isClean, context.refusesLoss {
+                syncedEnd = max(syncedEnd, contents.segments[contents.activeIndex].baseOffset)
+            }
             // A crash before the first checkpoint: nothing is known to be replicated.
             contents.highWatermark = contents.highWatermark ?? .zero
             if !plan.isClean { try repairUnwrittenPages(contents) }
