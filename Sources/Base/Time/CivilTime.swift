@@ -27,29 +27,7 @@ package struct CivilTime {
 
     /// Reads ISO 8601, from `2024` to `2024-05-01T10:30:00.250+02:00`. A space may stand for the `T`, and UTC is meant
     /// unless an offset is written.
-    package static func parse(_ text: String) -> Int64? {
-        var (rest, time) = (Array(text.utf8.prefix(64))[...], CivilTime())
-        guard let year = rest.takeNumber(digits: 4...4) else { return nil }
-        time.year = year
-        let fields: [(String, WritableKeyPath<CivilTime, Int64>)] = [
-            ("-", \.month), ("-", \.day), ("T ", \.hour), (":", \.minute), (":", \.second),
-        ]
-        var count = 0
-        for (separators, field) in fields {
-            guard let next = rest.first, separators.utf8.contains(next) else { break }
-            rest.removeFirst()
-            guard let number = rest.takeNumber(digits: 2...2) else { return nil }
-            time[keyPath: field] = number
-            count += 1
-        }
-        if count == fields.count, rest.first == UInt8(ascii: ".") {
-            rest.removeFirst()
-            guard let millisecond = rest.takeFraction(digits: 1...9) else { return nil }
-            time.millisecond = millisecond
-        }
-        if count >= 3, !rest.isEmpty { time.offset = rest.takeOffset() }
-        return rest.isEmpty ? time.milliseconds(in: .utc) : nil
-    }
+    package static func parse(_ text: String) -> Int64? { ISOTime(text)?.milliseconds }
 }
 
 /// Each of these removes what it has read. It removes nothing if it returns nil.

@@ -122,7 +122,7 @@ extension JobContext {
     }
 
     /// Throws the error if the job has no topic for dead letters, or if a codec was only not prepared.
-    func makeDeadLetter(orThrow error: any Error) throws {
+    package func makeDeadLetter(orThrow error: any Error) throws {
         guard (error as? EventLogError)?.codecRemedy == nil,
             makeDeadLetter(in: job.deadLetters, because: error)
         else { throw error }
