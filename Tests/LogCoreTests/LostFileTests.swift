@@ -535,7 +535,7 @@ extension LostFileTests {
         #expect(storeError { try using { _ in } }?.description.contains("another topic") == true)
         remove(partition)
         try files.rename(aside, to: partition)
-        try using { store in
+        try using { store throws in
             #expect(try offsets(in: store) == [0, 1])
             #expect(try store.topic("t").settings.segmentBytes == 5000)
         }
