@@ -16,7 +16,6 @@ for warning in result.warnings { print(warning) }
 
 try await log.run(
     sql: """
-        SET 'auto.offset.reset' = 'earliest';
         CREATE STREAM sales (customer STRING, cents BIGINT)
           WITH (KAFKA_TOPIC = 'sales', VALUE_FORMAT = 'JSON');
         CREATE TABLE totals AS SELECT customer, SUM(cents) AS total FROM sales GROUP BY customer;

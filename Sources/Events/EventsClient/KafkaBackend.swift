@@ -177,6 +177,10 @@ package struct KafkaBackend: EventBackend {
         try await settings(of: topic)?["cleanup.policy"].map { $0 != "delete" }
     }
 
+    package func tombstoneRetention(of topic: String) async throws -> Int64? {
+        try await settings(of: topic)?["delete.retention.ms"].flatMap { Int64($0) }
+    }
+
     package func describe(_ topic: String) async throws -> TopicFacts {
         try await session.describe(topic)
     }

@@ -4,7 +4,9 @@ internal import ApusEventsClient
 internal import ApusEventsSQL
 internal import ApusPrimitives
 internal import ApusSQL
+internal import ApusSchemaClient
 internal import ApusSchemaSQL
+internal import ApusSchemas
 internal import LogCore
 
 /// The topics as one caller may read them: tables from the instance's copies, and the rest with the caller's client.
@@ -12,6 +14,8 @@ struct CallerTopics: SQLTopics {
     let kafka: Kafka
     let rights: SQLRights
     let copies: TableCopies
+    /// nil for PRINT, which decodes what it shows.
+    let decoder: SchemaDecoder?
     /// Called when a push query has its start, so that it will see every record that is written from then on.
     var following: () -> Void = {}
 
@@ -19,8 +23,14 @@ struct CallerTopics: SQLTopics {
         try await kafka.cluster.describe(topics: nil).topics.map(\.name)
     }
 
+    nonisolated(nonsending) func size(of topic: String) async throws -> Int64? {
+        try rights.require(.read, [topic])
+        return try await LogTopics(kafka.log).size(of: topic)
+    }
+
     nonisolated(nonsending) func read(_ scan: SQLScan, _ take: Take) async throws {
         try rights.require(.read, [scan.topic])
+        decoder?.beginTopic()
         if scan.isTable { return try await copies.read(scan, take) }
         guard scan.follows, scan.startsAtEnd else {
             if scan.follows { following() }
@@ -31,6 +41,17 @@ struct CallerTopics: SQLTopics {
         try await kafka.log.readBatches(of: scan.topic, from: ends, until: .cancelled) { records in
             try await take(LogRecordBlock(records, for: scan))
         }
+    }
+
+    var avroLayouts: [Int32: AvroLayout] { decoder?.layouts ?? [:] }
+
+    nonisolated(nonsending) func decode(
+        _ records: [SQLRecord], of scan: SQLScan, _ take: TakeDecoded
+    )
+        async throws -> Bool
+    {
+        guard let decoder, !scan.isDeclared else { return try await take(records) }
+        return try await decoder.deliver(records, of: scan, to: take)
     }
 }
 
@@ -69,6 +90,28 @@ final class CallerSchemas: SQLSchemas {
         try await registry.require(.register, subject, rights)
         return try await all.encoder(
             for: type, subject: subject, format: format, isKey: isKey, keepsExisting: keepsExisting)
+    }
+
+    func find(_ identifier: SchemaIdentifier) async throws -> SchemaDecoder.Finding {
+        guard case .id(let id) = identifier else {
+            return .unknown("its schema is named in a header, which only apus sql reads")
+        }
+        do {
+            return .schema(try await registry.schema(id: id, subject: nil, rights: rights).schema)
+        } catch {
+            if (error as? SchemaRegistryError)?.kind == .unavailable { throw error }
+            return .unknown("you may not read the schema \(id), or the registry lacks it")
+        }
+    }
+
+    /// The format of a topic's values, if the registry has their schema.
+    func valueFormat(of topic: String) async -> SQLFormat.Kind? {
+        guard
+            let found = try? await registry.schema(
+                subject: topic + "-value", version: nil, rights: rights)
+        else { return nil }
+        return found.schema.type == .avro
+            ? .avro : found.schema.type == .protobuf ? .protobuf : .jsonSchema
     }
 
     /// For PRINT: the decoded value, if its bytes begin with the id of a schema that the caller may read.

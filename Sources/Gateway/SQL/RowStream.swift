@@ -58,6 +58,9 @@ final class RowStream: Sendable {
     /// Whether the client takes what ksqlDB does not send.
     private var wantsWarnings: Bool { open.head.fields["apus-warnings"]?.lowercased() == "true" }
 
+    /// Whether a later header may replace the first.
+    var takesSeveralHeaders: Bool { format == .objects && wantsWarnings }
+
     /// - Parameter groupColumns: those that tell the rows of an aggregate apart.
     func setHeader(
         _ fields: [SQLField], keys: [String], groupColumns: [String], hasFinalMessage: Bool
@@ -79,6 +82,7 @@ final class RowStream: Sendable {
                 ]
             }
         state.withLock {
+            if $0.hasBegun { return add(header.compact, &$0) }
             $0.held = (format == .lines ? "" : "[") + header.compact
             $0.endsWithRow = format == .objects && !hasFinalMessage
         }

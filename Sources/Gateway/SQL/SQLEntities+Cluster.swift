@@ -64,10 +64,30 @@ extension SQLEntities {
         return summaries
     }
 
+    /// The columns of a topic's first records, and a statement that would declare them.
+    nonisolated(nonsending) static func topic(
+        describedBy statement: SQLStatement, in session: SQLSession
+    )
+        async throws -> Entity
+    {
+        let draft = try await session.draft(for: statement)
+        let format = await (session.schemas as? CallerSchemas)?.valueFormat(of: draft.topic)
+        let fields = draft.fields.map { field -> JSONValue in
+            ["name": .string(field.name), "type": .string(field.type.description)]
+        }
+        return (
+            "topic_description",
+            [
+                "topic": .string(draft.topic), "fields": .array(fields),
+                "declaration": .string(draft.statement(withSchema: format)),
+            ]
+        )
+    }
+
     /// - Parameter unchanged: a session that has the gateway's settings, without those of the request.
     static func properties(of session: SQLSession, unchanged: SQLSession) -> Entity {
         let all = session.properties.map { name, value -> JSONValue in
-            let isOfQuery = name.hasSuffix("auto.offset.reset")
+            let isOfQuery = name.hasSuffix("auto.offset.reset") || name == "sql.dialect"
             return [
                 "name": .string(name), "scope": "KSQL", "value": .string(value),
                 "editable": .bool(isOfQuery), "level": isOfQuery ? "QUERY" : "SERVER",
@@ -75,7 +95,8 @@ extension SQLEntities {
         }
         let overwritten = zip(session.properties, unchanged.properties).filter { $0 != $1 }
         let defaults = session.properties.filter { property in
-            [SQLQueryOptions().catalog, "latest", "exactly_once_v2"].contains(property.value)
+            [SQLQueryOptions().catalog, "latest", "exactly_once_v2", "ksqldb"].contains(
+                property.value)
         }
         let members: JSONMembers = [
             "properties": .array(all),

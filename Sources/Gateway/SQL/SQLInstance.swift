@@ -96,22 +96,32 @@ final class SQLInstance: Sendable {
     var isWorking: Bool { hasStarted && runner.problem == nil }
 
     /// A connection that acts with this client, and within these rights.
-    func connection(on client: Kafka, _ rights: SQLRights, following: @escaping () -> Void = {})
-        -> SQLConnection
-    {
+    func connection(
+        on client: Kafka, _ rights: SQLRights, decodesTopics: Bool = true,
+        following: @escaping () -> Void = {}
+    ) -> SQLConnection {
         let rights = SQLRights(user: rights.user, connectors: connectors)
+        let schemas = registry.map { CallerSchemas(registry: $0, rights: rights.user) }
+        let decoder = SchemaDecoder { identifier in
+            try await schemas?.find(identifier)
+                ?? .noRegistry(advice: "set the gateway's schema.registry.url")
+        } warn: { [log] in
+            log(.warn, $0)
+        }
         var connection = SQLConnection(
             catalogLog,
             topics: CallerTopics(
-                kafka: client, rights: rights, copies: copies, following: following))
+                kafka: client, rights: rights, copies: copies,
+                decoder: decodesTopics ? decoder : nil,
+                following: following))
         connection.session.mayDescribe = { rights.allows(.describe, $0) }
         connection.connectorsAdvice =
             "give the gateway connect.listeners with http, or name such routes in sql.connect.url"
         connection.callersLog = client.log
-        connection.session.followsFromStart = settings.followsFromStart
-        connection.session.schemas = registry.map {
-            CallerSchemas(registry: $0, rights: rights.user)
-        }
+        connection.session.settings.startsAtEarliest = settings.startsAtEarliest
+        // The clients of these routes are ksqlDB's.
+        connection.session.settings.dialect = .ksqlDB
+        connection.session.schemas = schemas
         connection.approve = { [schemasTopic] in
             try rights.approve($0, in: $1, schemasTopic: schemasTopic)
         }
@@ -149,6 +159,7 @@ final class SQLInstance: Sendable {
 
     private func applyDefinitions() async throws {
         var connection = connection(on: kafka, SQLRights(user: nil))
+        connection.session.settings.dialect = settings.isHeadless ? .ksqlDB : .postgres
         do {
             try await connection.start(with: definitions) { output in
                 if case .message(let text) = output { log(.info, text.printable) }

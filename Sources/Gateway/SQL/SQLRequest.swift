@@ -51,7 +51,9 @@ struct SQLRequest: Sendable {
 
     /// Returns warnings.
     func configure(_ session: inout SQLSession) throws -> [String] {
-        do { return try properties.compactMap { try session.set($0.name, to: $0.value) } } catch let
+        do {
+            return try properties.compactMap { try session.settings.set($0.name, to: $0.value) }
+        } catch let
             error as SQLError
         {
             throw RegistryError(400, error.message)

@@ -112,7 +112,8 @@ extension SQLRoutes {
             rows.sendHeader()
             sendWarnings()
         }
-        var connection = instance.connection(on: try client(of: caller), rights, following: begin)
+        var connection = instance.connection(
+            on: try client(of: caller), rights, decodesTopics: !isPrint, following: begin)
         connection.marksDeletions = rows.marksDeletions
         warnings = try request.configure(&connection.session)
         for setting in request.statements.dropLast() {
@@ -126,7 +127,13 @@ extension SQLRoutes {
         )
         try rights.require(.read, sources.map(\.topic))
         guard let fields = isPrint ? Self.printedFields : try session.resultFields(of: statement)
-        else { throw Self.undeclared(statement) }
+        else {
+            guard rows.takesSeveralHeaders else { throw Self.undeclared(statement) }
+            // The brokers check the caller's rights at each fetch.
+            topics.finish(.success([]))
+            try await runOnTopics(statement, &connection, into: rows)
+            return sendWarnings()
+        }
         let table = statement.follows ? nil : sources.first.flatMap { $0.isTable ? $0 : nil }
         let keys = (table?.columns ?? []).filter { $0.role == .key }.map(\.name)
         rows.setHeader(
@@ -154,6 +161,32 @@ extension SQLRoutes {
             }
         }
         sendWarnings()
+    }
+
+    /// Only the rows tell which columns there are, and of which types. So a new header comes whenever they tell more.
+    private nonisolated(nonsending) func runOnTopics(
+        _ statement: SQLStatement, _ connection: inout SQLConnection, into rows: RowStream
+    ) async throws {
+        var columns = GrowingColumns([])
+        func setHeader() {
+            rows.setHeader(columns.fields, keys: [], groupColumns: [], hasFinalMessage: true)
+        }
+        try await connection.run(statement) { output in
+            switch output {
+            case .columns(let names):
+                columns = GrowingColumns(names)
+                setHeader()
+            case .rows(let batch):
+                let before = columns.fields
+                let placed = try batch.map { try columns.place($0, of: statement) }
+                if columns.fields != before { setHeader() }
+                try await rows.send(placed)
+            case .warning(let text):
+                instance.transientWarnings.withLock { $0 += 1 }
+                rows.warn(text)
+            case .message: break
+            }
+        }
     }
 
     /// With its key and its value as text.

@@ -140,7 +140,7 @@ final class SQLRoutes: Sendable {
     }
 
     private func validate(property name: String) throws -> HTTPResponse {
-        do throws(SQLError) { try SQLSession.requireSetting(name) } catch {
+        do throws(SQLError) { try SessionSettings.require(name) } catch {
             throw RegistryError(400, error.message)
         }
         return HTTPResponse(JSONValue.bool(true))
@@ -190,13 +190,12 @@ final class SQLRoutes: Sendable {
                     )
                 }
                 // A script can take minutes, so each statement has the rights of its own moment.
-                let (caller, followsFromStart) = (
-                    try await admission.confirm(first), connection.session.followsFromStart
-                )
+                let caller = try await admission.confirm(first)
+                let settings = connection.session.settings
                 defer { withExtendedLifetime(caller) {} }
                 connection = instance.connection(
                     on: try client(of: caller), SQLRights(user: caller.rights))
-                connection.session.followsFromStart = followsFromStart
+                connection.session.settings = settings
                 connection.connectors = connectors(of: caller, authorization: request.authorization)
                 guard let entity = try await run(statement, &connection, &warnings, for: caller)
                 else { continue }
@@ -244,7 +243,12 @@ final class SQLRoutes: Sendable {
             let unchanged = instance.connection(on: try client(of: caller), entities.rights)
             return SQLEntities.properties(of: connection.session, unchanged: unchanged.session)
         }
-        if statement.mayNameTopics { throw Self.undeclared(statement) }
+        if statement.mayNameTopics {
+            guard connection.session.settings.dialect == .postgres else {
+                throw Self.undeclared(statement)
+            }
+            return try await SQLEntities.topic(describedBy: statement, in: connection.session)
+        }
         // SET and SHOW TOPICS are left.
         var topics: Set<String> = []
         try await connection.run(statement) { output in
@@ -259,8 +263,8 @@ final class SQLRoutes: Sendable {
 
     static func undeclared(_ statement: SQLStatement) -> SQLError {
         statement.error(
-            "this names no stream or table; SHOW STREAMS and SHOW TABLES list them. Over HTTP, an undeclared topic "
-                + "is supported only by PRINT; declare it with CREATE STREAM, or use apus sql",
+            "this names no stream or table; SHOW STREAMS and SHOW TABLES list them. For ksqlDB's clients, an undeclared topic "
+                + "is supported only by PRINT; declare it with CREATE STREAM, or use apus sql or the console",
             .unknownTopic)
     }
 }

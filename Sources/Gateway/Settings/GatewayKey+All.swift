@@ -165,10 +165,10 @@ extension GatewayKey {
             $1.sql.queriesFile = $0.isEmpty ? nil : $0
         },
         Self(
-            "sql.auto.offset.reset", .string, default: "latest",
-            limit: .oneOfAnyCase(["earliest", "latest"]), "Where queries begin."
+            "sql.auto.offset.reset", .string, limit: .oneOfAnyCase(["earliest", "latest"]),
+            "Where queries begin. By default only a persistent query in PostgreSQL's dialect begins at the earliest record."
         ) {
-            $1.sql.followsFromStart = $0.lowercased() == "earliest"
+            $1.sql.startsAtEarliest = $0.lowercased() == "earliest"
         },
         Self(
             "sql.max.queries", \.sql.maximumQueries, in: 0...1 << 16,

@@ -20,7 +20,8 @@ struct SQLSettings: Sendable, Unprintable {
     var copiesBytes = 10 << 30
     var stateDirectory: String?
     var instance: String?
-    var followsFromStart = false
+    /// nil leaves it to the dialect.
+    var startsAtEarliest: Bool?
     var queriesFile: String?
     /// Whether callers may not send statements, as on a ksqlDB server that has a queries file.
     var isHeadless = false

@@ -30,6 +30,8 @@ struct ProtobufColumns {
 
     private let types: ProtobufTypes
     private var budget: SchemaBudget
+    /// Whether a `uint64` gets a type that has all its values.
+    var keepsUnsigned = false
 
     init(types: ProtobufTypes) {
         var limits = SchemaLimits()
@@ -53,6 +55,9 @@ struct ProtobufColumns {
     private func type(of field: FieldLayout, _ walk: TypeWalk) throws -> SQLType {
         try walk.visit(ObjectIdentifier(field)) {
             var element = Self.type(of: field.scalar)
+            if keepsUnsigned, field.scalar == .uint64 || field.scalar == .fixed64 {
+                element = .decimal(precision: 20, scale: 0)
+            }
             if field.isMessage {
                 let message = try types.message(of: field)
                 if message.isMapEntry, field.isRepeated {

@@ -131,8 +131,9 @@ package struct RegistrySchemas: SQLSchemas {
         guard format.kind == .protobuf, let protobuf = schema.format as? ProtobufSchema else {
             throw mismatch(schema, format)
         }
-        return try ProtobufColumns(types: protobuf.types).structure(
-            of: message(of: protobuf, format), walk)
+        var columns = ProtobufColumns(types: protobuf.types)
+        columns.keepsUnsigned = format.keepsUnsigned
+        return try columns.structure(of: message(of: protobuf, format), walk)
     }
 
     private static func message(of protobuf: ProtobufSchema, _ format: SQLFormat) throws

@@ -2,6 +2,7 @@ internal import ApusClient
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusSQL
+internal import ApusSchemaSQL
 
 /// The topics of a cluster, for queries. It uses no group.
 struct ClusterTopics: SQLTopics {
@@ -41,6 +42,13 @@ struct ClusterTopics: SQLTopics {
             topic.id,
             topic.partitionIDs.filter { scan.partitions.contains(Int64($0.partition.rawValue)) }
         )
+    }
+
+    nonisolated(nonsending) func size(of topic: String) async throws -> Int64? {
+        let partitions = try await describe(SQLScan(topic: topic)).partitions
+        let firsts = try await RecordPlace.query(.earliest).offsets(of: partitions, session.admin)
+        return try await RecordPlace.query(.latest).offsets(of: partitions, session.admin)
+            .reduce(0) { $0 &+ max($1.value.rawValue &- (firsts[$1.key]?.rawValue ?? 0), 0) }
     }
 
     /// The consumer goes on with a topic that is created again, which would mix the records of two.
@@ -169,6 +177,8 @@ struct ClusterTopics: SQLTopics {
         }
         return ending
     }
+
+    var avroLayouts: [Int32: AvroLayout] { decoder.layouts }
 
     nonisolated(nonsending) func decode(
         _ records: [SQLRecord], of scan: SQLScan, _ take: TakeDecoded

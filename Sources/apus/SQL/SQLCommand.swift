@@ -25,8 +25,7 @@ struct SQLCommand: ClusterCommand {
           --store DIR             reads a store's directory instead of a cluster, also
                                   while a program writes to it
           --csv                   prints CSV; --json prints an object a line
-          --from-beginning        EMIT CHANGES and new persistent queries begin with
-                                  the earliest records
+          --from-beginning        EMIT CHANGES begins with the earliest records
           --max-memory SIZE       for groups, joins and sorting; default 256MiB
           --registry URL          else as schema.registry.url in --command-config,
                                   SCHEMA_REGISTRY_URL or the profile says
@@ -45,7 +44,8 @@ struct SQLCommand: ClusterCommand {
           $ apus sql "SELECT * FROM orders WHERE country = 'DE' EMIT CHANGES"
           $ apus sql --store shop-data --csv 'SELECT * FROM TABLE(prices)'
 
-        The exit code is 2 for a mistake in a statement. Warnings leave it 0.
+        The exit code is 2 for a mistake in a statement, and 1 if a query fails.
+        Warnings leave it 0. SET 'sql.dialect' = 'ksqldb' chooses ksqlDB's rules.
 
         """
 
@@ -145,7 +145,7 @@ struct SQLCommand: ClusterCommand {
         -> ExitCode
     {
         let shell = session.shell
-        let (progress, decoder) = (ScanProgress(shell), SchemaDecoder(registry, shell))
+        let (progress, decoder) = (ScanProgress(shell), SchemaFinder(registry, shell).decoder())
         let statements = try? text.map { try SQLStatement.parse($0) }
         let writes = statements?.contains(where: \.writesLog) == true
         let catalogLog = try await home.catalogLog(writes: writes)
@@ -165,7 +165,7 @@ struct SQLCommand: ClusterCommand {
         var sql = SQLConnection(catalogLog, topics: topics) {
             shell.stop.isMade || !shell.output.isOpen
         }
-        sql.session.followsFromStart = followsFromStart
+        if followsFromStart { sql.session.settings.startsAtEarliest = true }
         sql.connectorsAdvice = ConnectAddress.advice
         if text == nil || statements?.contains(where: { $0.connectorCommand != nil }) == true {
             // The variable may be meant for another program, so it fails only statements about connectors.

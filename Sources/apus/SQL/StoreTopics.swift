@@ -1,6 +1,7 @@
 internal import ApusEventsSQL
 internal import ApusPrimitives
 internal import ApusSQL
+internal import ApusSchemaSQL
 internal import LogCore
 
 /// The topics of a store that another process may have open, for queries.
@@ -14,6 +15,14 @@ struct StoreTopics: SQLTopics {
 
     nonisolated(nonsending) func names() async throws -> [String]? {
         try await store.topics().map(\.name)
+    }
+
+    nonisolated(nonsending) func size(of topic: String) async throws -> Int64? {
+        var size: Int64 = 0
+        for partition in try await store.topic(topic).partitions {
+            size &+= Int64(try await partition.offsets().count)
+        }
+        return size
     }
 
     nonisolated(nonsending) func read(_ scan: SQLScan, _ take: Take) async throws {
@@ -66,6 +75,8 @@ struct StoreTopics: SQLTopics {
             if record == nil { try await Task.sleep(for: .milliseconds(50)) }
         }
     }
+
+    var avroLayouts: [Int32: AvroLayout] { decoder.layouts }
 
     nonisolated(nonsending) func decode(
         _ records: [SQLRecord], of scan: SQLScan, _ take: TakeDecoded

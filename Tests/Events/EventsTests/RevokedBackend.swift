@@ -88,6 +88,9 @@ struct RevokedBackend: EventBackend {
         try await base.deletesRecords(topic)
     }
     func isCompacted(_ topic: String) async throws -> Bool? { try await base.isCompacted(topic) }
+    func tombstoneRetention(of topic: String) async throws -> Int64? {
+        try await base.tombstoneRetention(of: topic)
+    }
     func offsets(of topic: String, at position: ReadPosition) async throws -> [Int64] {
         try await base.offsets(of: topic, at: position)
     }

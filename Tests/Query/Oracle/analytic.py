@@ -93,7 +93,7 @@ class AnalyticQueries(Queries):
 
     def query(self) -> tuple[Pair, bool]:
         chance = self.chance
-        where = fill(" WHERE {}", " WHERE coalesce({}, false)", self.expression("bool", 1)) if chance.random() < 0.3 else same("")
+        where = fill(" WHERE {}", None, self.expression("bool", 1)) if chance.random() < 0.3 else same("")
         head, is_ordered = same(""), False
         match chance.randint(0, 4):
             case 0:

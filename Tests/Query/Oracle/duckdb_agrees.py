@@ -3,9 +3,10 @@
 
 Apus runs each of them twice: in batches of columns, and with the row evaluator alone.
 
-    apus dev -- python Tests/Query/Oracle/duckdb_agrees.py APUS FIRST_SEED COUNT
+    apus dev --schemas -- python Tests/Query/Oracle/duckdb_agrees.py APUS FIRST_SEED COUNT
 
-Each query has a seed of its own, so `SEED 1` runs one again. Each hundred seeds share their records.
+Each query has a seed of its own, so `SEED 1` runs one again. Each hundred seeds share their records and their
+dialect. Two queries in five are joins of regular records, as topics or declared streams, in JSON or Avro.
 """
 
 import itertools
@@ -13,6 +14,7 @@ import json
 import math
 import os
 import random
+import re
 import subprocess
 import sys
 import tempfile
@@ -22,9 +24,11 @@ from decimal import Decimal
 from pathlib import Path
 
 import duckdb
+import joins
 from analytic import AnalyticQueries
 from queries import (
     CUSTOMER_COLUMNS,
+    MACROS,
     ORDER_COLUMNS,
     Queries,
     customers,
@@ -33,6 +37,8 @@ from queries import (
 )
 
 END = "SELECT 0 AS done"
+# The regular records are there in each of these forms.
+FORMS = ["json", "avro", "json_stream", "avro_stream"]
 
 
 def apus(*arguments: str, given: str = "", in_columns: bool = True) -> subprocess.CompletedProcess[str]:
@@ -44,6 +50,29 @@ def apus(*arguments: str, given: str = "", in_columns: bool = True) -> subproces
 def succeeds(*arguments: str, given: str = "") -> None:
     result = apus(*arguments, given=given)
     assert result.returncode == 0, result.stderr
+
+
+def is_ksqldb(round_: int) -> bool:
+    return round_ % 3 == 1
+
+
+def load_regular(round_: int, folder: Path, database: duckdb.DuckDBPyConnection) -> None:
+    chance, declarations = random.Random(round_), []
+    for table, (_, columns) in joins.TABLES.items():
+        lines = "\n".join(map(json.dumps, joins.records(table, chance)))
+        (folder / table).write_text(lines)
+        database.execute(f"CREATE TABLE {table} AS FROM read_json('{folder / table}', columns = {columns})")
+        fields = [{"name": name, "type": ["null", kind.lower().replace("bigint", "long")]} for name, kind in columns.items()]
+        (folder / "schema.avsc").write_text(json.dumps({"type": "record", "name": table, "fields": fields}))
+        listed = ", ".join(f"{name} {kind}" for name, kind in columns.items())
+        subject = f"{table}_avro_{round_}-value"
+        succeeds("schema", "register", subject, str(folder / "schema.avsc"))
+        for form, options in (("json", []), ("avro", ["--schema", subject])):
+            succeeds("produce", f"{table}_{form}_{round_}", *options, given=lines)
+            declarations.append(
+                f"CREATE STREAM {table}_{form}_stream_{round_} ({listed}) "
+                f"WITH (KAFKA_TOPIC = '{table}_{form}_{round_}', VALUE_FORMAT = '{form}');")
+    succeeds("sql", "--catalog", f"round-{round_}", given="\n".join(declarations))
 
 
 def load(round_: int, folder: Path) -> duckdb.DuckDBPyConnection:
@@ -69,6 +98,9 @@ def load(round_: int, folder: Path) -> duckdb.DuckDBPyConnection:
             CREATE TABLE {name} AS FROM all_{name} WHERE {alive};
             CREATE TABLE newest_{name} AS FROM (FROM all_{name} WHERE rowkey IS NOT NULL
                 QUALIFY rowtime = max(rowtime) OVER (PARTITION BY rowkey)) WHERE {alive}""")
+    for head, meanings in MACROS.items():
+        database.execute(f"CREATE MACRO {head} AS {meanings[is_ksqldb(round_)]}")
+    load_regular(round_, folder, database)
     return database
 
 
@@ -98,7 +130,7 @@ def answers(round_: int, texts: list[str], may_fail: bool, in_columns: bool) -> 
     for name in ("orders", "customers"):
         for form in (" {} ", "({})"):
             script = script.replace(form.format(name), form.format(f"{name}-{round_}"))
-    result = apus("sql", "--json", given=script, in_columns=in_columns)
+    result = apus("sql", "--json", "--catalog", f"round-{round_}", given=script, in_columns=in_columns)
     failures = [line for line in result.stderr.splitlines() if "failed" in line and not may_fail]
     assert result.returncode == 0 and not failures, failures or result.stderr[-2000:]
     rows = (json.loads(line, parse_float=Decimal) for line in result.stdout.splitlines())
@@ -110,17 +142,29 @@ def as_in_json(value: object) -> object:
     return value.isoformat(timespec="milliseconds") if isinstance(value, datetime) else value
 
 
+def make(seed: int) -> tuple[str, str, bool, bool]:
+    """A script for Apus, one for DuckDB, whether the rows have an order, and whether an expression may fail."""
+    round_, is_join = seed // 100, seed % 5 in (0, 2)
+    in_ksqldb = is_ksqldb(round_) and not is_join
+    maker = joins.JoinQueries(seed) if is_join else (AnalyticQueries if seed % 5 == 4 else Queries)(seed, in_ksqldb)
+    (text, translated), is_ordered = maker.query()
+    text = re.sub(rf"\b({'|'.join(joins.TABLES)})\b", rf"\1_{FORMS[seed // 5 % 4]}_{round_}", text)
+    dialect, nulls = ("ksqldb", "NULLS_LAST") if in_ksqldb else ("postgresql", "NULLS_LAST_ON_ASC_FIRST_ON_DESC")
+    return (
+        f"SET 'sql.dialect' = '{dialect}'; {text}", f"SET default_null_order = '{nulls}'; {translated}", is_ordered,
+        maker.may_fail)
+
+
 def run(round_: int, seeds: list[int], folder: Path) -> tuple[int, int]:
     """Returns how many queries differ, and how many have rows."""
     database = load(round_, folder)
-    makers = [(AnalyticQueries if seed % 5 == 4 else Queries)(seed) for seed in seeds]
-    queries = [(*maker.query(), maker.may_fail) for maker in makers]
+    queries = list(map(make, seeds))
     given = {
         (flag, in_columns): answers(
-            round_, [text for (text, _), _, may_fail in queries if may_fail == flag], flag, in_columns)
+            round_, [text for text, _, _, may_fail in queries if may_fail == flag], flag, in_columns)
         for flag in (False, True) for in_columns in (False, True)}
     failed = filled = 0
-    for seed, ((text, translated), is_ordered, may_fail) in zip(seeds, queries, strict=True):
+    for seed, (text, translated, is_ordered, may_fail) in zip(seeds, queries, strict=True):
         theirs = [list(map(as_in_json, row)) for row in database.execute(translated).fetchall()]
         ways = {"columns": next(given[may_fail, True]), "rows": next(given[may_fail, False])}
         if not is_ordered:

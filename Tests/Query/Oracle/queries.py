@@ -1,4 +1,4 @@
-"""Makes up records, and queries in two dialects: that of Apus, and one that means the same to DuckDB."""
+"""Makes up irregular records, and queries in two forms: one for Apus, and one that means the same to DuckDB."""
 
 import random
 from collections.abc import Callable
@@ -24,6 +24,16 @@ ORDER_COLUMNS = (
     "seen_ms: 'BIGINT', amount: 'DOUBLE', amount_int: 'BIGINT', misc_int: 'BIGINT', misc_text: 'VARCHAR', "
     "misc_shown: 'VARCHAR'}")
 CUSTOMER_COLUMNS = "{tier: 'BIGINT', city: 'VARCHAR', rowtime: 'BIGINT', rowkey: 'VARCHAR', deleted: 'BOOLEAN'}"
+
+# What the forms for DuckDB mean in PostgreSQL's dialect and in ksqlDB's.
+MACROS = {
+    "truth(x)": ("x", "coalesce(x, false)"),
+    "total(x)": ("x", "coalesce(x, 0)"),
+    "whole(x)": ("round(x)::BIGINT", "trunc(x)::BIGINT"),
+    "rounded(x)": ("round(x)", "floor(x + 0.5)"),
+    "glued(x, y)": ("x || y", "concat(x, y)"),
+    "quarter(x, whole)": ("x / 4", "coalesce(whole // 4, x / 4)"),
+}
 
 
 def for_duckdb(value: dict) -> dict:
@@ -95,13 +105,13 @@ class Queries:
     RULES: ClassVar = {
         "int": [
             ("({} + {})", None, "int", "int"), ("({} - {})", None, "int", "int"), ("({} * {})", None, "int", "small"),
-            ("({} / {})", "({} // {})", "int", "small"), ("({} % {})", None, "int", "small"), ("(- {})", None, "int"),
+            ("({} % {})", None, "int", "small"), ("(- {})", None, "int"),
             ("ABS({})", None, "int"), ("LEN({})", "length({})", "text"),
-            ("CAST({} AS BIGINT)", "trunc({})::BIGINT", "double"), ("CAST({} AS BIGINT)", "trunc({})::BIGINT", "decimal"),
-            ("ROUND({})", "floor({} + 0.5)::BIGINT", "double"),
+            ("CAST(price * {} AS BIGINT)", "whole(price * {})", "small"), ("CAST({} AS BIGINT)", "whole({})", "decimal"),
+            ("ROUND({})", "rounded({})::BIGINT", "double"),
             ("INSTR({}, {})", "coalesce(instr({}, {}), 0)", "text", "piece"),
             ("ARRAY_LENGTH({})", "len({})", "array"), ("CAST(CAST({} AS STRING) AS BIGINT)", None, "int"),
-            ("GREATEST({}, {})", None, "int", "int"), ("({})::bigint", None, "double"), ("({})::int8", None, "decimal"),
+            ("GREATEST({}, {})", None, "int", "int"), ("({})::float8::bigint", None, "double"), ("({})::int8", None, "decimal"),
             ("({})::text::bigint", None, "int"), ("({})::int", None, "bool"), ("MOD({}, {})", "({} % {})", "int", "small"),
             ("DIV({}, {})", "({} // {})", "int", "small"), ("STRPOS({}, {})", None, "text", "piece"),
             ("POSITION({} IN {})", None, "piece", "text"), ("EXTRACT({} FROM {})::bigint", None, "field", "time"),
@@ -118,16 +128,16 @@ class Queries:
             ("CAST({} AS DOUBLE)", None, "int"), ("LEAST({}, {})", None, "double", "double"),
             ("({})::double precision", None, "int"), ("POWER({}, 2)", None, "small"), ("TRUNC({})", None, "double"),
             ("DATE_PART('hour', {})", "hour({})::DOUBLE", "time"), ("(amount * 1e0)", None),
-            ("(amount / 4)::float8", "coalesce(amount_int // 4, amount / 4)"),
+            ("(amount / 4)::float8", "quarter(amount, amount_int)"),
             ("FLOOR(EXTRACT(EPOCH FROM {} - {}))::float8", "floor((epoch_ms({}) - epoch_ms({})) / 1000)", "time", "time")],
         "decimal": [
             ("CAST({} AS DECIMAL(18, 2))", None, "int"), ("CAST({} AS DECIMAL(18, 1))", None, "decimal"),
             ("({} + {})", "({}::DECIMAL(30, 6) + {})", "decimal", "decimal"), ("({} - {})", "({}::DECIMAL(30, 6) - {})", "decimal", "int"),
             ("({} * {})", "({}::DECIMAL(24, 6) * {})", "decimal", "small"), ("FLOOR({})", None, "decimal"),
-            ("ROUND({}, 1)", "(floor({}::DECIMAL(24, 6) * 10 + 0.5) * 0.1)::DECIMAL(18, 1)", "decimal")],
+            ("ROUND({}, 1)", "(rounded({}::DECIMAL(24, 6) * 10) * 0.1)::DECIMAL(18, 1)", "decimal")],
         "text": [
             ("UCASE({})", "upper({})", "text"), ("LCASE({})", "lower({})", "text"), ("TRIM({})", None, "text"),
-            ("({} || {})", "concat({}, {})", "text", "text"), ("({} + {})", "({} || {})", "text", "text"),
+            ("({} || {})", "glued({}, {})", "text", "text"), ("({} + {})", "({} || {})", "text", "text"),
             ("CONCAT_WS('-', {}, {})", None, "text", "text"), ("SUBSTRING({}, {}, {})", None, "text", "count", "count"),
             ("SUBSTRING({}, {})", None, "text", "count"), ("REPLACE({}, {}, {})", None, "text", "piece", "piece"),
             ("CAST({} AS STRING)", None, "int"), ("{}[{}]", None, "array", "small"),
@@ -141,30 +151,31 @@ class Queries:
              "strftime(timezone({}, epoch_ms(o.placed) AT TIME ZONE 'UTC'), '%a %-d %b %Y %I:%M:%S.%g %p')", "zone")],
         "array": [("SPLIT({}, {})", "string_split({}, {})", "text", "piece"), ("ARRAY[{}, {}]", None, "text", "text")],
         "bool": [
-            ("({} AND {})", "(coalesce({}, false) AND coalesce({}, false))", "bool", "bool"),
-            ("({} OR {})", "(coalesce({}, false) OR coalesce({}, false))", "bool", "bool"), ("(NOT {})", None, "bool"),
-            ("({} BETWEEN {} AND {})", "coalesce({} BETWEEN {} AND {}, false)", "int", "int", "int"),
-            ("({} NOT IN ({}, {}))", "(NOT coalesce({} IN ({}, {}), false))", "text", "text", "text"),
-            ("({} IN ({}, {}, {}))", "coalesce({} IN ({}, {}, {}), false)", "int", "small", "small", "int"),
+            ("({} AND {})", "(truth({}) AND truth({}))", "bool", "bool"),
+            ("({} OR {})", "(truth({}) OR truth({}))", "bool", "bool"), ("(NOT {})", None, "bool"),
+            ("({} BETWEEN {} AND {})", "truth({} BETWEEN {} AND {})", "int", "int", "int"),
+            ("({} NOT IN ({}, {}))", "(NOT truth({} IN ({}, {})))", "text", "text", "text"),
+            ("({} IN ({}, {}, {}))", "truth({} IN ({}, {}, {}))", "int", "small", "small", "int"),
             ("({} LIKE {})", None, "text", "pattern"), ("({} NOT LIKE {} ESCAPE '!')", None, "text", "pattern"),
             ("({} IS NULL)", None, "int"), ("({} IS NOT NULL)", None, "text"),
             ("({} ~ {})", "regexp_matches({}, {})", "text", "regex"),
             ("({} !~* {})", "(NOT regexp_matches({}, {}, 'i'))", "text", "regex"),
             ("({} ILIKE UPPER({}) ESCAPE '!')", None, "text", "pattern"), ("({} IS NOT TRUE)", None, "bool"),
-            ("(amount >= {})", "coalesce(amount >= {}, false)", "small"),
-            ("({} - {} > {})", "coalesce(epoch_ms({}) - epoch_ms({}) > 1000 * epoch({}), false)", "time", "time", "span"),
+            ("(amount >= {})", "truth(amount >= {})", "small"),
+            ("({} - {} > {})", "truth(epoch_ms({}) - epoch_ms({}) > 1000 * epoch({}))", "time", "time", "span"),
             ("({} IN (SELECT i.qty FROM orders i WHERE i.id < 3 * {}))", None, "int", "count"),
             ("({} NOT IN (SELECT i.customer FROM orders i WHERE i.id < {}))", None, "text", "count"),
             ("({} IS DISTINCT FROM {})", None, "int", "int"),
             ("ARRAY_CONTAINS({}, {})", "coalesce(list_contains({}, {}), false)", "array", "name")]
         + [
-            (f"({{}} {sign} {{}})", f"coalesce({{}} {sign} {{}}, false)", *types)
+            (f"({{}} {sign} {{}})", f"truth({{}} {sign} {{}})", *types)
             for sign in ("=", "<>", "<", "<=", ">", ">=")
             for types in (("int", "int"), ("text", "text"), ("double", "int"), ("decimal", "int"), ("time", "time"))],
     }
 
-    def __init__(self, seed: int) -> None:
+    def __init__(self, seed: int, is_ksqldb: bool) -> None:
         self.chance = random.Random(seed)
+        self.is_ksqldb = is_ksqldb
         self.is_joined = False
         self.has_offsets = True
         # Whether an expression of the query is meant to fail for some records.
@@ -207,16 +218,18 @@ class Queries:
         anywhere = [
             ("CASE WHEN {} THEN {} ELSE {} END", None, "bool", kind, kind), ("COALESCE({}, {})", None, kind, kind),
             ("CASE {} WHEN {} THEN {} END", None, "int", "small", kind)]
+        if kind == "int" and self.is_ksqldb:
+            anywhere.append(("({} / {})", "({} // {})", "int", "small"))
         ours, theirs, *types = self.chance.choice(self.RULES[kind] * 2 + ([] if kind == "array" else anywhere))
         return fill(ours, theirs, *(self.expression(each, depth - 1) for each in types))
 
     def mixed(self, *choices: Pair) -> Pair:
-        """An expression that fails for some types of `misc`. It must stand alone, because the whole is then null."""
+        """An expression that fails for some types of `misc`. It must stand alone, because ksqlDB makes the whole null."""
         self.may_fail = True
         return self.chance.choice(choices)
 
     def scalar(self) -> Pair:
-        if self.chance.random() < 0.05:
+        if self.is_ksqldb and self.chance.random() < 0.05:
             return self.mixed(("misc * 2", "misc_int * 2"), ("UCASE(misc)", "upper(misc_text)"))
         return self.expression(self.chance.choice(["int", "int", "double", "decimal", "text", "text", "bool", "time"]))
 
@@ -234,23 +247,25 @@ class Queries:
             ("STRING_AGG(DISTINCT customer, '' ORDER BY customer DESC)", None),
             ("ARRAY_AGG({0} ORDER BY {1} DESC, {0})", "array_agg({0} ORDER BY {1} DESC NULLS FIRST, {0})", "int", "text"),
             ("ARRAY_AGG(DISTINCT qty)", "array_agg(DISTINCT qty ORDER BY qty)"),
-            ("SUM(amount)", "coalesce(sum(amount), 0)"), ("MIN(amount)", None), ("COUNT(DISTINCT amount)", None),
-            ("COUNT(DISTINCT misc)", "count(DISTINCT (misc_int IS NULL) || misc_shown)"), ("MAX({})", None, "time")]
+            ("SUM(amount)", "total(sum(amount))"), ("MIN(amount)", None), ("COUNT(DISTINCT amount)", None),
+            ("MAX({})", None, "time")]
         ours, theirs, *types = self.chance.choice(rules)
         # DuckDB takes no constant as a key of ORDER BY.
         operands = [self.expression(each, 2) for each in types]
         return fill(ours, theirs, *((own, f"(CASE WHEN o.rowtime > 0 THEN {other} END)") for own, other in operands))
 
     def aggregate(self) -> Pair:
-        if self.chance.random() < 0.04:
-            return self.mixed(("SUM(misc)", "coalesce(sum(misc_int), 0)"), ("MEDIAN(misc)", "median(misc_int)"))
+        if self.is_ksqldb and self.chance.random() < 0.04:
+            return self.mixed(
+                ("SUM(misc)", "total(sum(misc_int))"), ("MEDIAN(misc)", "median(misc_int)"),
+                ("COUNT(DISTINCT misc)", "count(DISTINCT (misc_int IS NULL) || misc_shown)"))
         if self.chance.random() < 0.4:
             return self.statistic()
         rules = [
             ("COUNT(*)", None), ("COUNT({})", None, "text"), ("COUNT(DISTINCT {})", None, "int"),
             ("COUNT_DISTINCT({})", "count(DISTINCT {})", "text"), ("AVG({})", None, "int"), ("AVG({})", None, "double"),
             ("TOPK({}, 2)", "coalesce(max({}, 2), [])", "int")]
-        rules += [("SUM({})", "coalesce(sum({}), 0)", kind) for kind in ("int", "double", "decimal")]
+        rules += [("SUM({})", "total(sum({}))", kind) for kind in ("int", "double", "decimal")]
         rules += [(name + "({})", None, kind) for name in ("MIN", "MAX") for kind in ("int", "text", "decimal")]
         if self.has_offsets and not self.is_joined:
             rules += [
@@ -284,10 +299,10 @@ class Queries:
         chance = self.chance
         source, filters = self.source(), []
         if chance.random() < 0.6:
-            filters.append(fill("{}", "coalesce({}, false)", self.expression("bool")))
+            filters.append(fill("{}", "truth({})", self.expression("bool")))
         if chance.random() < 0.2:
             filters.append(same(f"o.ROWTIME {chance.choice(['>', '>=', '<', '='])} {START + chance.randint(0, 90) * 7000}"))
-        if chance.random() < 0.05:
+        if self.is_ksqldb and chance.random() < 0.05:
             filters.append(self.mixed(("misc > 3", "misc_int > 3"), ("misc LIKE '%n%'", "misc_text LIKE '%n%'")))
         tail: Pair = same("")
         if chance.random() < 0.5:
@@ -299,7 +314,7 @@ class Queries:
             if chance.random() < 0.05:
                 keys.append(same("amount"))
             numbers = [same(str(number + 1)) for number in range(len(keys))]
-            filters += [("TRUE", f"{key[1]} IS NOT NULL") for key in keys]
+            filters += [("TRUE", f"{key[1]} IS NOT NULL") for key in keys if self.is_ksqldb]
             items = keys + [self.aggregate() for _ in range(chance.randint(1, 3))]
             tail = fill(" GROUP BY {}", None, joined(", ", numbers)) if keys else tail
             if keys and chance.random() < 0.25:

@@ -15,6 +15,7 @@ SOURCES = {
     "customers": ("TABLE", "customer STRING PRIMARY KEY, region STRING, ts BIGINT"),
     "orders": ("STREAM", "id STRING KEY, customer STRING, item INT, cents BIGINT, ts BIGINT"),
     "payments": ("STREAM", "id STRING KEY, paid BIGINT, ts BIGINT"),
+    "aisles": ("TABLE", "place STRING PRIMARY KEY, aisle INT, ts BIGINT"),
     "stock": ("TABLE", "article STRING PRIMARY KEY, shelf STRING, cents BIGINT, ts BIGINT"),
 }
 # Longer than a batch's span of time, so no record is late.
@@ -65,6 +66,8 @@ QUERIES = {
     # This filter writes deletions, which the next query has to subtract.
     "dear": Query("TABLE", "article, shelf, cents", "stock WHERE cents > 500", reads_table=True),
     "dear_shelves": Query("TABLE", f"shelf, {SUMS}", "dear GROUP BY shelf", reads_table=True),
+    # Articles change their foreign key while shelves move to other aisles.
+    "found": Query("TABLE", "article, cents, aisle", "stock JOIN aisles ON shelf = place", reads_table=True),
 }
 
 
@@ -104,8 +107,8 @@ class Shop:
         self.now = (int(time.time() * 1000) // DAY - 5) * DAY
 
     def definitions(self) -> str:
-        lines = ["SET 'auto.offset.reset' = 'earliest'"]
-        for (name, (kind, columns)), count in zip(SOURCES.items(), self.chance.sample([2, 3, 4, 5], 4), strict=True):
+        lines = []
+        for (name, (kind, columns)), count in zip(SOURCES.items(), self.chance.sample([1, 2, 3, 4, 5], 5), strict=True):
             lines.append(
                 f"CREATE {kind} {name} ({columns}) "
                 f"WITH (KAFKA_TOPIC = '{name}', PARTITIONS = {count}, VALUE_FORMAT = 'JSON', TIMESTAMP = 'ts')")
@@ -136,6 +139,8 @@ class Shop:
             {"article": f"article-{chance.randrange(120)}", "shelf": f"shelf-{int(30 * chance.random() ** 2)}",
              "cents": chance.randint(-1000, 1000), "ts": self.now + 1000 * chance.randrange(-60, 300)}
             for _ in range(count // 2)]
+        new["aisles"] = [
+            {"place": f"shelf-{chance.randrange(25)}", "aisle": chance.randrange(9), "ts": self.now} for _ in range(4)]
         self.now += 5 * MINUTE
         for name, rows in new.items():
             self.rows[name] += rows
@@ -154,6 +159,7 @@ class Shop:
         stock = {row["article"]: row for row in self.rows["stock"]}.values()
         shelves = grouped([row for row in stock if row["cents"] > -500], "shelf").values()
         dear = [{name: row[name] for name in ("article", "shelf", "cents")} for row in stock if row["cents"] > 500]
+        aisles = {row["place"]: row["aisle"] for row in self.rows["aisles"]}
         return {
             "large": [{"id": row["id"], "twice": 2 * row["cents"]} for row in orders if row["cents"] > 300],
             "rekeyed": rekeyed,
@@ -169,4 +175,7 @@ class Shop:
             "shelves": [row for rows in shelves if (row := sums(rows, "shelf"))["total"] > 0],
             "dear": dear,
             "dear_shelves": [sums(rows, "shelf") for rows in grouped(dear, "shelf").values()],
+            "found": [
+                {"article": row["article"], "cents": row["cents"], "aisle": aisles[row["shelf"]]}
+                for row in stock if row["shelf"] in aisles],
         }

@@ -11,7 +11,7 @@ import Testing
             "j", [#"1 {"id":"12","at":"2024-05-01","us":1714521600000000}"#, #"2 {"id":5}"#])
         let json = "WITH (KAFKA_TOPIC = 'j', VALUE_FORMAT = 'JSON'"
         let advice: KeyValuePairs = [
-            "SELECT id FROM j ORDER BY id LIMIT 1": "sorts 1 row apart",
+            "SELECT id FROM j ORDER BY id LIMIT 1": "use CAST",
             "CREATE STREAM a (at TIMESTAMP) \(json)); SELECT * FROM a": "declare it as STRING",
             "CREATE STREAM b (us BIGINT) \(json), TIMESTAMP = 'us'); SELECT * FROM b":
                 "after the year 9999",
@@ -46,7 +46,7 @@ import Testing
         let sum = "TABLE t AS SELECT k, SUM(n) FROM o GROUP BY k"
         let drop = "DROP TABLE T DELETE TOPIC"
         let endings: KeyValuePairs = [
-            "CREATE \(sum)":
+            "\(Shop.latest) CREATE \(sum)":
                 "\(drop) (which deletes all records of the topic T), and create it again after \(earliest.dropLast())",
             "\(earliest) CREATE \(sum)": drop,
             "\(earliest) CREATE OR REPLACE \(sum) HAVING k > ''": drop,

@@ -32,7 +32,8 @@ import Testing
         for (text, expected) in cases {
             var outcome = ""
             do {
-                try await shop.log.query("SELECT " + text, onWarning: { outcome += $0 }, { _ in })
+                try await shop.log.query(
+                    Shop.ksqlDB + "SELECT " + text, onWarning: { outcome += $0 }, { _ in })
             } catch { outcome = "\(error)" }
             #expect(outcome.contains(expected))
         }
@@ -53,14 +54,17 @@ import Testing
         #expect(await shop.execute("INSERT INTO o (n) VALUES \(list(row, 5))").contains("64 MiB"))
     }
 
-    @Test("a full collection leaves the group's other aggregates running")
-    func collections() async throws {
+    @Test(
+        "a record that a collection has no room for is a dead letter, or in ksqlDB's dialect counts for the other aggregates",
+        arguments: [("", "2,2,2"), (Shop.ksqlDB, "3,2,2")])
+    func collections(setting: String, row: String) async throws {
         await shop.execute(
-            "CREATE TABLE t AS SELECT k, COUNT(*) a, ARRAY_LENGTH(COLLECT_LIST(g)) b, COUNT_DISTINCT(g) c FROM o WINDOW SESSION (1 HOUR) GROUP BY k"
+            setting
+                + "CREATE TABLE t AS SELECT k, COUNT(*) a, ARRAY_LENGTH(COLLECT_LIST(g)) b, COUNT_DISTINCT(g) c FROM o WINDOW SESSION (1 HOUR) GROUP BY k"
         )
         let long = String(repeating: "x", count: 140_000)
         try await shop.feed("o 0 k a\(long),1", "o 0 k b\(long),1", "o 0 k c,1")
-        #expect(try await shop.ask("SELECT a, b, c FROM t") == ["3,2,2"])
+        #expect(try await shop.ask("SELECT a, b, c FROM t") == [row])
     }
 
     @Test("nothing is computed for a record without a value, and a cast is no column's number")

@@ -44,13 +44,23 @@ struct ColumnBatchTests {
         #""2024-03-01 12:00""#,
     ]
 
-    /// Mostly regular records, among which are values of other types, other spellings and broken ones.
-    private static func records(_ count: Int, _ dice: inout Dice) -> [SQLRecord] {
-        (0..<count).map { offset in
+    private static let times = [
+        #""2024-03-01T08:00:00Z""#, #""2024-03-01 10:00+02""#, #""2024-03-01T08:00:00.0004Z""#,
+        #""2024-02-29""#, #""1969-12-31 23:59:59.5""#,
+    ]
+
+    /// Mostly regular records, among which are other spellings and broken ones. In ksqlDB's dialect, where they fail no
+    /// query, there are values of other types too.
+    private static func records(_ count: Int, _ dialect: SQLDialect, _ dice: inout Dice)
+        -> [SQLRecord]
+    {
+        let odd = dialect == .ksqlDB ? odd : ["null"]
+        return (0..<count).map { offset in
             var members: [String] = []
             for (name, usual) in [
                 ("i", "\(dice.below(9) - 2)"), ("d", "\(dice.below(5)).\(dice.pick([0, 1, 5]))"),
-                ("s", dice.pick([#""ab""#, #""b""#, #""a long text of words""#])),
+                ("s", dice.pick([#""ab""#, #""b""#, #""a long text of words""#, #""Éa""#])),
+                ("w", dice.pick(times)),
                 ("b", dice.pick(["true", "false"])),
                 ("o", #"{"x":\#(dice.below(3))}"#),
             ] {
@@ -61,9 +71,10 @@ struct ColumnBatchTests {
             }
             let text = "{\(members.joined(separator: dice.pick([",", ", "])))}"
             let value =
-                dice.below(20) > 0
+                dice.below(20) > 0 || dialect == .postgres
                 ? text : dice.pick([nil, "", "null", "7", String(text.dropLast())])
-            let key = dice.pick([nil, "k", "key-2", "ü", "\0\0\0\u{1}"])
+            let key = dice.pick(
+                [nil, "key1", "üab", "\0\0\0\u{1}"] + (dialect == .ksqlDB ? ["k"] : []))
             return SQLRecord(
                 partition: offset % 3, offset: Int64(offset), timestamp: Int64(dice.below(5000)),
                 key: key.map { Bytes($0) }, value: value.map { Bytes($0) })
@@ -78,7 +89,10 @@ struct ColumnBatchTests {
         case 3: "COALESCE(\(number(&dice, depth: 0)), \(number(&dice, depth: depth - 1)))"
         case 4:
             "CASE WHEN \(condition(&dice, depth: 0)) THEN \(number(&dice, depth: depth - 1)) ELSE i END"
-        default: dice.pick(["i", "i", "i", "d", "d", "o->x", "ROWOFFSET", "ROWTIME", "ABS(i)"])
+        default:
+            dice.pick([
+                "i", "i", "i", "d", "d", "o->x", "ROWOFFSET", "ROWTIME", "ABS(i)", "LENGTH(s)",
+            ])
         }
     }
 
@@ -91,7 +105,9 @@ struct ColumnBatchTests {
         case 2:
             dice.pick([
                 "b", "b = TRUE", "s \(not)LIKE 'a%'", "s LIKE '_'", #"s LIKE '\b'"#, "(i > 1) = b",
-                "(d < 2) IS FALSE",
+                "(d < 2) IS FALSE", "LOWER(s) = 'éa'", "s ILIKE '%A'", "o->>'x' = '1'",
+                "w \(sign) '2024-03-01 08:00'",
+                "w::timestamptz \(sign) TIMESTAMP '2024-03-01 08:00'",
             ])
         case 3:
             dice.pick([
@@ -108,7 +124,7 @@ struct ColumnBatchTests {
         let rest = "FROM \(source)" + (dice.below(4) == 0 ? "" : " WHERE \(condition(&dice))")
         let group = dice.pick([
             "s", "i", "d", "b", "s, i", "o->x", "o", key, "i % 2", "i > 2",
-            "COALESCE(i IN (1, 3), FALSE)",
+            "COALESCE(i IN (1, 3), FALSE)", "w", "UPPER(s)", "DATE_TRUNC('month', w::timestamptz)",
         ])
         let aggregate = dice.pick([
             "SUM", "AVG", "MIN", "MAX", "COUNT", "COUNT_DISTINCT", "LATEST_BY_OFFSET", "MEDIAN",
@@ -127,7 +143,7 @@ struct ColumnBatchTests {
     /// The rows with their types, and the warnings; or the error.
     private func answer(
         _ text: String, _ records: [SQLRecord], catalog: SQLCatalog? = nil, blockSize: Int = 50,
-        failsAtEnd: Bool = false, threads: Int?
+        failsAtEnd: Bool = false, dialect: SQLDialect = .ksqlDB, threads: Int?
     ) async -> [String] {
         var session = SQLSession(
             ListedTopics(records: records, blockSize: blockSize, failsAtEnd: failsAtEnd),
@@ -136,6 +152,7 @@ struct ColumnBatchTests {
             memory: (64 << 20, "the limit")
         ) { false }
         session.catalog = catalog ?? session.catalog
+        session.settings.dialect = dialect
         session.usesColumns = threads != nil
         session.threads = threads ?? 1
         var lines: [String] = []
@@ -151,17 +168,21 @@ struct ColumnBatchTests {
     }
 
     private func compare(on source: String, key: String, catalog: SQLCatalog?, seed: UInt64) async {
-        var dice = Dice(seed: seed)
-        let records = Self.records(160, &dice)
-        var answered = 0
-        for _ in 0..<60 {
-            let text = Self.query(on: source, key: key, &dice)
-            let rows = await answer(text, records, catalog: catalog, threads: nil)
-            let columns = await answer(text, records, catalog: catalog, threads: dice.pick([1, 3]))
-            #expect(columns == rows, "\(text)")
-            if rows.first?.hasPrefix("{") == true { answered += 1 }
+        for dialect in SQLDialect.allCases {
+            var dice = Dice(seed: seed)
+            let records = Self.records(160, dialect, &dice)
+            var answered = 0
+            for _ in 0..<50 {
+                let text = Self.query(on: source, key: key, &dice)
+                let rows = await answer(
+                    text, records, catalog: catalog, dialect: dialect, threads: nil)
+                let columns = await answer(
+                    text, records, catalog: catalog, dialect: dialect, threads: dice.pick([1, 3]))
+                #expect(columns == rows, "\(dialect): \(text)")
+                if rows.first?.hasPrefix("{") == true { answered += 1 }
+            }
+            #expect(answered > (dialect == .ksqlDB ? 33 : 25))
         }
-        #expect(answered > 40)
     }
 
     @Test(
@@ -178,7 +199,7 @@ struct ColumnBatchTests {
         let shop = try Shop()
         try await shop.log.execute(
             sql:
-                "CREATE STREAM t (k \(keyType) KEY, i INT, d DOUBLE, s STRING, b BOOLEAN, o STRUCT<x BIGINT>) "
+                "CREATE STREAM t (k \(keyType) KEY, i INT, d DOUBLE, s STRING, w STRING, b BOOLEAN, o STRUCT<x BIGINT>) "
                 + "WITH (KAFKA_TOPIC = 't', VALUE_FORMAT = 'JSON', PARTITIONS = 1)")
         await compare(
             on: "t", key: "k",
@@ -189,7 +210,7 @@ struct ColumnBatchTests {
     @Test("a join, a limit and blocks larger than a batch give the same rows too")
     func large() async {
         var dice = Dice(seed: 9)
-        let records = Self.records(CellColumn.capacity + 300, &dice)
+        let records = Self.records(CellColumn.capacity + 300, .ksqlDB, &dice)
         for text in [
             "SELECT a.s, COUNT(*), SUM(b.i) FROM t a JOIN t b ON a.ROWOFFSET = b.ROWOFFSET + 1 WHERE a.i > 0 GROUP BY a.s",
             "SELECT ROWOFFSET FROM t WHERE i = 3 LIMIT 200",
@@ -230,7 +251,10 @@ struct ColumnBatchTests {
         guard case .select(let select) = try SQLStatement.parse(text)[0].kind else {
             throw CancellationError()
         }
-        let plan = try Planner.plan(select, Surroundings(files: PosixFileSystem()) { 0 })
+        let plan = try Planner.plan(
+            select,
+            Surroundings(rules: Rules(.postgres, readsTopics: true), files: PosixFileSystem()) { 0 }
+        )
         let batch = ColumnBatch(try #require(ColumnProgram(plan, source: 0)))
         batch.fill(records.indices, of: records)
         #expect(batch.selected.map(\.need) == [.grouping])

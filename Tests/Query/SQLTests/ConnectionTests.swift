@@ -44,7 +44,7 @@ import Testing
         try await shop.write("c", (0..<100).map { "\($0) x,1" } + ["other x,0", "0 x,0"])
         var connection = try connection(memoryLimit: memoryLimit)
         connection.marksDeletions = true
-        connection.session.followsFromStart = true
+        connection.session.settings.startsAtEarliest = true
         let text = "SELECT k FROM c WHERE n > 0 EMIT CHANGES LIMIT \(100 + deleted.count)"
         var found: [String] = []
         try await connection.run(SQLStatement.parse(text)[0]) { output in

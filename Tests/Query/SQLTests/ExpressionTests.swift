@@ -25,16 +25,16 @@ import Testing
         "STRINGTOTIMESTAMP('02/01/1970 12:00:01.5 am', 'dd/MM/yyyy hh:mm:ss.S a')": "86401500",
     ]
 
-    @Test("each gives its value")
+    @Test("each gives its value in ksqlDB's dialect")
     func results() async throws {
         let shop = try Shop()
         for (text, expected) in Self.values {
-            #expect(try await shop.ask("SELECT \(text)") == [expected])
+            #expect(try await shop.ask(Shop.ksqlDB + "SELECT \(text)") == [expected])
         }
     }
 
     @Test(
-        "one that fails is null, and a warning says why",
+        "one that fails ends the query, and in ksqlDB's dialect is null with a warning",
         arguments: [
             ("9223372036854775807 + 1", "too large"), ("1 / 0", "division by zero"),
             ("-9223372036854775808 / -1", "too large"), ("1 = '1'", "cannot be compared"),
@@ -43,7 +43,10 @@ import Testing
             ("PARSE_TIMESTAMP('2023-02-29', 'yyyy-MM-dd')", "does not fit the pattern"),
         ])
     func failure(text: String, reason: String) async throws {
-        let lines = try await Shop().ask("SELECT \(text)")
+        await #expect { try await Shop().ask("SELECT \(text)") } throws: {
+            ($0 as? SQLError)?.kind == .invalidData && "\($0)".contains(reason)
+        }
+        let lines = try await Shop().ask(Shop.ksqlDB + "SELECT \(text)")
         #expect(lines.count == 2 && lines[0] == "null" && lines[1].contains(reason), "\(lines)")
     }
 

@@ -45,7 +45,7 @@ import Testing
     func restore(first: String, rows: [String]) async throws {
         let shop = try await Shop.declared()
         try await shop.write("o", ["k x,1"])
-        await shop.execute("CREATE STREAM a AS SELECT k, n FROM o")
+        await shop.execute(Shop.latest + "CREATE STREAM a AS SELECT k, n FROM o")
         try await shop.log.backend.delete("o")
         try await shop.write("o", [first, "k x,2"])
         #expect(try await run(shop).contains("created again") == (rows.count == 2))
@@ -83,7 +83,7 @@ import Testing
     @Test("a query says once that records were deleted before it first ran")
     func overtaken() async throws {
         let shop = try await Shop.declared()
-        await shop.execute("CREATE TABLE t AS SELECT k, SUM(n) FROM o GROUP BY k")
+        await shop.execute(Shop.latest + "CREATE TABLE t AS SELECT k, SUM(n) FROM o GROUP BY k")
         try await shop.write("o", ["k x,1", "k x,2", "k x,4"])
         try await shop.log.backend.trim(before: [Place("o", 0): 2])
         #expect(try await run(shop).contains("misses up to 2 records of o"))

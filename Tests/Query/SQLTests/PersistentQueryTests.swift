@@ -23,7 +23,7 @@ import Testing
         try await shop.feed("o 0 k x,2", "o 0 k -", "c 0 k x,2", "c 0 k x,1")
         #expect(try await shop.changes("A") == ["k,false", "k,null"])
         #expect(try await shop.changes("B") == ["x,2,k"])
-        #expect(try await shop.changes("D") == ["x,0.666667", "null,null"])
+        #expect(try await shop.changes("D") == ["x,0.6666666666666667", "null,null"])
         #expect(try await shop.changes("E") == ["k,x,2", "k,null,null"])
         #expect(try await shop.changes("T") == ["k,2", "k,null"])
     }
@@ -142,7 +142,8 @@ import Testing
         #expect(await shop.execute("DESCRIBE t").contains("1 failed expression"))
         let job = try await job("CTAS_T_3")
         try await define("DROP TABLE t DELETE TOPIC")
-        #expect(try await shop.records("\(job)-dead-letters").map(\.value) == ["junk", "x,1"])
+        #expect(
+            try await shop.records("\(job)-dead-letters").map(\.value) == ["junk", "x,1", "x,0"])
         for gone in ["T", "\(job)-state", "\(job)-rekey-g"] {
             #expect(try await shop.log.facts(of: gone) == nil)
         }
@@ -152,8 +153,9 @@ import Testing
     func deployments() async throws {
         try await shop.feed("o 0 k x,100")
         #expect(
-            await shop.execute("CREATE TABLE t AS SELECT k, SUM(n) FROM o GROUP BY k").contains(
-                "skips the records"))
+            await shop.execute(Shop.ksqlDB + "CREATE TABLE t AS SELECT k, SUM(n) FROM o GROUP BY k")
+                .contains(
+                    "skips the records"))
         try await shop.feed("o 0 k x,1")
         #expect(
             await shop.execute("create table T as\r\nselect k, sum(n) -- again\nfrom o group by k")

@@ -115,7 +115,7 @@ struct PostgresExpressionTests {
         let names = "SELECT 1 AS symmetric, ' a ' AS both, 2 AS any"
         let uses = "SELECT 1 BETWEEN symmetric AND any, TRIM(both) similar FROM (\(names))"
         #expect(try await shop.ask(uses) == ["true,a"])
-        #expect(try await shop.ask("SELECT 1 isnull").first == "1")
+        #expect(try await shop.ask("SELECT 1 AS isnull").first == "1")
     }
 
     @Test("a part that is declared as a string is not compared as a number")
@@ -153,37 +153,34 @@ struct PostgresExpressionTests {
         #expect(rows == ["1Ann,10.50"])
     }
 
-    @Test("a result that differs from PostgreSQL's has a warning, and what is missing is named")
-    func warnings() async {
+    @Test("where ksqlDB differs, the result is PostgreSQL's, and what is missing is named")
+    func differences() async {
         let cases: KeyValuePairs = [
-            "DATE(seen) FROM $v": "converted to UTC once",
-            "CAST(seen AS TIMESTAMP) FROM $v": "converted to UTC once",
-            "ROUND(AVG(price)) / 7 FROM $v": "dropped its remainder",
-            "SUM(us) / 7000 FROM $v": "dropped its remainder",
-            "id FROM $v ORDER BY who DESC LIMIT 1": "DESC put a null last once",
-            "id FROM $v ORDER BY seen": "ordered as text", "MAX(seen) FROM $v": "ordered as text",
-            "id FROM $v WHERE id IN (2, 3) ORDER BY seen LIMIT 1": "ordered as text",
-            "SUBSTRING(who, 0, 3) FROM $v": "position below 1",
-            "INITCAP(CONCAT('o''', who)) FROM $v": "INITCAP began words",
+            "ROUND(AVG(price)) / 7 FROM $v": "0.7142857142857143",
+            "id FROM $v ORDER BY who DESC LIMIT 1": "4",
+            "SUBSTRING(who, 0, 3) FROM $v": "An|bo|An|null",
+            "INITCAP(CONCAT('o''', who)) FROM $v": "O'Ann|O'Bob|O'Ann|O'",
             "who ISNULL FROM $v": "write IS NULL",
-            "ROUND(price * 0.57, 2) FROM $v WHERE id = 1": "just missed a half",
-            "price::float8 / 0 FROM $v": "gave Infinity",
-            "FORMAT_TIMESTAMP(seen, 'yyyy-MM-DD') FROM $v": "day of the year",
+            "ROUND(price * 0.57, 2) FROM $v WHERE id = 1": "5.99",
+            "price::float8 / 0 FROM $v": "division by zero",
+            "FORMAT_TIMESTAMP(seen::timestamptz, 'yyyy-MM-DD') FROM $v": "day of the year",
             "TO_CHAR(NOW(), 'YYYY J') FROM $v": "not supported from 'J' on",
             "id & 1 FROM $v": "the operator & is not supported",
         ]
         for (text, words) in cases {
             for outcome in await outcomes("SELECT \(text)") {
-                #expect(outcome.contains(words), "\(text)")
+                #expect(
+                    outcome.hasPrefix("line 1") ? outcome.contains(words) : outcome == words,
+                    "\(text)")
             }
         }
         let onTopics: KeyValuePairs = [
-            "price::int FROM $v": "to the even number",
-            "doc->tags || ARRAY['z'] FROM $v": "ARRAY_CAT",
-            "id FROM $v WHERE seen::date = '2024-01-31 08:00'": "as its midnight",
+            "price::int FROM $v": "11|10|-3|4", "MAX(seen) FROM $v": "2024-02-01T13:00:00Z",
+            "doc->tags || ARRAY['z'] FROM $v WHERE id = 1": #"["x","y","z"]"#,
+            "id FROM $v WHERE seen::date = '2024-01-31'": "1",
         ]
-        for (text, words) in onTopics {
-            #expect(await outcomes("SELECT \(text)")[0].contains(words), "\(text)")
+        for (text, rows) in onTopics {
+            #expect(await outcomes("SELECT \(text)")[0] == rows, "\(text)")
         }
     }
 }

@@ -63,7 +63,9 @@ import Testing
             "SELECT AVG(d), MAX(d), SUM(d), MEDIAN(d) FROM (SELECT seen::timestamptz - DATE '2024-01-31' AS d FROM $v WHERE id < 3)":
                 "22:00:00,1 day 12:00:00,1 day 20:00:00,22:00:00"
         ])
-        let row = try await shop.log.query("SELECT ARRAY[INTERVAL '1 hour'], '2500' - '1000'").rows[
+        let row = try await shop.log.query(
+            Shop.ksqlDB + "SELECT ARRAY[INTERVAL '1 hour'], '2500' - '1000'"
+        ).rows[
             0]
         #expect(row.values == [.array(["01:00:00"]), .null])
     }
@@ -170,9 +172,12 @@ import Testing
             "SELECT interval, ABS(filter) filter, offset offset, now exists, (with) FROM n offset OFFSET 0"
         )
         #expect(rows == ["1,2,3,4,5"])
-        let member = try await shop.ask(
-            "SELECT current_date, COUNT(*) FROM n GROUP BY current_date")
-        #expect(member.first == "6,1" && member.last?.contains("backticks") == true)
+        let grouped = "SELECT current_date, COUNT(*) FROM n GROUP BY current_date"
+        #expect(try await shop.ask(Shop.ksqlDB + grouped) == ["6,1"])
+        #expect(
+            try await shop.ask("SELECT `current_date`, current_date = NOW()::date FROM n") == [
+                "6,true"
+            ])
         await shop.execute(
             "CREATE STREAM d (current_date INT) WITH (KAFKA_TOPIC = 'n', VALUE_FORMAT = 'JSON')")
         #expect(try await shop.ask("SELECT current_date FROM d") == ["6"])

@@ -26,7 +26,8 @@ import Testing
         let shop = try Shop()
         try await shop.write(
             "t", [#"a {"name":"x","at":{"city":"Oslo"}}"#, "b -", #"c {"name":"#, "d text"])
-        let lines = try await shop.ask("SELECT name, MAX(nmae), MAX(at->ctiy) FROM t GROUP BY name")
+        let lines = try await shop.ask(
+            Shop.ksqlDB + "SELECT name, MAX(nmae), MAX(at->ctiy) FROM t GROUP BY name")
         let expected = [
             "x,null,null", "leaves out 1 record without a value",
             "2 records of t could not be decoded. The first is at offset 2",
@@ -71,7 +72,9 @@ import Testing
             try await shop.ask("SELECT a.id \(from) GROUP BY a.id ORDER BY id DESC LIMIT 1") == [
                 "3"
             ])
-        let lines = try await shop.ask("SELECT 1 FROM a JOIN TABLE(b) ON a.id = b.ROWKEY")
+        let mixed = "SELECT 1 FROM a JOIN TABLE(b) ON a.id = b.ROWKEY"
+        #expect(await shop.refusal(mixed).contains("use CAST"))
+        let lines = try await shop.ask(Shop.ksqlDB + mixed)
         #expect(lines.count == 1 && lines[0].contains("3 rows could join nothing"))
     }
 

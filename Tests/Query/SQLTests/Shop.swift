@@ -3,6 +3,10 @@ import Testing
 
 /// A store in memory whose topics are written from text.
 struct Shop {
+    /// Put before a statement.
+    static let ksqlDB = "SET 'sql.dialect' = 'ksqldb'; "
+    static let latest = "SET 'auto.offset.reset' = 'latest'; "
+
     let log: EventLog
 
     init() throws { log = try LogStore.inMemory().log }
@@ -10,9 +14,17 @@ struct Shop {
 
     /// Each line is a key, a space and a value, where `-` is null. Its timestamp is 1000 times its number.
     func write(_ name: String, _ lines: [String]) async throws {
-        let topic = EventTopic<String?, String?>(
-            name, key: .optional(.utf8), value: .optional(.utf8))
-        try await log.ensure(topic, keeping: .forever)
+        try await log.ensure(topic(name), keeping: .forever)
+        try await append(lines, to: name)
+    }
+
+    private func topic(_ name: String) -> EventTopic<String?, String?> {
+        EventTopic(name, key: .optional(.utf8), value: .optional(.utf8))
+    }
+
+    /// As `write`, to a topic that exists.
+    func append(_ lines: [String], to name: String) async throws {
+        let topic = topic(name)
         try await log.append { output in
             for (number, line) in lines.enumerated() {
                 let parts = line.split(separator: " ", maxSplits: 1).map {

@@ -82,15 +82,16 @@ struct SourceFormsTests {
             "SELECT (SELECT SUM(n) OVER () FROM $s WHERE id = p.id LIMIT 1) FROM $p p":
                 "30|null|10",
             "SELECT id FROM $p p WHERE 20 IN (SELECT n FROM $s s WHERE s.id = p.id)": "1",
+            "SELECT (SELECT MAX(n) FROM $s) FROM GENERATE_SERIES(1, 2) n": "20|20",
             "SELECT id FROM $p WHERE EXISTS (SELECT 1 FROM UNNEST(tags) t WHERE t = 'y')": "1|3",
             "SELECT id FROM $p p WHERE EXISTS (SELECT 1 FROM $s s WHERE n = 20 AND EXISTS (SELECT 1 WHERE s.id = p.id))":
                 "1",
             "SELECT p.id, l.n FROM $p p LEFT JOIN LATERAL (SELECT n FROM $s WHERE id = p.id ORDER BY n DESC LIMIT 1) l ON TRUE":
                 "1,20|2,null|3,10",
         ])
-        let warned = try await shop.ask(
-            "SELECT id FROM people p WHERE EXISTS (SELECT 1 FROM sales WHERE who = 'Ann')")
-        #expect(warned.last?.contains("qualify it, as in p.who") == true)
+        let unqualified =
+            "SELECT id FROM people WHERE EXISTS (SELECT 1 FROM sales WHERE who = 'Ann')"
+        #expect(try await shop.ask(unqualified) == ["1"])
     }
 
     @Test("set operations match columns by position, and take nulls for equal") func sets() async {
@@ -153,8 +154,6 @@ struct SourceFormsTests {
             "SELECT id FROM dp UNION SELECT 1, 2": "same number of columns",
             "SELECT id FROM dp UNION SELECT who FROM dp": "must have one type",
             "SELECT (SELECT n FROM sales s WHERE s.id = p.id) FROM people p": "several rows",
-            "SELECT (SELECT MAX(n) FROM sales) FROM GENERATE_SERIES(1, 2) n": "qualify it",
-            "SELECT (SELECT MAX(n) FROM ds) FROM GENERATE_SERIES(1, 2) n": "qualify it",
             "SELECT UNNEST(tags), ROW_NUMBER() OVER () FROM people": "beside OVER",
             "SELECT (SELECT SUM(p.id) FROM sales) FROM people p": "only the query around it",
             "SELECT x FROM GENERATE_SERIES(1, 2) g": "there is no column x",
@@ -175,7 +174,8 @@ struct SourceFormsTests {
         let cases: KeyValuePairs<String, String> = [
             "SELECT COUNT(*) FROM (\(many) UNION ALL \(many))": "accepted",
             "SELECT COUNT(*) FROM (\(many) UNION \(many))": "more than 50000 bytes",
-            "SELECT COUNT(*) FROM people, (\(many))": "more than 50000 bytes",
+            "SELECT MAX(a + b) FROM GENERATE_SERIES(1, 9000) c, (SELECT g AS a, g AS b FROM (\(many)))":
+                "more than 50000 bytes",
             "\(many) WHERE (SELECT COUNT(*) FROM sales s WHERE s.id = g.g) = 2": "accepted",
             "SELECT (SELECT ARRAY_AGG(h) FROM GENERATE_SERIES(1, 9000 * id) h) FROM people":
                 "more than 50000 bytes",

@@ -16,7 +16,7 @@ import Testing
             "c 2 a -", "c 1 b ,5", "c 1 a x,7")
         #expect(
             try await shop.changes("T") == [
-                "x,1,1,1.0", "x,2,3,1.5", "x,2,6,3.0", "x,1,4,4.0", "y,1,2,2.0", "y,1,0,null",
+                "x,1,1,1.0", "x,2,3,1.5", "x,2,6,3.0", "x,1,4,4.0", "y,1,2,2.0", "y,1,null,null",
                 "x,null,null,null", "y,null,null,null", "x,1,7,7.0",
             ])
     }
@@ -93,7 +93,7 @@ import Testing
             "SET 'auto.offset.reset' = 'earliest'; SELECT COUNT(*), SUM(n) FROM c EMIT CHANGES LIMIT 2",
             onWarning: ignore
         ) { rows.append($0.values) }
-        #expect(rows == [[1, 1], [0, 0]])
+        #expect(rows == [[1, 1], [0, .null]])
     }
 
     @Test(

@@ -29,7 +29,8 @@ import Testing
             try write(["a 1", "b 2", "a 3", "c 4", "c -"], to: name)
             try await store.log.execute(
                 sql: "CREATE TABLE \(name) (k STRING PRIMARY KEY, n INT, h BYTES HEADER('h')) "
-                    + "WITH (KAFKA_TOPIC = '\(name)', VALUE_FORMAT = 'DELIMITED')")
+                    + "WITH (KAFKA_TOPIC = '\(name)', VALUE_FORMAT = 'DELIMITED', SKIP_SCHEMA_ERRORS = TRUE)"
+            )
         }
     }
 

@@ -119,7 +119,8 @@ import Testing
                   WITH (KAFKA_TOPIC = 't', VALUE_FORMAT = 'JSON', PARTITIONS = 1);
                 INSERT INTO raw VALUES \(rows.joined(separator: ", ")), ('soon');
                 CREATE STREAM s (sent STRING)
-                  WITH (KAFKA_TOPIC = 't', VALUE_FORMAT = 'JSON', TIMESTAMP = 'sent'\(pattern));
+                  WITH (KAFKA_TOPIC = 't', VALUE_FORMAT = 'JSON', TIMESTAMP = 'sent'\(pattern),
+                    SKIP_SCHEMA_ERRORS = TRUE);
                 SELECT ROWTIME FROM s
                 """)
         #expect(result.rows.map(\.values) == [[1000], [1200], [1345], [1678]])

@@ -10,11 +10,13 @@ import Testing
 
     /// The type and the value, or the error. Each column is the INT 7. `INTO type` assigns the value.
     private static func outcome(_ text: String) -> String {
+        let rules = Rules(.ksqlDB)
         let typer = Typer(
+            rules: rules,
             lookUp: { $0.bareName == nil ? nil : TypedExpression(expression: $0, type: .int) },
             isRecordTime: { $0.bareName == Name("ROWTIME") })
         let compiler = Compiler(
-            surroundings: Surroundings(files: PosixFileSystem()) { 0 },
+            surroundings: Surroundings(rules: rules, files: PosixFileSystem()) { 0 },
             lookUp: { node in
                 guard node.bareName != nil else { return nil }
                 return { _ in 7 }

@@ -37,7 +37,7 @@ import Testing
     func defaults() throws {
         func described(_ settings: GatewaySettings) -> String {
             "\(settings.registry) \(settings.records) \(settings.principalMappingRules) \(settings.topic) "
-                + "\(settings.defaultLevel) \(settings.otherRegistryGroup) \(settings.sql.followsFromStart)"
+                + "\(settings.defaultLevel) \(settings.otherRegistryGroup) \(settings.sql.startsAtEarliest as Any)"
         }
         var settings = GatewaySettings()
         for key in GatewayKey.all {

@@ -27,7 +27,8 @@ const askGateway = (route, request, signal) =>
  * @param {(line: string) => void} take
  */
 async function readLines(route, ksql, streamsProperties, signal, take) {
-  const response = await askGateway(route, { ksql, streamsProperties }, signal);
+  const properties = { 'sql.dialect': 'postgresql', ...streamsProperties };
+  const response = await askGateway(route, { ksql, streamsProperties: properties }, signal);
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   /** @param {string} line */
   function accept(line) {

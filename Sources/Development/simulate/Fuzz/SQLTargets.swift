@@ -23,7 +23,7 @@ enum SQLTargets {
             + "CASE WHEN a BETWEEN 0 AND 1e9 THEN STRUCT(k := ARRAY[a]) END FROM t WHERE ROWTIME >= '1970'; DESCRIBE t",
     ]
 
-    /// The rows of the statements on these values, or nil if one is refused.
+    /// The rows of the statements on these values, in both dialects, or nil if ksqlDB's refuses one.
     private static func rows(_ text: String, _ values: [Bytes]) -> [SQLRow]? {
         let records = values.enumerated().map {
             SQLRecord(
@@ -31,7 +31,8 @@ enum SQLTargets {
                 value: $1)
         }
         return try? SQLStatement.parse(text).flatMap {
-            try $0.rows(of: records, memoryLimit: 1 << 20)
+            let strict = try? $0.rows(of: records, memoryLimit: 1 << 20, dialect: .postgres)
+            return try $0.rows(of: records, memoryLimit: 1 << 20, dialect: .ksqlDB) + (strict ?? [])
         }
     }
 

@@ -36,6 +36,8 @@ package protocol EventBackend: Sendable {
     func deletesRecords(_ topic: String) async throws -> Bool
     /// nil if it cannot be found out.
     func isCompacted(_ topic: String) async throws -> Bool?
+    /// For how many milliseconds compaction keeps a tombstone; nil if that may not be asked.
+    func tombstoneRetention(of topic: String) async throws -> Int64?
 
     /// Where a reader of committed records would begin in each partition.
     func offsets(of topic: String, at position: ReadPosition) async throws -> [Int64]

@@ -110,6 +110,12 @@ struct StoreBackend: EventBackend {
         try await base.perform { try base.programTopic(name).settings.cleanup != .delete }
     }
 
+    func tombstoneRetention(of name: String) async throws -> Int64? {
+        try await base.perform {
+            try base.programTopic(name).settings.compaction.deletedKeyRetention.wholeMilliseconds
+        }
+    }
+
     func offsets(of name: String, at position: ReadPosition) async throws -> [Int64] {
         try await base.perform {
             let topic = try base.programTopic(name)

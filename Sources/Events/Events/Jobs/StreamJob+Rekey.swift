@@ -80,6 +80,7 @@ extension StreamJob {
             step.closesWindowsAtEnd = closesWindowsAtEnd
             step.threads = step.threads == 1 ? threads : step.threads
             step.timeReaders.merge(timeReaders) { own, _ in own }
+            step.mirrorsTables = mirrorsTables
             step.board = board
             step.fallbackDeadLetters = fallbackDeadLetters
             step.reportsHeldTime =

@@ -44,6 +44,11 @@ extension InputEvidence.Refusal {
                 "the job \(job) has lost re-keyed records in \(places.listed); start again with log.reset(job)",
                 refusal: .lostRekeyedRecords
             )
+        case .replaced:
+            EventLogError(
+                .offsetOutOfRange,
+                "\(places.first?.topic ?? "") has been created again; start again with log.reset(job)",
+                refusal: .replacedTable)
         case .deleted: EventLogError(deletedUnreadIn: places, by: stage, of: job)
         case .diverged:
             Self.lostPlace(

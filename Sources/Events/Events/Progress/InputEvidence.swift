@@ -32,6 +32,8 @@ struct InputEvidence {
         case ambiguous
         /// The position was committed with a state, and the state is empty.
         case lostState
+        /// The results have the rows of an earlier topic of this name.
+        case replaced
     }
 
     /// What the log has of the record that the state has handled last.
@@ -60,6 +62,8 @@ struct InputEvidence {
     /// The job does not want the records before this offset.
     var firstWanted: Int64 = 0
     var isOfStep = false
+    /// Whether the results stand for the rows that the topic has now.
+    var isMirrored = false
     var mayBeCompacted = false
     var lastRecord = LastRecord.unknown
     /// Where the log has lost records that the job has read, if it is known to.
@@ -77,6 +81,7 @@ struct InputEvidence {
             if isOfStep { return resume(fresh, at: end) }
             return .refuse(!isSameTopic && lastRecord == .contradicted ? .ambiguous : .diverged)
         }
+        if isMirrored, located.next == 0, stored?.next ?? 0 > 0 { return .refuse(.replaced) }
         let next = max(located.next, firstWanted)
         if located.next == 0, missesDeleted { return resume(located, at: start, .missesDeleted) }
         guard let offset = committed?.offset, offset > next else {

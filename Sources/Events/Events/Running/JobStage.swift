@@ -101,7 +101,8 @@ struct JobStage: Sendable {
                 evidence[place] = InputEvidence(
                     committed: positions[place.partition], topicID: facts[input.topic]?.id ?? "",
                     start: starts.dropFirst(place.partition).first ?? 0, end: .max,
-                    firstWanted: firstOffset(in: place), isOfStep: input.isOfStep)
+                    firstWanted: firstOffset(in: place), isOfStep: input.isOfStep,
+                    isMirrored: job.mirrorsTables && !input.isOfStep)
             }
         }
         return evidence

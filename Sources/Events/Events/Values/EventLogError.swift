@@ -64,6 +64,8 @@ public struct EventLogError: Error, CustomStringConvertible {
         public static let misplacedKeys = Refusal(description: "misplacedKeys")
         /// A call of `log.reset(job)` has not finished. Call it again.
         public static let unfinishedReset = Refusal(description: "unfinishedReset")
+        /// Only a job with `mirrorsTables` gets it.
+        package static let replacedTable = Refusal(description: "replacedTable")
     }
 
     /// The sort of the error.

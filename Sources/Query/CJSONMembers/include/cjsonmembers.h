@@ -25,6 +25,8 @@ typedef enum __attribute__((enum_extensibility(closed))) apus_cell_kind : uint8_
     apus_cell_raw,
     // The scanner gives none of the kinds below. `ColumnCell` explains them.
     apus_cell_decimal,
+    apus_cell_date,
+    apus_cell_timestamp,
     apus_cell_built,
     apus_cell_undecided,
 } apus_cell_kind;
@@ -33,8 +35,6 @@ typedef struct {
     uint64_t bits;
     uint32_t count;
     apus_cell_kind kind;
-    // The scanner clears it.
-    bool met_null;
 } apus_cell;
 
 typedef struct {

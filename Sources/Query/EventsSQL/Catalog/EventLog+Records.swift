@@ -24,6 +24,13 @@ package struct LogTopics: SQLTopics {
 
     package func names() -> [String]? { nil }
 
+    package nonisolated(nonsending) func size(of topic: String) async throws -> Int64? {
+        try await zip(
+            log.backend.offsets(of: topic, at: .earliest),
+            log.backend.offsets(of: topic, at: .latest)
+        ).reduce(0) { $0 &+ max($1.1 &- $1.0, 0) }
+    }
+
     package nonisolated(nonsending) func read(_ scan: SQLScan, _ take: Take) async throws {
         let start: ReadPosition? =
             scan.startsAtEnd ? .latest : scan.firstTime.map(ReadPosition.time)

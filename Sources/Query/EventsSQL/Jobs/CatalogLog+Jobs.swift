@@ -25,6 +25,7 @@ extension CatalogLog {
                 "its topic \(topic) does not exist; create it\(policy) to go on without the earlier results"
             )
         }
+        if query.rebuild == .clearing { return query.clearingJob }
         let partitions = min(max(query.sinkPartitions ?? all, 1), all)
         var builder = QueryJob(plan) { result, context in
             var key = result.hasKey ? try sink.key(of: result.columns, encoders) : nil
@@ -55,11 +56,14 @@ extension CatalogLog {
             try QueryJob.append(record, to: topic, partition: partition, context)
         }
         (builder.schemas, builder.starts) = (options.schemas, try await starts(of: query))
-        return builder.job(named: query.job, deadLetters: query.deadLetters)
+        var job = builder.job(named: query.job, deadLetters: query.deadLetters)
+        job.mirrorsTables = query.mirrorsTables
+        return job
     }
 
     /// The query's job without its output, to ask about its topics.
     func outline(of query: PersistentQuery) throws -> StreamJob {
+        if query.rebuild == .clearing { return query.clearingJob }
         var builder = QueryJob(try StreamPlan(query, in: runtime.world)) { _, _ in }
         builder.starts = query.starts
         return builder.job(named: query.job, deadLetters: query.deadLetters)

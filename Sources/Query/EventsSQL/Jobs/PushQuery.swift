@@ -84,7 +84,8 @@ struct PushQuery: Sendable {
             positions.append(
                 try await source.backend.offsets(
                     of: declared.topic,
-                    at: session.followsFromStart || declared.isTable ? .earliest : .latest))
+                    at: session.settings.startsAtEarliest == true || declared.isTable
+                        ? .earliest : .latest))
         }
         try await receive(.columns(plan.columnNames))
         if plan.limit == 0 { return }

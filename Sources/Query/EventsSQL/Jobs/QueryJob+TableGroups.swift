@@ -13,8 +13,12 @@ extension QueryJob {
     func aggregateTable(_ job: inout StreamJob) {
         let changes = job.rekey("g", key: Self.raw, value: Self.raw) { step, _ in
             let versions = step.rekey("t", key: Self.raw, value: Self.raw) { first, _ in
-                addSource(0, to: &first) { [plan] row, has, context in
-                    let share = has.hasValue ? try plan.share(of: row) : nil
+                addRows(joining: plan.joins.count, to: &first) { [plan] row, has, context in
+                    var share: GroupShare?
+                    // A row that fails still takes its earlier version out of its group.
+                    do { share = has.hasValue ? try plan.share(of: row) : nil } catch {
+                        try context.makeDeadLetter(orThrow: error)
+                    }
                     try Self.forward(share?.stored, as: plan.identity(of: row), context)
                 }
             }

@@ -12,7 +12,7 @@ struct QueryJob: Sendable {
     typealias Emit = @Sendable (StreamResult, JobContext) throws -> Void
     typealias TakeRow =
         @Sendable ([SQLValue], (hasKey: Bool, hasValue: Bool), JobContext) throws -> Void
-    private typealias Step = EventTopic<Bytes, Bytes>
+    typealias Step = EventTopic<Bytes, Bytes>
 
     static let raw = RecordCodec<Bytes>.wrapping({ $0 }, { $0 })
     /// A store's transaction takes 16 MiB for one partition, and a round ends after 4.
@@ -43,7 +43,10 @@ struct QueryJob: Sendable {
         }
         guard plan.isGrouped else {
             addRows(joining: plan.joins.count, to: &job) { row, has, context in
-                try plan.results(of: row, hasKey: has.hasKey, hasValue: has.hasValue) {
+                try plan.results(
+                    of: row, hasKey: has.hasKey, hasValue: has.hasValue,
+                    setAside: { try context.makeDeadLetter(orThrow: $0) }
+                ) {
                     try emit($0, context)
                 }
             }
@@ -144,22 +147,17 @@ struct QueryJob: Sendable {
     }
 
     /// Gives `take` the rows of the first source after so many joins.
-    private func addRows(joining count: Int, to job: inout StreamJob, _ take: @escaping TakeRow) {
+    func addRows(joining count: Int, to job: inout StreamJob, _ take: @escaping TakeRow) {
         if count == 0 { return addSource(0, to: &job, take) }
+        if plan.beginsWithTable { return addVersions(joining: count, to: &job, take) }
         let (plan, index, join) = (plan, count - 1, plan.joins[count - 1])
         let left = job.rekey("l", key: Self.raw, value: Self.raw) { step, _ in
             addRows(joining: index, to: &step) { row, has, context in
-                guard has.hasValue, let key = plan.probe(of: row, in: index) else { return }
+                guard has.hasValue, let key = try plan.probe(of: row, in: index) else { return }
                 try Self.forward(PackedValues.pack(row), as: key, context)
             }
         }
-        let right = job.rekey("r", key: Self.raw, value: Self.raw) { step, _ in
-            addSource(count, to: &step) { row, has, context in
-                guard has.hasValue || join.within == nil, let key = plan.key(of: row, in: index)
-                else { return }
-                try Self.forward(has.hasValue ? PackedValues.pack(row) : nil, as: key, context)
-            }
-        }
+        let right = addRightSide(of: index, to: &job)
         let joined: @Sendable (Bytes, Bytes, Bytes?, JobContext) throws -> Void = {
             _, row, partner, context in
             try requireWanted()
@@ -187,6 +185,19 @@ struct QueryJob: Sendable {
             job.join(
                 "pairs", left, right, within: within, grace: grace + within, late: nil,
                 matched: joined)
+        }
+    }
+
+    /// The rows of a join's own source by their keys. A table's deletions have no value.
+    func addRightSide(of join: Int, to job: inout StreamJob) -> Step {
+        let isTable = plan.joins[join].within == nil
+        return job.rekey("r", key: Self.raw, value: Self.raw) { step, _ in
+            addSource(join + 1, to: &step) { [plan] row, has, context in
+                guard has.hasValue || isTable, let key = try plan.key(of: row, in: join) else {
+                    return
+                }
+                try Self.forward(has.hasValue ? PackedValues.pack(row) : nil, as: key, context)
+            }
         }
     }
 

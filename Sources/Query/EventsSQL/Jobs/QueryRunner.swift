@@ -32,6 +32,12 @@ package final class QueryRunner: Sendable {
         }
     }
 
+    private enum Ending {
+        case stopped
+        /// The catalog has to be read again, because the query's job has been replaced or has to wait.
+        case restarted
+    }
+
     /// With more queries than this, they share the memory of so many.
     private static let fullSizeQueries = 4
 
@@ -66,7 +72,7 @@ package final class QueryRunner: Sendable {
             $0 ? self.statusesToReport() : self.statuses.map(\.status)
         }
         try await instance.run(statuses: statuses, started: started) { catalog in
-            if stop.isAtEnd { return try await self.runToEnd(catalog) }
+            if stop.isAtEnd { return try await self.runToEnd(from: catalog) }
             try await withThrowingTaskGroup { group in
                 group.addTask { try await self.follow(catalog) }
                 group.addTask { try await self.keepRemoving() }
@@ -78,12 +84,19 @@ package final class QueryRunner: Sendable {
 
     // MARK: Queries
 
-    private func runToEnd(_ catalog: SQLCatalog) async throws {
+    private func runToEnd(from first: SQLCatalog) async throws {
+        var catalog = first
+        while try await !runToEnd(catalog) { catalog = try await catalogLog.catalog() }
+    }
+
+    /// Returns false if another pass is needed.
+    private func runToEnd(_ catalog: SQLCatalog) async throws -> Bool {
         adopt(catalog)
         instance.didAdopt(catalog)
         // The topics that are not at their end, because a query that leads to them has failed.
         var (unfinished, failure): (Set<String>, (any Error)?) = ([], nil)
-        for round in catalog.queriesInOrder {
+        let hasRestarted = Watched(false)
+        for round in catalog.queriesInOrder where !hasRestarted.value {
             await withTaskGroup(of: (String, any Error)?.self) { group in
                 for query in round {
                     if query.sources.contains(where: { unfinished.contains($0.topic) }) {
@@ -91,7 +104,11 @@ package final class QueryRunner: Sendable {
                         continue
                     }
                     group.addTask {
-                        do { try await self.attempt(query, until: .end) } catch {
+                        do {
+                            if try await self.attempt(query, until: .end) == .restarted {
+                                hasRestarted.update { $0 = true }
+                            }
+                        } catch {
                             return (query.sink.topic, error)
                         }
                         return nil
@@ -103,7 +120,9 @@ package final class QueryRunner: Sendable {
                 }
             }
         }
+        if hasRestarted.value { return false }
         if let failure { throw failure }
+        return true
     }
 
     private func follow(_ first: SQLCatalog) async throws {
@@ -115,7 +134,7 @@ package final class QueryRunner: Sendable {
                 return (followed.catalog, followed.problem)
             }, items: \.queries, adopt: adopt,
             attempt: { query in
-                try? await self.attempt(query, until: .cancelled)
+                _ = try? await self.attempt(query, until: .cancelled)
                 return true
             })
     }
@@ -129,21 +148,54 @@ package final class QueryRunner: Sendable {
         }
     }
 
-    private func attempt(_ query: PersistentQuery, until stop: StopPoint) async throws {
-        guard let slot = slots.value.first(where: { $0.query.job == query.job }) else { return }
-        do {
-            var job = try await catalogLog.job(of: query, counting: slot.failures)
-            job.memoryDivisor = 1 + (slots.value.count - 1) / Self.fullSizeQueries
-            if !slot.hasCheckedStarts {
-                for sentence in try await catalogLog.missedStarts(of: query, as: job) {
-                    warn("the query \(query.id) \(sentence)")
-                }
-                update(query) { $0.hasCheckedStarts = true }
+    private func run(_ slot: Slot, until stop: StopPoint) async throws -> Ending {
+        let query = slot.query
+        while try await !catalogLog.hasTurn(query) {
+            // The removal waits for this instance too, which adopts a new revision only between its passes.
+            if stop.isAtEnd { return .restarted }
+        }
+        var job = try await catalogLog.job(of: query, counting: slot.failures)
+        job.memoryDivisor = 1 + (slots.value.count - 1) / Self.fullSizeQueries
+        if !slot.hasCheckedStarts {
+            for sentence in try await catalogLog.missedStarts(of: query, as: job) {
+                warn("the query \(query.id) \(sentence)")
             }
-            // A query that has ended meanwhile may have lost its state, and would begin again.
-            guard try await catalogLog.catalog().queries.contains(query) else { return }
-            update(query) { $0.job = job }
-            try await catalogLog.log(for: query).run(job, until: stop)
+            update(query) { $0.hasCheckedStarts = true }
+        }
+        // A query that has ended meanwhile may have lost its state, and would begin again.
+        guard try await catalogLog.catalog().queries.contains(query) else {
+            return query.rebuild == nil ? .stopped : .restarted
+        }
+        if query.rebuild == .clearing {
+            try await catalogLog.clear(query, with: job)
+            try await catalogLog.restart(query, as: .cleared)
+            return .restarted
+        }
+        if let reason = try await catalogLog.missedDeletions(of: query, as: job) {
+            return try await rebuild(query, because: reason)
+        }
+        update(query) { $0.job = job }
+        do { try await catalogLog.log(for: query).run(job, until: stop) } catch {
+            guard let reason = catalogLog.replacement(of: query, shownBy: error) else {
+                throw error
+            }
+            return try await rebuild(query, because: reason)
+        }
+        return .stopped
+    }
+
+    private func rebuild(_ query: PersistentQuery, because reason: String) async throws -> Ending {
+        warn("the query \(query.id) deletes its rows and computes them again, because \(reason)")
+        try await catalogLog.restart(query, as: .clearing)
+        return .restarted
+    }
+
+    private func attempt(_ query: PersistentQuery, until stop: StopPoint) async throws -> Ending {
+        guard let slot = slots.value.first(where: { $0.query.job == query.job }) else {
+            return .stopped
+        }
+        do {
+            return try await run(slot, until: stop)
         } catch  where !Task.isCancelled {
             let reason = catalogLog.explanation(of: error, in: query)
             if reason != slot.past.reason {

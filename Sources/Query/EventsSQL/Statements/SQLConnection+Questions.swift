@@ -72,7 +72,7 @@ extension SQLConnection {
             "late_records": .integer(Int64(status.lateRecords)),
             "failed_expressions": .integer(Int64(status.failedExpressions)),
             "last_failure": Self.text(status.lastFailure), "job": .string(query.job),
-            "statement": .string(query.text),
+            "dialect": Self.text(query.dialect?.rawValue), "statement": .string(query.text),
         ]
     }
 

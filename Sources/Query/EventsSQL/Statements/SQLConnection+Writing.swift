@@ -77,6 +77,7 @@ extension SQLConnection {
     {
         var decider = Decider(statement, catalog, catalogLog.runtime.world)
         decider.startScript = startScript
+        decider.dialect = session.settings.dialect
         while true {
             do {
                 return try decider.decide()
@@ -120,9 +121,11 @@ extension SQLConnection {
         if let query { try options.requireRegistry(for: query.sources + [query.sink]) }
         if decision.isNewQuery, let query {
             decision.entry?.query?.starts = try await starts(of: query, &warnings)
-            if session.followsFromStart { warnings += try await warningsOfNewerTables(in: query) }
+            if session.settings.startsNewQueriesAtEarliest {
+                warnings += try await warningsOfNewerTables(in: query)
+            }
         }
-        if session.followsFromStart, let kept = decision.keptQuery,
+        if session.settings.startsAtEarliest == true, let kept = decision.keptQuery,
             kept.starts.contains(where: { $0.offsets.contains { $0 > 0 } })
         {
             warnings.append(
@@ -169,7 +172,7 @@ extension SQLConnection {
         let backend = try log.backend
         for source in query.sources {
             let id = try await backend.describe(source.topic).id
-            if session.followsFromStart || source.isTable
+            if session.settings.startsNewQueriesAtEarliest || source.isTable
                 || starts.contains(where: { $0.topic == source.topic })
             {
                 continue

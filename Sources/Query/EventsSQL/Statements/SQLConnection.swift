@@ -65,7 +65,8 @@ package struct SQLConnection {
     package nonisolated(nonsending) mutating func start(
         with statements: [SQLStatement], _ receive: SQLSession.Receive
     ) async throws {
-        try await Decider.checkForStart(statements, catalogLog.catalog(), catalogLog.runtime.world)
+        try await Decider.checkForStart(
+            statements, catalogLog.catalog(), session.settings, catalogLog.runtime.world)
         try await check(statements)
         startScript = statements
         defer { startScript = nil }
@@ -85,8 +86,9 @@ package struct SQLConnection {
         }
         let known = statements.prefix { !$0.writesLog }
         if let first = known.first(where: \.readsCatalog) { try await catchUp(for: first) }
+        var trial = session
         for statement in known + statements[known.endIndex...].filter({ !$0.readsCatalog }) {
-            try session.check(statement)
+            try trial.check(statement)
         }
     }
 

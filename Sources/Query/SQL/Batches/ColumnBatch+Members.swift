@@ -17,8 +17,10 @@ extension ColumnBatch {
             }
             return
         }
+        let isAvro = readAvro(deferring: &isDeferred)
         program.members.scan(
-            rows: places.count, into: column(0), text: { isDeferred[$0] ? nil : places[$0].value },
+            rows: places.count, into: column(0),
+            text: { isDeferred[$0] || !isAvro.isEmpty && isAvro[$0] ? nil : places[$0].value },
             declined: { isDeferred[$0] = true })
         // All are checked first, so that nothing is built for a record that is deferred anyway.
         let unbuilt = (0..<program.members.count).filter { check(member: $0, &isDeferred) }
@@ -32,6 +34,33 @@ extension ColumnBatch {
                 }
             }
         }
+    }
+
+    /// Reads the values whose Avro schemas are known. Returns for each row whether it has one; empty if no row can.
+    private func readAvro(deferring isDeferred: inout [Bool]) -> [Bool] {
+        guard !avroLayouts.isEmpty, program.layouts.isEmpty else { return [] }
+        let places = places
+        let columns = (0..<program.members.count).map(column)
+        var isAvro = [Bool](repeating: false, count: places.count)
+        var scanners: [Int32: AvroScanner?] = [:]
+        var last: (id: Int32, scanner: AvroScanner?)?
+        for row in places.indices where !isDeferred[row] {
+            // The value lies in a record of the block, and each read is within its length.
+            guard let value = unsafe places[row].value.memory,
+                unsafe value.count >= 5 && value[0] == 0
+            else { continue }
+            let id = unsafe value.loadUnaligned(fromByteOffset: 1, as: Int32.self).bigEndian
+            if last?.id != id {
+                let scanner =
+                    scanners[id] ?? avroLayouts[id].flatMap { AvroScanner($0, program.memberNames) }
+                scanners[id] = .some(scanner)
+                last = (id, scanner)
+            }
+            isAvro[row] = true
+            let data = unsafe UnsafeRawBufferPointer(rebasing: value[5...])
+            isDeferred[row] = unsafe last?.scanner?.scan(data, into: columns, row: row) != true
+        }
+        return isAvro
     }
 
     /// Defers the records in which a member does not have its declared type. Returns whether it has raw cells.
@@ -89,7 +118,7 @@ extension ColumnBatch {
 
     /// Finds a member of structs. Until one has had it, the row evaluator gets those without it, for its warning.
     func readMember(
-        _ wanted: ScannedMembers, of whole: CellColumn, at place: TextPlace, on rows: [Int32],
+        _ wanted: ScannedMembers, of whole: CellColumn, at place: TextPlace?, on rows: [Int32],
         into target: CellColumn
     ) {
         var nested = [SQLRecordPlace.Part?](repeating: nil, count: places.count)
@@ -104,10 +133,12 @@ extension ColumnBatch {
         wanted.scan(
             rows: nested.count, into: target, text: { nested[$0] },
             declined: { target[$0] = .undecided })
-        if scanned.contains(where: { !target[$0].isUndecided && target[$0].kind != .missing }) {
+        if let place,
+            scanned.contains(where: { !target[$0].isUndecided && target[$0].kind != .missing })
+        {
             foundPlaces.insert(place)
         }
-        let missing: ColumnCell = foundPlaces.contains(place) ? .null : .undecided
+        let missing: ColumnCell = place.map(foundPlaces.contains) ?? true ? .null : .undecided
         for row in scanned {
             if target[row].kind == .missing { target[row] = missing }
             if target[row].kind == .raw {

@@ -1,3 +1,4 @@
+internal import ApusPrimitives
 internal import CApusJSONMembers
 
 /// Each step is one loop over the rows.
@@ -40,6 +41,7 @@ extension ColumnBatch {
             set { cell(left[$0], right[$0]) }
         }
         let places = places
+        let rules = program.rules
         switch step {
         case .constant: break
         case .partition: set { ColumnCell(integer: Int64(places[$0].partition)) }
@@ -53,16 +55,19 @@ extension ColumnBatch {
                 isDeferred[Int(row)] = true
             }
         case .comparison(let comparison, let left, let right):
-            set(left, right) { $0.compared(comparison, with: $1) }
+            set(left, right) { $0.compared(comparison, with: $1, rules) }
         case .arithmetic(let sign, let left, let right, let range):
-            set(left, right) { $0.applying(sign, $1, within: range) }
-        case .decidedBy(let decisive, let left, let right):
-            set(left, right) { $0.decided(by: decisive, or: $1) }
+            set(left, right) { $0.applying(sign, $1, within: range, rules) }
+        case .and(let left, let right, let isExact):
+            set(left, right) { $0.and($1, isExact: isExact) }
+        case .or(let left, let right): set(left, right) { $0.or($1) }
         case .not(let operand): set(operand) { $0.negation }
-        case .value(let operand): set(operand) { $0.met_null ? .undecided : $0 }
+        case .function(let function, let operand): set(operand) { $0.applying(function) }
+        case .changingCase(let operand, let toUpper):
+            changeCase(of: column(operand), toUpper: toUpper, on: rows, into: target)
         case .isNull(let operand):
             set(operand) { $0.isUndecided ? .undecided : ColumnCell(flag: $0.isNull) }
-        case .isIn(let operand, let list): set(operand) { $0.isIn(list) }
+        case .isIn(let operand, let list): set(operand) { $0.isIn(list, rules) }
         case .like(let operand, let pattern, let length):
             set(operand) { $0.like(pattern, length: length) }
         case .member(let wanted, let whole, let place):
@@ -76,6 +81,27 @@ extension ColumnBatch {
                 when[row].truth.map { $0 ? then[row] : otherwise[row] } ?? .undecided
             }
         }
+    }
+
+    /// Short ASCII is decided. All rows' text goes into one buffer.
+    private func changeCase(
+        of source: CellColumn, toUpper: Bool, on rows: [Int32], into target: CellColumn
+    ) {
+        let firstLetter = UInt8(ascii: toUpper ? "a" : "A")
+        var bytes: [UInt8] = []
+        for row in rows.lazy.map(Int.init) {
+            let cell = source[row]
+            target[row] = cell.isNull ? .null : .undecided
+            // The text lies in a record of the block, or in `built`.
+            guard cell.isText, cell.count <= 512, unsafe cell.memory.reduce(0, |) < 0x80 else {
+                continue
+            }
+            target[row] = ColumnCell(.text, UInt64(bytes.count), count: Int(cell.count))
+            unsafe bytes.append(contentsOf: cell.memory)
+        }
+        for index in bytes.indices { bytes[index] ^= bytes[index] &- firstLetter < 26 ? 0x20 : 0 }
+        let start = built.cell(forText: Bytes(bytes)).bits
+        for row in rows.lazy.map(Int.init) where target[row].isText { target[row].bits += start }
     }
 
     /// Text is decided only if it is printable ASCII, which cannot be the id of a schema or a binary number.

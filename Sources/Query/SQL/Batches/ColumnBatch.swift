@@ -28,6 +28,8 @@ internal import CApusJSONMembers
         /// For `grouping`, the hash of its key, and where that is in `keys`.
         var hash: UInt32 = 0
         var key = 0..<0
+        /// Whether it satisfies the filter, and the program's keys of ORDER BY are known.
+        var hasSortKey = false
     }
 
     let program: ColumnProgram
@@ -43,6 +45,8 @@ internal import CApusJSONMembers
     /// The rows of each of the program's selections; nil until a step needs them.
     var selections: [[Int32]?] = []
     var built = BuiltValues()
+    /// Whoever has the batch filled sets them.
+    var avroLayouts: [Int32: AvroLayout] = [:]
     /// By member: whether a record has had it, in this filling or an earlier one.
     var hasMember: [Bool]
     /// The places of the members of structs that a record has had.
@@ -91,6 +95,9 @@ internal import CApusJSONMembers
         let isDeferred = isDeferred
         let filter = program.filter.map(column)
         let inputs = program.inputs.map { column($0.column) }
+        let laterInputs = program.inputs.filter { !$0.isForFilter }.map { column($0.column) }
+        let sortKeys = program.sortKeys.map(column)
+        let rules = program.rules
         let isGrouped = program.grouping != nil
         let parts = program.grouping?.keys.map(column) ?? []
         let arguments = program.grouping?.arguments.map(column) ?? []
@@ -103,8 +110,7 @@ internal import CApusJSONMembers
             if holds == false { continue }
             if isGrouped, holds == true, arguments.allSatisfy({ $0[row].hasValue }) {
                 let start = keys.words.count
-                // Long keys are left out, so that a batch stays small.
-                if parts.allSatisfy({ $0[row].count <= 256 && keys.append($0[row]) }) {
+                if parts.allSatisfy({ keys.append($0[row], rules) }) {
                     let key = start..<keys.words.count
                     selected.append(
                         Selected(row: Int32(row), need: .grouping, hash: keys.hash(key), key: key))
@@ -112,11 +118,13 @@ internal import CApusJSONMembers
                 }
                 keys.truncate(to: start)
             }
-            let isKnown = inputs.allSatisfy { $0[row].hasValue }
+            let isKnown = (holds == true ? laterInputs : inputs).allSatisfy { $0[row].hasValue }
             selected.append(
                 Selected(
                     row: Int32(row),
-                    need: !isKnown ? .reading : holds == true ? .accepting : .filtering))
+                    need: !isKnown ? .reading : holds == true ? .accepting : .filtering,
+                    hasSortKey: holds == true && !sortKeys.isEmpty
+                        && sortKeys.allSatisfy { $0[row].hasValue }))
         }
         self.selected = selected
         self.keys = keys

@@ -2,7 +2,7 @@ internal import ApusPrimitives
 internal import CApusJSONMembers
 
 /// The operators on the commonest types. Each gives what the row evaluator gives, or else `undecided`. They leave it
-/// each row that could cause a `Surprise`.
+/// each row that could fail. Their logic is that of standard SQL, as in `Compiler+Logic.swift`.
 extension ColumnCell {
     /// Text that takes more steps than this is left to the row evaluator, which has a budget for them.
     private static var mostSteps: Int { 1 << 18 }
@@ -13,74 +13,66 @@ extension ColumnCell {
         return isDouble || kind == .decimal ? double : nil
     }
 
-    /// Below, at or above 0; nil if it is undecided.
-    @inline(__always) private func order(_ other: ColumnCell) -> Int? {
+    /// As `Rules.compare`; nil if it is undecided.
+    @inline(__always) private func order(_ other: ColumnCell, _ rules: Rules) -> Int? {
         if isInteger && other.isInteger || kind == .boolean && other.kind == kind {
             return integer == other.integer ? 0 : integer < other.integer ? -1 : 1
         }
-        if isText, other.isText { return order(text: other) }
+        if isText, other.isText { return order(text: other, rules) }
+        if isInstant || other.isInstant { return order(time: other) }
         guard let left = exactDouble, let right = other.exactDouble else { return nil }
         return left == right ? 0 : left < right ? -1 : 1
     }
 
-    @inline(__always) private func order(text other: ColumnCell) -> Int? {
+    @inline(__always) private func order(text other: ColumnCell, _ rules: Rules) -> Int? {
         guard Int(count) + Int(other.count) <= Self.mostSteps else { return nil }
         // Both are only read, within their lengths.
         let left = unsafe memory
         let right = unsafe other.memory
-        if unsafe Self.mayDifferAsTimes(left, right) { return nil }
+        if rules.isUntyped, unsafe Instant.mayBe(left) || Instant.mayBe(right),
+            asInstant != nil || other.asInstant != nil
+        {
+            return order(time: other)
+        }
         for index in 0..<Int(min(count, other.count)) where unsafe left[index] != right[index] {
             return unsafe Int(left[index]) &- Int(right[index])
         }
         return Int(count) &- Int(other.count)
     }
 
-    /// Whether `Surprise.inComparing` has to look at two texts: they may be times of one day, or have an offset.
-    @inline(__always) private static func mayDifferAsTimes(
-        _ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer
-    ) -> Bool {
-        // Each read is within the lengths that are checked first.
-        guard left.count >= 10, right.count >= 10, unsafe left[4] == 0x2d, unsafe right[4] == 0x2d
-        else { return false }
-        func hasSign(_ time: UnsafeRawBufferPointer) -> Bool {
-            (10..<time.count).contains { unsafe time[$0] == 0x2b || time[$0] == 0x2d }
-        }
-        return unsafe (0..<10).allSatisfy { unsafe left[$0] == right[$0] } || hasSign(left)
-            || hasSign(right)
+    private func order(time other: ColumnCell) -> Int? {
+        guard let left = asInstant, let right = other.asInstant else { return nil }
+        return left.order(right)
     }
 
-    @inline(__always) func compared(_ comparison: Expression.Comparison, with other: ColumnCell)
-        -> ColumnCell
-    {
-        guard let order = order(other) else {
-            let isFalse = (isNull || other.isNull) && isSmall && other.isSmall
-            return isFalse ? ColumnCell(flag: false, metNull: true) : .undecided
+    /// nil unless it is a date, a timestamp, or the text of one.
+    @inline(__always) private var asInstant: Instant? {
+        // The text is only read.
+        isInstant ? instant : isText ? unsafe Instant(text: memory) : nil
+    }
+
+    @inline(__always) func compared(
+        _ comparison: Expression.Comparison, with other: ColumnCell, _ rules: Rules
+    ) -> ColumnCell {
+        guard let order = order(other, rules) else {
+            return (isNull || other.isNull) && isSmall && other.isSmall ? .null : .undecided
         }
-        let holds =
-            switch comparison {
-            case .equal: order == 0
-            case .unequal: order != 0
-            case .less: order < 0
-            case .atMost: order <= 0
-            case .greater: order > 0
-            case .atLeast: order >= 0
-            }
-        return ColumnCell(flag: holds)
+        return ColumnCell(flag: comparison.holds(for: order))
     }
 
     /// Whether it is decided, and cheap for the row evaluator to read.
     @inline(__always) private var isSmall: Bool {
-        !isUndecided && kind != .built && kind != .nested && count <= Self.mostSteps
+        !isUndecided && kind != .built && kind != .nested && (!isText || count <= Self.mostSteps)
     }
 
-    @inline(__always) func isIn(_ list: [ColumnCell]) -> ColumnCell {
-        var metNull = false
+    @inline(__always) func isIn(_ list: [ColumnCell], _ rules: Rules) -> ColumnCell {
+        var result = ColumnCell(flag: false)
         for other in list {
-            let equal = compared(.equal, with: other)
+            let equal = compared(.equal, with: other, rules)
             if equal.truth != false { return equal }
-            metNull = metNull || equal.met_null
+            if equal.isNull { result = .null }
         }
-        return ColumnCell(flag: false, metNull: metNull)
+        return result
     }
 
     @inline(__always) func like(_ pattern: LikePattern, length: Int) -> ColumnCell {
@@ -90,32 +82,38 @@ extension ColumnCell {
         return ColumnCell(flag: unsafe pattern.matches(memory))
     }
 
-    /// AND or OR. The other operand does not count if this one decides, even if it would fail.
-    @inline(__always) func decided(by decisive: Bool, or other: ColumnCell) -> ColumnCell {
-        guard let first = truth else { return .undecided }
-        let metNull = met_null || isNull
-        if first == decisive { return ColumnCell(flag: decisive, metNull: metNull) }
+    /// The other operand does not count if this one is true, even if it would fail.
+    @inline(__always) func or(_ other: ColumnCell) -> ColumnCell {
+        guard truth == false else { return truth == nil ? .undecided : self }
         guard let second = other.truth else { return .undecided }
-        return ColumnCell(flag: second, metNull: metNull || other.met_null || other.isNull)
+        return second || !isNull ? other : .null
     }
 
-    /// The row evaluator warns about NOT of a comparison with null.
+    /// The other operand has been computed only if this one is true.
+    ///
+    /// - Parameter isExact: whether null must be told from false.
+    @inline(__always) func and(_ other: ColumnCell, isExact: Bool) -> ColumnCell {
+        guard truth == true else { return truth == nil || isExact && isNull ? .undecided : self }
+        return other.truth == nil ? .undecided : other
+    }
+
     @inline(__always) var negation: ColumnCell {
         if isNull { return .null }
-        return kind == .boolean && !met_null ? ColumnCell(flag: bits == 0) : .undecided
+        return kind == .boolean ? ColumnCell(flag: bits == 0) : .undecided
     }
 
     @inline(__always) func applying(
-        _ sign: Expression.Arithmetic, _ other: ColumnCell, within range: ClosedRange<Int64>
-    )
-        -> ColumnCell
-    {
+        _ sign: Expression.Arithmetic, _ other: ColumnCell, within range: ClosedRange<Int64>,
+        _ rules: Rules
+    ) -> ColumnCell {
         if isInteger, other.isInteger {
             guard let result = Self.apply(sign, integer, other.integer), range.contains(result)
-            else {
-                return .undecided
-            }
-            return ColumnCell(integer: result)
+            else { return .undecided }
+            let hasFraction =
+                sign == .divide && rules.isUntyped && result &* other.integer != integer
+            return hasFraction
+                ? ColumnCell(double: Double(integer) / Double(other.integer))
+                : ColumnCell(integer: result)
         }
         if isUndecided || other.isUndecided { return .undecided }
         if isNull || other.isNull { return .null }
@@ -133,20 +131,44 @@ extension ColumnCell {
         }
     }
 
-    /// nil if it fails, or if a division truncates, about which the row evaluator may warn.
+    /// nil if it fails.
     @inline(__always) private static func apply(
         _ sign: Expression.Arithmetic, _ left: Int64, _ right: Int64
     )
         -> Int64?
     {
-        let (result, isUndecided): (Int64, Bool) =
+        let (result, fails): (Int64, Bool) =
             switch sign {
             case .add: left.addingReportingOverflow(right)
             case .subtract: left.subtractingReportingOverflow(right)
             case .multiply: left.multipliedReportingOverflow(by: right)
-            case .divide: right > 0 ? (left / right, left % right != 0) : (0, true)
+            case .divide: left.dividedReportingOverflow(by: right)
             case .remainder: left.remainderReportingOverflow(dividingBy: right)
             }
-        return isUndecided ? nil : result
+        return fails ? nil : result
+    }
+
+    @inline(__always) func applying(_ function: ColumnFunction) -> ColumnCell {
+        if isNull { return .null }
+        switch function {
+        case .timestamp: return asInstant.map { ColumnCell($0) } ?? .undecided
+        case .date:
+            guard let time = asInstant?.milliseconds else { return .undecided }
+            return ColumnCell(days: time.floorDivided(by: millisecondsInDay).quotient)
+        case .truncation(let unit):
+            guard let time = asInstant?.milliseconds, let start = try? unit.truncate(time) else {
+                return .undecided
+            }
+            return ColumnCell(Instant(milliseconds: start))
+        case .double:
+            return isInteger ? ColumnCell(double: Double(integer)) : isDouble ? self : .undecided
+        case .bigint: return isInteger ? self : .undecided
+        case .text:
+            return isText && isSmall ? self : .undecided
+        case .length:
+            guard isText, isSmall else { return .undecided }
+            // The text is only read. Each scalar has one byte that continues no other.
+            return ColumnCell(integer: Int64(unsafe memory.count { $0 & 0xc0 != 0x80 }))
+        }
     }
 }

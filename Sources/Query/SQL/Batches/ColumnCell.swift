@@ -5,19 +5,28 @@ internal import CApusJSONMembers
 ///
 /// Beyond the kinds that the scanner gives, it may be:
 /// - `decimal`: a constant with a point, as the double that equals it.
+/// - `date`, `timestamp`: `bits` has the milliseconds since 1970, and `count` the nanoseconds beyond them.
 /// - `built`: the index of a value in the batch's `BuiltValues`.
 /// - `undecided`: only the row evaluator knows the value. This includes each failure and each cause for a warning.
-///
-/// `met_null` marks a condition that is false or true because a comparison had a null operand.
 typealias ColumnCell = apus_cell
 
 extension ColumnCell {
     @inline(__always) init(_ kind: apus_cell_kind, _ bits: UInt64 = 0, count: Int = 0) {
-        self.init(bits: bits, count: UInt32(truncatingIfNeeded: count), kind: kind, met_null: false)
+        self.init(bits: bits, count: UInt32(truncatingIfNeeded: count), kind: kind)
     }
 
-    @inline(__always) init(flag: Bool, metNull: Bool = false) {
-        self.init(bits: flag ? 1 : 0, count: 0, kind: .boolean, met_null: metNull)
+    @inline(__always) init(flag: Bool) { self.init(.boolean, flag ? 1 : 0) }
+
+    @inline(__always) init(_ instant: Instant) {
+        self.init(
+            .timestamp, UInt64(bitPattern: instant.milliseconds), count: Int(instant.nanoseconds))
+    }
+
+    /// `SQLValue.instant` refuses a day that is further from 1970.
+    @inline(__always) init(days: Int64) {
+        self.init(
+            days.magnitude < 1 << 28 ? .date : .undecided,
+            UInt64(bitPattern: days &* millisecondsInDay))
     }
 
     @inline(__always) init(integer: Int64) { self.init(.integer, UInt64(bitPattern: integer)) }
@@ -37,6 +46,10 @@ extension ColumnCell {
     @inline(__always) var isInteger: Bool { kind == .integer }
     @inline(__always) var isDouble: Bool { kind == .double }
     @inline(__always) var isText: Bool { kind == .text }
+    @inline(__always) var isInstant: Bool { kind == .timestamp || kind == .date }
+    @inline(__always) var instant: Instant {
+        Instant(milliseconds: integer, nanoseconds: Int64(count))
+    }
     @inline(__always) var integer: Int64 { Int64(bitPattern: bits) }
     @inline(__always) var double: Double { Double(bitPattern: bits) }
 
@@ -70,15 +83,21 @@ struct BuiltValues {
         case .boolean(let flag): return ColumnCell(flag: flag)
         case .integer(let number): return ColumnCell(integer: number)
         case .double(let number) where number.isFinite: return ColumnCell(double: number)
-        case .string(let text):
-            let bytes = Bytes(text)
-            texts.append(bytes)
-            // The memory of `Bytes` never moves, and `texts` keeps it.
-            return unsafe bytes.withUnsafeBytes { ColumnCell(text: unsafe SQLRecordPlace.Part($0)) }
+        case .string(let text): return cell(forText: Bytes(text))
+        case .date(let days) where days.magnitude < 1 << 28: return ColumnCell(days: days)
         default:
+            if let instant = Instant(value), instant.milliseconds.magnitude < 1 << 54 {
+                return ColumnCell(instant)
+            }
             values.append(value)
             return ColumnCell(.built, UInt64(values.count - 1))
         }
+    }
+
+    mutating func cell(forText bytes: Bytes) -> ColumnCell {
+        texts.append(bytes)
+        // The memory of `Bytes` never moves, and `texts` keeps it.
+        return unsafe bytes.withUnsafeBytes { ColumnCell(text: unsafe SQLRecordPlace.Part($0)) }
     }
 
     /// nil unless `cell.hasValue`.
@@ -91,6 +110,8 @@ struct BuiltValues {
         case .double: .double(cell.double)
         case .text: .string(unsafe String(decoding: cell.memory, as: UTF8.self))
         case .nested: MemberScanner.parse(unsafe Bytes(copying: cell.memory), isTyped: false)
+        case .date: .date(cell.integer / millisecondsInDay)
+        case .timestamp: cell.instant.value
         case .built: values[Int(cell.bits)]
         case .missing, .raw, .decimal, .undecided: nil
         }

@@ -15,13 +15,15 @@ struct ColumnProgram: Sendable {
         case constant(ColumnCell)
         case comparison(Expression.Comparison, Int, Int)
         case arithmetic(Expression.Arithmetic, Int, Int, ClosedRange<Int64>)
-        case decidedBy(Bool, Int, Int)
+        case and(Int, Int, isExact: Bool)
+        case or(Int, Int)
         case not(Int)
-        case value(Int)
+        case function(ColumnFunction, Int)
+        case changingCase(Int, toUpper: Bool)
         case isNull(Int)
         case isIn(Int, [ColumnCell])
         case like(Int, LikePattern, length: Int)
-        case member(ScannedMembers, of: Int, TextPlace)
+        case member(ScannedMembers, of: Int, TextPlace?)
         case choice(when: Int, then: Int, otherwise: Int)
         case coalesce(Int, Int)
     }
@@ -42,6 +44,7 @@ struct ColumnProgram: Sendable {
     /// Bounds the memory of a batch, and the work for one row.
     private static let mostColumns = 256
 
+    private(set) var rules: Rules
     private(set) var members = ScannedMembers()
     /// For a declared source, the type of each member. It is empty for a topic.
     private(set) var layouts: [TypeLayout] = []
@@ -51,9 +54,14 @@ struct ColumnProgram: Sendable {
     private(set) var selections: [Selection] = []
     /// The one that new steps get.
     private var selection = 0
-    /// The slot of each of the source's fields, and its column.
-    private(set) var inputs: [(slot: Int, column: Int)] = []
+    /// The slot of each field that the query reads, its column, and whether only the filter reads it.
+    private(set) var inputs: [(slot: Int, column: Int, isForFilter: Bool)] = []
+    /// In a join it is that of the source, and otherwise that of the query.
     private(set) var filter: Int?
+    /// Those of ORDER BY, if a LIMIT lets them spare the rows that come too late.
+    private(set) var sortKeys: [Int] = []
+    /// The names of the wanted members of a topic without a declaration.
+    private(set) var memberNames: [Name] = []
     /// Whether a value that names a schema has to be decoded, even if no member of it is wanted.
     private(set) var decodesValues = false
     /// nil unless a row that satisfies the filter can go straight into a group.
@@ -70,22 +78,30 @@ struct ColumnProgram: Sendable {
         let source = plan.sources[index]
         guard !plan.follows, !source.written.isTable, source.fields.count <= Self.mostColumns / 2
         else { return nil }
+        rules = plan.rules
         decodesValues = source.scan.needsValues
         if let declared = source.coder?.source {
             guard addInputs(source.fields, of: declared) else { return nil }
         } else {
             addInputs(source.fields)
         }
-        guard index == 0, plan.joins.isEmpty else { return }
         let reading = self
-        filter = plan.filter.map { column(for: $0.inColumns) }
+        let conditions = plan.joins.isEmpty ? plan.filter.map { [$0] } ?? [] : source.filters
+        filter = ColumnExpression(all: conditions).map { column(for: $0) }
         if columnCount > Self.mostColumns {
             self = reading
             filter = add(.constant(.undecided))
         }
+        guard plan.joins.isEmpty else { return }
         let filtering = self
+        if let filter { narrow(to: filter, true) }
+        if plan.limit < .max, plan.grouping == nil, plan.groupingSets == nil,
+            plan.windows.calls.isEmpty,
+            plan.explosions.isEmpty
+        {
+            sortKeys = plan.orderings.map { column(for: $0.key.inColumns) }
+        }
         if let written = plan.grouping, written.window == nil {
-            if let filter { narrow(to: filter, true) }
             grouping = Grouping(
                 keys: written.keys.map { column(for: $0.inColumns) },
                 arguments: written.calls.map { column(for: $0.argument.inColumns) })
@@ -95,15 +111,20 @@ struct ColumnProgram: Sendable {
 
     // MARK: Inputs
 
+    private mutating func addInput(_ field: Field, column: Int) {
+        if field.use != .absence { inputs.append((field.slot, column, field.use == .filter)) }
+    }
+
     private mutating func addInputs(_ fields: [Field]) {
         for field in fields {
             guard case .member(let name) = field.kind else { continue }
-            inputs.append((field.slot, members.count))
+            addInput(field, column: members.count)
+            memberNames.append(name)
             members.add(name.text.text, ignoresCase: !name.isQuoted)
         }
         for field in fields {
             if case .member = field.kind { continue }
-            inputs.append((field.slot, add(Self.step(reading: field.kind))))
+            addInput(field, column: add(Self.step(reading: field.kind)))
         }
     }
 
@@ -120,17 +141,17 @@ struct ColumnProgram: Sendable {
         for index in values {
             let field = source.columns[index].field
             let isPlain = [.string, .int, .bigint, .double, .boolean].contains(field.type)
-            inputs.append((fields[index].slot, members.count))
+            addInput(fields[index], column: members.count)
             layouts.append(TypeLayout(field.type, isAvro: false))
             // A member matches exactly, or else in upper case.
             let hasLowerCase = field.name.utf8.contains { $0 &- 0x61 < 26 }
             members.add(field.name, ignoresCase: !hasLowerCase, staysRaw: !isPlain)
         }
         for index in keys {
-            inputs.append((fields[index].slot, add(.declaredKey(source.columns[index].field.type))))
+            addInput(fields[index], column: add(.declaredKey(source.columns[index].field.type)))
         }
         for field in fields.dropFirst(source.columns.count) {
-            inputs.append((field.slot, add(Self.step(reading: field.kind))))
+            addInput(field, column: add(Self.step(reading: field.kind)))
         }
         return true
     }
@@ -183,11 +204,16 @@ struct ColumnProgram: Sendable {
             return .comparison(comparison, column(for: left), column(for: right))
         case .arithmetic(let sign, let left, let right, let range):
             return .arithmetic(sign, column(for: left), column(for: right), range)
-        case .decidedBy(let decisive, let left, let right):
+        case .and(let left, let right, let isExact):
             let first = column(for: left)
-            return .decidedBy(decisive, first, column(for: right, where: first, is: !decisive))
+            return .and(first, column(for: right, where: first, is: true), isExact: isExact)
+        case .or(let left, let right):
+            let first = column(for: left)
+            return .or(first, column(for: right, where: first, is: false))
         case .not(let operand): return .not(column(for: operand))
-        case .value(let operand): return .value(column(for: operand))
+        case .function(let function, let operand): return .function(function, column(for: operand))
+        case .changingCase(let operand, let toUpper):
+            return .changingCase(column(for: operand), toUpper: toUpper)
         case .isNull(let operand): return .isNull(column(for: operand))
         case .isIn(let operand, let list):
             return .isIn(column(for: operand), list.map { cell(for: $0) })

@@ -2,10 +2,10 @@ internal import CApusJSONMembers
 
 /// The keys of groups, one after another, as words. Two keys have equal words exactly if their values are equal.
 ///
-/// Each value is a word with its tag and its length, and then its content.
+/// Each value is a word with its tag and its length, and then its content. A timestamp has its nanoseconds as its length.
 struct GroupKeys {
     private enum Tag: UInt64 {
-        case boolean, integer, text, date, time, timestamp
+        case null, boolean, integer, text, time, timestamp
         /// Any other value, by the number that its table has given it.
         case numbered
     }
@@ -40,37 +40,54 @@ struct GroupKeys {
         words.append(rest)
     }
 
-    /// Returns false, and appends nothing, unless the cell is a boolean, an integer or text.
-    @inline(__always) mutating func append(_ cell: ColumnCell) -> Bool {
+    @inline(__always) private mutating func append(_ instant: Instant) {
+        words.append(Tag.timestamp.rawValue | UInt64(instant.nanoseconds) << 8)
+        words.append(UInt64(bitPattern: instant.milliseconds))
+    }
+
+    /// Appends what `Rules.key` gives. Returns false, and appends nothing, if it leaves the cell to the row evaluator.
+    @inline(__always) mutating func append(_ cell: ColumnCell, _ rules: Rules) -> Bool {
         switch cell.kind {
+        case .null where rules.isStrict: append(.null, 0)
         case .boolean: append(.boolean, cell.integer)
         case .integer: append(.integer, cell.integer)
-        case .text: unsafe append(text: cell.memory)
+        case .timestamp, .date: append(cell.instant)
+        // Long keys are left out, so that a batch stays small.
+        case .text where cell.count <= 256:
+            if rules.isUntyped, let instant = unsafe Instant(text: cell.memory) {
+                append(instant)
+            } else {
+                unsafe append(text: cell.memory)
+            }
         default: return false
         }
         return true
     }
 
-    /// Returns whether `values(at:)` gives the value back with its type.
-    mutating func append(_ value: SQLValue, number: (SQLValue) -> Int) -> Bool {
+    /// Takes what `Rules.key` has given.
+    mutating func append(key value: SQLValue, number: (SQLValue) -> Int) {
         switch value {
+        case .null: append(.null, 0)
         case .boolean(let flag): append(.boolean, flag ? 1 : 0)
         case .integer(let number): append(.integer, number)
-        case .date(let days): append(.date, days)
         case .time(let time): append(.time, time)
-        case .timestamp(let time): append(.timestamp, time)
         // The text is only read, within the closure.
         case .string(var text): text.withUTF8 { unsafe append(text: UnsafeRawBufferPointer($0)) }
         default:
+            if let instant = Instant(value) { return append(instant) }
             // 1.0 is in the group of 1.
-            if let whole = value.integer {
-                append(.integer, whole)
-            } else {
-                append(.numbered, Int64(number(value)))
-            }
-            return false
+            if let whole = value.integer { return append(.integer, whole) }
+            append(.numbered, Int64(number(value)))
         }
-        return true
+    }
+
+    /// Whether `values(at:)` gives the value back as it is.
+    static func keeps(_ value: SQLValue, _ rules: Rules) -> Bool {
+        switch value {
+        case .null, .boolean, .integer, .time, .timestamp: true
+        case .string: rules.key(value).string != nil
+        default: false
+        }
     }
 
     mutating func append(_ range: Range<Int>, of other: borrowing GroupKeys) {
@@ -88,7 +105,7 @@ struct GroupKeys {
             switch tag {
             case .boolean: values.append(.boolean(number != 0))
             case .integer: values.append(.integer(number))
-            case .date: values.append(.date(number))
+            case .null: values.append(.null)
             case .time: values.append(.time(number))
             case .timestamp: values.append(.timestamp(number))
             case .text:

@@ -22,6 +22,22 @@ package struct CatalogEntry: Sendable {
         (revision, token) = (catalog.revision, String(UUID128.random(random).low, radix: 36))
     }
 
+    /// Ends the query's job, and gives it a new one.
+    package mutating func restart(
+        _ old: PersistentQuery, as turn: PersistentQuery.Rebuild, in catalog: SQLCatalog
+    ) {
+        endedJobs = [old.job]
+        var new = old
+        new.job = jobName(of: old.id, in: catalog)
+        new.rebuild = turn
+        query = new
+    }
+
+    /// For a job that this entry begins.
+    func jobName(of id: String, in catalog: SQLCatalog) -> String {
+        "\(catalog.name)-\(id)-\(token.suffix(6))"
+    }
+
     package var stored: Bytes {
         let json: JSONValue = [
             "catalogVersion": .integer(Self.version), "revision": .integer(revision),
@@ -156,7 +172,7 @@ extension PersistentQuery {
             "id": .string(id), "job": .string(job), "text": .string(text),
             "sources": .array(sources.map(\.json)),
             "sink": sink.json, "isInsert": .bool(isInsert), "starts": .array(starts),
-            "planVersion": .integer(planVersion),
+            "planVersion": .integer(planVersion), "rebuild": .optional(rebuild?.rawValue),
             "sinkPartitions": sinkPartitions.map { .integer($0) } ?? .null,
         ]
     }
@@ -167,6 +183,7 @@ extension PersistentQuery {
         )
         sources = try json.read("sources", \.elements).map(DeclaredSource.init(json:))
         sinkPartitions = json["sinkPartitions"]?.int
+        rebuild = json["rebuild"]?.text.flatMap(Rebuild.init)
         sink = try json.read("sink", DeclaredSource.init(json:))
         (isInsert, planVersion) = try (
             json.read("isInsert", \.flag), json.read("planVersion", \.int)

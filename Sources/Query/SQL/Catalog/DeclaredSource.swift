@@ -111,12 +111,22 @@ package struct PersistentQuery: Sendable, Equatable {
         }
     }
 
-    /// Stands for the stages of a query's job and the layout of their state.
-    static let planVersion = 1
+    /// A table is computed again in two turns, each of which has a job of its own. A turn begins when the job before it
+    /// has been removed, so no instance writes for that one any more.
+    package enum Rebuild: String, Sendable {
+        /// Its job deletes all rows of the result.
+        case clearing
+        /// Its job is the usual one.
+        case cleared
+    }
+
+    /// Stands for the stages of a query's job, the layout of their state, and the dialect. A release that does not know
+    /// the number refuses to run the query.
+    static func planVersion(of dialect: SQLDialect) -> Int { dialect == .ksqlDB ? 1 : 2 }
 
     package let id: String
     /// No other query has ever had it.
-    package let job: String
+    package var job: String
     package let text: String
     /// As they were when it was created, apart from `skipsSchemaErrors`, in the order of FROM and JOIN.
     package var sources: [DeclaredSource]
@@ -126,9 +136,19 @@ package struct PersistentQuery: Sendable, Equatable {
     package var starts: [Start] = []
     /// How many partitions of a table it writes, so that no key moves if the topic grows.
     package var sinkPartitions: Int?
-    var planVersion = Self.planVersion
+    var planVersion: Int
+    /// nil if it has never been computed again.
+    package var rebuild: Rebuild?
     /// How many columns each source had in the query's earlier forms, oldest first. Replaying the catalog finds them.
     var formerColumnCounts: [[Int]] = []
+
+    /// nil if a later release has created it.
+    package var dialect: SQLDialect? {
+        SQLDialect.allCases.first { Self.planVersion(of: $0) == planVersion }
+    }
+
+    /// Whether its result stands for the present rows of its sources, which are all tables then.
+    package var mirrorsTables: Bool { sources.first?.isTable == true }
 
     package var deadLetters: String { job + "-dead-letters" }
 }

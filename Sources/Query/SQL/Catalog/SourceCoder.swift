@@ -25,7 +25,9 @@ package final class SourceCoder: Sendable {
     private let timeIndex: Int?
     private let timePattern: TimePattern?
 
-    init(_ source: DeclaredSource, at place: TextPlace) throws(SQLError) {
+    /// - Parameter rules: those of the query that reads it, if one does.
+    init(_ source: DeclaredSource, at place: TextPlace, rules: Rules? = nil) throws(SQLError) {
+        let keepsUnsigned = rules?.isStrict ?? false
         let keys = source.columns.filter { $0.role == .key }.map(\.field)
         let values = source.columns.filter { $0.role == .value }.map(\.field)
         (self.source, width, keyCount, valueCount) = (
@@ -37,9 +39,11 @@ package final class SourceCoder: Sendable {
         timeIndex = source.columns.firstIndex { $0.name.exact == source.timeColumn?.exact }
         do throws(Failure) {
             key = try ColumnCoder(
-                source.keyFormat, fields: keys, isKey: true, hints: source.keyHints)
+                source.keyFormat.keepingUnsigned(keepsUnsigned), fields: keys, isKey: true,
+                hints: source.keyHints)
             value = try ColumnCoder(
-                source.valueFormat, fields: values, isKey: false, hints: source.valueHints)
+                source.valueFormat.keepingUnsigned(keepsUnsigned), fields: values, isKey: false,
+                hints: source.valueHints)
             timePattern = try source.timePattern.map { text throws(Failure) in
                 try TimePattern(written: text)
             }
@@ -90,7 +94,7 @@ package final class SourceCoder: Sendable {
 
     /// What tells one row of a table from the others.
     func identity(of row: [SQLValue]) -> Bytes {
-        let bounds = row[source.columns.count...].dropLast(DeclaredSource.placeFields.count)
+        let bounds = row[source.columns.count..<width].dropLast(DeclaredSource.placeFields.count)
         return PackedValues.pack(row[..<keyCount] + bounds, asKey: true)
     }
 

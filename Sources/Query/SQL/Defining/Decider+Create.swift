@@ -23,8 +23,10 @@ extension Decider {
                     at: place)
             }
         }
-        let binder = try create.query.map(bind)
-        let source = try source(of: create, binder)
+        let binder = try create.query.map { select throws(SQLError) in
+            try bind(select, in: oldQuery?.dialect ?? dialect)
+        }
+        let source = try source(of: create, binder, replacing: old)
         // The same text can mean more columns, once a source or a schema has them.
         if let old, statement.repeats(old.text), old.columns == source.columns { return unchanged }
         var (entry, decision) = (
@@ -39,7 +41,7 @@ extension Decider {
                 at: place)
         }
         if let binder {
-            let plan = try StreamPlan(binder, sink: source, Surroundings(world))
+            let plan = try StreamPlan(binder, sink: source, Surroundings(binder.rules, world))
             try plan.sink?.requireWritable(at: place)
             if let oldQuery { try requireSameState(binder, plan, as: oldQuery, at: place) }
             let id =
@@ -66,14 +68,14 @@ extension Decider {
         if startScript != nil, catalog.hasOutlived(statement, of: sink.source) {
             return skipping(for: sink.source, "terminated")
         }
-        let binder = try bind(select)
+        let binder = try bind(select, in: dialect)
         guard !sink.source.isTable, !binder.makesTable else {
             throw SQLError(
                 "INSERT … SELECT adds a stream to a stream; for a table, use CREATE TABLE … AS",
                 at: target.place)
         }
         try binder.convert(binder.arrangeColumns(), to: sink.source)
-        _ = try StreamPlan(binder, sink: sink.source, Surroundings(world))
+        _ = try StreamPlan(binder, sink: sink.source, Surroundings(binder.rules, world))
         let id = properties[.queryID]?.text.uppercased() ?? "INSERTQUERY_\(catalog.revision)"
         guard !id.isEmpty, id == Self.plain(id) else {
             throw statement.error("a QUERY_ID has up to 40 letters, digits and underscores")
@@ -101,7 +103,7 @@ extension Decider {
             at: place)
     }
 
-    private func bind(_ select: Select) throws(SQLError) -> Binder {
+    private func bind(_ select: Select, in dialect: SQLDialect) throws(SQLError) -> Binder {
         guard select.source != nil, select.limit == nil else {
             throw SQLError("a persistent query has FROM, and no LIMIT", at: select.place)
         }
@@ -113,7 +115,7 @@ extension Decider {
             }
             return try catalog.requireSource(PlacedName(name: source.topic, place: source.place))
         }
-        let binder = try Binder(select, sources: sources, isStreaming: true)
+        let binder = try Binder(select, sources: sources, Rules(dialect), isStreaming: true)
         try binder.requireStreamable()
         return binder
     }
@@ -146,10 +148,12 @@ extension Decider {
                 "the query would read its own results from the topic \(sink.topic)")
         }
         return PersistentQuery(
-            id: id, job: old?.job ?? "\(catalog.name)-\(id)-\(blank.token.suffix(6))",
+            id: id, job: old?.job ?? blank.jobName(of: id, in: catalog),
             text: statement.text,
             sources: binder.sources, sink: sink, isInsert: isInsert, starts: old?.starts ?? [],
-            sinkPartitions: old?.sinkPartitions)
+            sinkPartitions: old?.sinkPartitions,
+            planVersion: old?.planVersion ?? PersistentQuery.planVersion(of: dialect),
+            rebuild: old?.rebuild)
     }
 
     /// For the names of groups and topics.
@@ -162,7 +166,9 @@ extension Decider {
 
     // MARK: Sources
 
-    private func source(of create: Create, _ binder: Binder?) throws -> DeclaredSource {
+    private func source(of create: Create, _ binder: Binder?, replacing old: DeclaredSource?)
+        throws -> DeclaredSource
+    {
         let (properties, name, place) = (
             create.properties, create.name.name.declared, create.name.place
         )
@@ -194,7 +200,15 @@ extension Decider {
         {
             let subject = source.subject(isKey: role == .key)
             guard let fields = subjects[subject] else {
-                throw SubjectNeeded(subject: subject, format: format, isKey: role == .key)
+                // A declaration that exists keeps the type that it has given to a `uint64`.
+                let keepsUnsigned =
+                    old.map {
+                        $0.columns.contains { $0.type.hasPart(.decimal(precision: 20, scale: 0)) }
+                    }
+                    ?? (dialect == .postgres)
+                throw SubjectNeeded(
+                    subject: subject, format: format.keepingUnsigned(keepsUnsigned),
+                    isKey: role == .key)
             }
             if fields.isEmpty, role == .value {
                 throw SQLError(
@@ -301,5 +315,11 @@ extension Decider {
             isCompacted: source.isTable,
             retention: retention ?? (source.isTable ? -1 : nil), model: model,
             lacksRetention: window != nil && retention == nil)
+    }
+}
+
+extension SQLType {
+    fileprivate func hasPart(_ part: SQLType) -> Bool {
+        self == part || innerTypes?.contains { $0.hasPart(part) } == true
     }
 }

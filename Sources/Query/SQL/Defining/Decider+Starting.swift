@@ -5,7 +5,8 @@ extension Decider {
     /// Throws unless the statements have the same result however often they run. It tries them on a copy of the catalog, up
     /// to the first that needs the registry, so that a faulty file is not applied in part.
     package static func checkForStart(
-        _ statements: [SQLStatement], _ catalog: SQLCatalog, _ world: World
+        _ statements: [SQLStatement], _ catalog: SQLCatalog, _ settings: SessionSettings,
+        _ world: World
     ) throws {
         var names: Set<ExactString> = []
         for statement in statements {
@@ -26,8 +27,12 @@ extension Decider {
             }
         }
         var trial = catalog
-        for statement in statements where statement.writes {
+        var settings = settings
+        for statement in statements {
+            _ = try settings.apply(statement)
+            guard statement.writes else { continue }
             var decider = Decider(statement, trial, world)
+            decider.dialect = settings.dialect
             decider.startScript = statements
             do { try trial.replay(decider.decide().entry?.stored) } catch
                 where !(error is SQLError)

@@ -54,6 +54,8 @@ package struct Decider {
     let statement: SQLStatement
     let catalog: SQLCatalog
     let world: World
+    /// For what is new. A query that exists keeps its own.
+    package var dialect = SQLDialect.postgres
     /// Empty for a subject that does not exist. The names of topics are ASCII.
     package var subjects: [String: [SQLField]] = [:]
     /// The script that has the statement, if that runs at each start of an instance.
@@ -208,13 +210,17 @@ package struct Decider {
             throw SQLError(
                 "a value is expected here; a string is written in single quotes", at: column.place)
         }
-        let typed = try Typer(lookUp: { _ in nil }, isRecordTime: { _ in false }).check(expression)
+        let typed = try Typer(
+            rules: Rules(dialect), lookUp: { _ in nil }, isRecordTime: { _ in false }
+        )
+        .check(expression)
         let compiler = Compiler(
-            surroundings: Surroundings(world), lookUp: { _ in nil }, isRecordTime: { _ in false },
+            surroundings: Surroundings(Rules(dialect), world), lookUp: { _ in nil },
+            isRecordTime: { _ in false },
             innerMember: InnerMember.init,
             partFailed: { failure, _ throws(Failure) in throw failure }, work: work)
         let evaluate = try compiler.compile(Typer.assign(typed, to: type))
-        do throws(Failure) { return try evaluate([]) } catch {
+        do throws(Failure) { return try evaluate([]).inMilliseconds } catch {
             throw SQLError(error.reason, at: expression.place)
         }
     }

@@ -3,6 +3,7 @@ internal import ApusPrimitives
 /// A statistic with its constant argument. These aggregates drop no value, so the query's memory bounds them.
 struct StatisticCall {
     let statistic: Statistic
+    let rules: Rules
     /// Of a percentile.
     private(set) var fraction = 0.5
 
@@ -12,8 +13,9 @@ struct StatisticCall {
         measure == .array || measure.argumentCount == 2 && !measure.isPercentile
     }
 
-    init(_ statistic: Statistic, _ node: Expression) throws(SQLError) {
+    init(_ statistic: Statistic, _ node: Expression, _ rules: Rules) throws(SQLError) {
         self.statistic = statistic
+        self.rules = rules
         guard measure.isPercentile else { return }
         guard let number = node.operands[1].literal?.double, (0...1).contains(number) else {
             throw SQLError(
@@ -50,13 +52,12 @@ struct StatisticCall {
     fileprivate func sorted(packed entries: [SQLValue]) -> [[SQLValue]] {
         let rows = entries.map { (try? $0.elements()) ?? [] }
         guard !statistic.directions.isEmpty else {
-            return statistic.isDistinct ? rows.sorted { $0[0].order($1[0]) < 0 } : rows
+            return statistic.isDistinct ? rows.sorted { rules.order($0[0], $1[0]) < 0 } : rows
         }
         return rows.sorted { left, right in
             for (direction, index) in zip(statistic.directions, measure.argumentCount...) {
-                guard case let order = left[index].order(right[index]), order != 0 else { continue }
-                let hasNull = left[index].isNull || right[index].isNull
-                return (order < 0) != (hasNull ? direction.putsNullsFirst : direction.isDescending)
+                let order = direction.order(left[index], right[index], by: rules)
+                if order != 0 { return order < 0 }
             }
             return false
         }
@@ -70,10 +71,13 @@ extension Accumulator {
         if item.isNull, call.statistic.measure == .string { return 0 }
         if item.isNull, call.statistic.measure == .object { throw .expected("a key", item) }
         if call.statistic.measure.isOfTwoNumbers, try new.elements().contains(.null) { return 0 }
-        let identity = call.statistic.measure.isOfTwoNumbers ? new : item
-        if call.statistic.isDistinct, entries?.counts[identity] != nil { return 0 }
         var growth = entries == nil ? 200 : 0
         let state = entries ?? Entries()
+        var identity = call.statistic.measure.isOfTwoNumbers ? new : item
+        if call.statistic.isDistinct {
+            identity = try state.key(of: identity, call.rules)
+            if state.counts[identity] != nil { return 0 }
+        }
         switch call.statistic.measure {
         case .sum, .average: value = try sum(with: new)
         case .every, .some:
@@ -137,9 +141,10 @@ extension Accumulator {
             return .string(text)
         case .median, .continuousPercentile, .discretePercentile, .mode:
             let isDescending = call.statistic.directions.first?.isDescending ?? false
-            return Self.pick(
-                from: entries.values.sorted { isDescending ? $0.order($1) > 0 : $0.order($1) < 0 },
-                call)
+            let sorted = entries.values.sorted {
+                call.rules.order($0, $1) * (isDescending ? -1 : 1) < 0
+            }
+            return Self.pick(from: sorted, call)
         }
     }
 

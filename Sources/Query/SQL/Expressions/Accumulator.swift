@@ -25,6 +25,18 @@ struct Accumulator {
         var squares = 0.0
         var moments = PairedMoments()
 
+        /// The first value that `key` has got.
+        private var example = SQLValue.null
+
+        /// What stands for a value among the distinct ones.
+        func key(of new: SQLValue, _ rules: Rules) throws(Failure) -> SQLValue {
+            if example.isNull { example = new }
+            if rules.isStrict, !rules.canHash(new, with: example) {
+                throw .incomparable(new, example)
+            }
+            return rules.key(new)
+        }
+
         /// Call it before a value is added.
         func makeRoom(for new: SQLValue, replacing old: SQLValue? = nil, _ call: AggregateCall)
             throws(Failure)
@@ -58,8 +70,7 @@ struct Accumulator {
             count &+= 1
         case .minimum, .maximum:
             let beats: Expression.Comparison = aggregate == .minimum ? .less : .greater
-            if let note = call.noteTextOrder, Surprise.areOutOfTimeOrder(value, new) { note(new) }
-            if try beats.holds(new, value) || value.isNull { return keep(new, place) }
+            if try call.rules.holds(new, beats, value) ?? true { return keep(new, place) }
         case .latest where !call.hasCount, .earliest where !call.hasCount:
             let wins = aggregate == .latest ? place.isAfter(origin) : !place.isAfter(origin)
             if exchange(&count, with: 1) == 0 || wins { return keep(new, place) }
@@ -68,7 +79,9 @@ struct Accumulator {
             let isNew = entries == nil
             let entries = entries ?? Entries()
             self.entries = entries
-            return try Self.add(new, to: entries, call)
+            // Stored values stay as they came.
+            let isKey = aggregate == .countDistinct && call.mostBytes == nil
+            return try Self.add(isKey ? entries.key(of: new, call.rules) : new, to: entries, call)
                 + (isNew ? 200 : 0)
         }
         return 0
@@ -106,7 +119,8 @@ struct Accumulator {
         }
         if aggregate == .top {
             if let first = entries.values.first { _ = try first.compare(new) }
-            let place = entries.values.lastIndex { $0.order(new) >= 0 }.map { $0 + 1 } ?? 0
+            let place =
+                entries.values.lastIndex { call.rules.order($0, new) >= 0 }.map { $0 + 1 } ?? 0
             if place >= most { return 0 }
             try entries.makeRoom(for: new, replacing: isFull ? entries.values.last : nil, call)
             entries.values.insert(new, at: place)

@@ -3,27 +3,30 @@ internal import ApusPrimitives
 /// An aggregate with its constant arguments.
 struct AggregateCall {
     var aggregate: Aggregate
-    private(set) var mostEntries = Aggregate.mostEntries
+    let rules: Rules
+    /// In PostgreSQL's dialect, only memory or `mostBytes` bounds a collection.
+    private(set) var mostEntries: Int
     /// Whether it was told how many values to keep.
     private(set) var hasCount = false
     private(set) var keepsNulls: Bool
     /// What its entries may take when they are packed; nil unless they are stored.
     var mostBytes: Int?
     private(set) var statistic: StatisticCall?
-    /// Whether the sum of no values is null, so that whoever reads it can warn before making it 0.
-    var showsEmptySum = false
-    /// Is told when MIN or MAX compares two times as text, and they compare otherwise as times.
-    var noteTextOrder: ((SQLValue) -> Void)?
+    /// Whether the sum of no values is null, and not 0.
+    var showsEmptySum: Bool
 
     var collects: Bool {
         hasCount || [.list, .set, .histogram, .countDistinct].contains(aggregate)
     }
 
-    init(_ aggregate: Aggregate, _ node: Expression) throws(SQLError) {
+    init(_ aggregate: Aggregate, _ node: Expression, _ rules: Rules) throws(SQLError) {
         try Compiler.require(aggregate.arity, aggregate.rawValue, node)
+        self.rules = rules
+        showsEmptySum = rules.isStrict
+        mostEntries = rules.isStrict ? .max : Aggregate.mostEntries
         (self.aggregate, keepsNulls) = (aggregate, aggregate == .list || aggregate == .set)
         if let written = node.statistic {
-            statistic = try StatisticCall(written, node)
+            statistic = try StatisticCall(written, node, rules)
             return
         }
         var constants = node.operands.dropFirst()
@@ -35,9 +38,10 @@ struct AggregateCall {
         guard constants.count == 1 else {
             throw SQLError("TRUE or FALSE is expected here", at: last.place)
         }
-        guard let count = last.literal?.integer, (1...Int64(mostEntries)).contains(count) else {
+        guard let count = last.literal?.integer, (1...Int64(Aggregate.mostEntries)).contains(count)
+        else {
             throw SQLError(
-                "\(aggregate.rawValue) keeps from 1 to \(mostEntries) values; write the number",
+                "\(aggregate.rawValue) keeps from 1 to \(Aggregate.mostEntries) values; write the number",
                 at: last.place)
         }
         (mostEntries, hasCount) = (Int(count), true)

@@ -59,9 +59,9 @@ extension Function {
         var function = Function(5...5, signature) { literals, surroundings in
             let sign = literals[2]?.string ?? ""
             let comparison = Expression.Comparison(rawValue: sign)
-            let work = surroundings.work
+            let (work, rules) = (surroundings.work, surroundings.rules)
             func holds(_ value: SQLValue, _ element: SQLValue) throws(Failure) -> Bool {
-                if let comparison { return try comparison.holds(value, element) }
+                if let comparison { return try rules.holds(value, comparison, element) == true }
                 try work.take(steps: 32 * value.weight)
                 try work.search(value, for: element)
                 let texts = try [value.text(), element.text()].map {

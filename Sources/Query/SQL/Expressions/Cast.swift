@@ -82,7 +82,7 @@ extension SQLType {
             bytes.dropFirst().reduce(Int64(Int8(bitPattern: bytes[0]))) { $0 &<< 8 | Int64($1) }
         case .double(let number): Int64(exactly: number.rounded(.towardZero))
         case .decimal(let number): number.rounded(to: 0, .towardZero)?.integer
-        default: nil
+        default: Instant(value)?.milliseconds
         }
     }
 }

@@ -23,8 +23,8 @@ extension Coercion {
         case .type(.boolean): return try SQLType.boolean.cast(Self.truth(value) ?? value)
         case .type(let type) where type == .int || type == .bigint:
             return try type.cast(value.nearestWhole)
+        case .instant, .type(.timestamp): return try value.exactTimestamp()
         case .type(let type): return try type.cast(value)
-        case .instant: return try SQLType.timestamp.cast(value)
         case .smallInteger:
             let whole = try SQLType.int.cast(value.nearestWhole)
             guard whole.integer.flatMap(Int16.init(exactly:)) != nil else { throw .overflow }

@@ -26,7 +26,6 @@ extension Compiler {
         if case .typedCall(_, let type) = expression.kind, let variant = function.variant {
             body = variant(type, body)
         }
-        body = watching(body, ofCall: name, expression)
         if Function.searching.contains(name) {
             body = { [body, work] values throws(Failure) in
                 try work.search(values[0], for: values[1])

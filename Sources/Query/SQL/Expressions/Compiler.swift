@@ -14,34 +14,30 @@ struct Compiler {
     /// Is told when a part of a typed expression fails and becomes null. If it throws, the whole fails.
     var partFailed: (Failure, TextPlace) throws(Failure) -> Void = { _, _ in }
     var work = WorkBudget()
-    var watch: SurpriseWatch?
+
+    var rules: Rules { surroundings.rules }
 
     /// - Parameter asCondition: whether null and false come to the same for whoever gets the value.
     func compile(_ expression: Expression, asCondition: Bool = false) throws(SQLError) -> Evaluate {
         if let found = try lookUp(expression) { return found }
-        if let watched = try watchedCondition(expression, asCondition: asCondition) {
-            return watched
-        }
         try Self.requireKnown(expression)
-        let operands = watching(try compileOperands(of: expression), of: expression)
-        let evaluate =
-            if let watched = watchedDivision(expression, operands) { watched } else {
-                try combine(expression, operands)
-            }
+        let operands = try compileOperands(of: expression, isCondition: asCondition)
+        let evaluate = try combine(expression, operands, asCondition: asCondition)
         return expression.kind.isCharged ? work.charging(evaluate) : evaluate
     }
 
-    func compileOperands(of expression: Expression) throws(SQLError) -> [Evaluate] {
-        let inner = forOperands(of: expression)
+    private func compileOperands(of expression: Expression, isCondition: Bool) throws(SQLError)
+        -> [Evaluate]
+    {
         var operands: [Evaluate] = []
         for (index, operand) in try withTimesAsNumbers(expression).enumerated() {
-            operands.append(
-                try inner.compile(operand, asCondition: expression.hasCondition(at: index)))
+            let asCondition = expression.hasCondition(at: index, isCondition: isCondition)
+            operands.append(try compile(operand, asCondition: asCondition))
         }
-        guard let cost = expression.readingCost else {
-            return withDatesAsTimes(operands, of: expression)
+        if let cost = expression.readingCost {
+            operands = operands.map { work.reading($0, cost: cost) }
         }
-        return withDatesAsTimes(operands.map { work.reading($0, cost: cost) }, of: expression)
+        return withDatesAsTimes(checkingUnits(operands, of: expression), of: expression)
     }
 
     /// Beside a record's time, a computed date stands for its midnight.
@@ -88,23 +84,23 @@ struct Compiler {
         }
     }
 
-    private func combine(_ expression: Expression, _ operands: [Evaluate]) throws(SQLError)
-        -> Evaluate
+    private func combine(_ expression: Expression, _ operands: [Evaluate], asCondition: Bool)
+        throws(SQLError) -> Evaluate
     {
         switch expression.kind {
         case .literal(let value): return { _ in value }
         case .column, .declared:
             throw SQLError("a column is not allowed here", at: expression.place)
-        case .and: return Self.decidedBy(false, operands)
-        case .or: return Self.decidedBy(true, operands)
+        case .and, .or, .comparison, .between, .isIn:
+            return logic(expression.kind, operands, asCondition: asCondition)
         case .negate: return Self.unary(operands) { value throws(Failure) in try value.negated() }
         case .not:
             return Self.unary(operands) { value throws(Failure) in
                 value.isNull ? .null : .boolean(try !value.isTrue())
             }
         case .isNull: return Self.unary(operands) { .boolean($0.isNull) }
-        case .cast(let type): return Self.unary(operands, type.cast)
-        case .coercion(let target): return try Self.coercion(target, expression, operands)
+        case .cast(let type): return cast(to: type, expression, operands)
+        case .coercion(let target): return try coercion(target, expression, operands)
         case .over: throw .misplacedWindowCall(at: expression.place)
         case .statistic(let statistic):
             throw .misplacedAggregate(statistic.title, at: expression.place)
@@ -117,17 +113,16 @@ struct Compiler {
             return Self.unary(operands, innerMember(name, expression.place).value)
         case .element: return element(expression, operands)
         case .isDistinct:
-            return Self.binary(operands) { left, right throws(Failure) in
-                .boolean(left.isNull || right.isNull ? left != right : try left.compare(right) != 0)
+            return Self.binary(operands) { [rules] left, right throws(Failure) in
+                .boolean(try rules.holds(left, .unequal, right) ?? (left.isNull != right.isNull))
             }
-        case .arithmetic(let arithmetic): return Self.binary(operands, arithmetic.apply)
-        case .comparison(let comparison):
-            let (left, right) = (operands[0], operands[1])
-            return { row throws(Failure) in .boolean(try comparison.holds(left(row), right(row))) }
-        case .between: return Self.between(operands)
-        case .isIn: return Self.isIn(operands)
+        case .arithmetic(let sign):
+            return Self.binary(operands) { [rules] left, right throws(Failure) in
+                try rules.apply(sign, left, right)
+            }
         case .like: return try like(expression, operands)
-        case .choice(let hasSubject): return Self.choice(operands, hasSubject: hasSubject)
+        case .choice(let hasSubject): return choice(operands, hasSubject: hasSubject)
+        case .concatenate where rules.isStrict: return try call("||", expression, operands)
         case .concatenate:
             return Self.all(operands) { values throws(Failure) in
                 try Function.joined(values[...], separator: "")
@@ -136,6 +131,8 @@ struct Compiler {
         case .map: return Self.all(operands, Self.map)
         case .structure(let names): return Self.structure(names, operands)
         case .call(let name), .typedCall(let name, _): return try call(name, expression, operands)
+        case .typedArithmetic(_, .string) where rules.isStrict:
+            return Self.binary(operands, Expression.Arithmetic.add.apply)
         case .typedArithmetic(let arithmetic, let type):
             return Self.binary(operands) { left, right throws(Failure) in
                 try arithmetic.apply(left, right, as: type)
@@ -179,7 +176,8 @@ struct Compiler {
     }
 
     private func orNull(_ evaluate: @escaping Evaluate, at place: TextPlace) -> Evaluate {
-        { [partFailed] row throws(Failure) in
+        if rules.isStrict { return evaluate }
+        return { [partFailed] row throws(Failure) in
             do throws(Failure) { return try evaluate(row) } catch {
                 if error.endsQuery { throw error }
                 try partFailed(error, place)
@@ -190,45 +188,19 @@ struct Compiler {
 
     // MARK: Operators
 
-    /// AND and OR, which stop at the first operand that decides. Null counts as false.
-    private static func decidedBy(_ decisive: Bool, _ operands: [Evaluate]) -> Evaluate {
-        { row throws(Failure) in
-            for operand in operands where try operand(row).isTrue() == decisive {
-                return .boolean(decisive)
-            }
-            return .boolean(!decisive)
+    private func cast(to type: SQLType, _ node: Expression, _ operands: [Evaluate]) -> Evaluate {
+        guard type == .timestamp || rules.isStrict && type.isCastAsCoercion else {
+            return Self.unary(operands, type.cast)
         }
-    }
-
-    private static func between(_ operands: [Evaluate]) -> Evaluate {
-        { row throws(Failure) in
-            let value = try operands[0](row)
-            guard try Expression.Comparison.atLeast.holds(value, operands[1](row)) else {
-                return false
-            }
-            return .boolean(try Expression.Comparison.atMost.holds(value, operands[2](row)))
-        }
-    }
-
-    private static func isIn(_ operands: [Evaluate]) -> Evaluate {
-        { row throws(Failure) in
-            let value = try operands[0](row)
-            for other in operands.dropFirst()
-            where try Expression.Comparison.equal.holds(value, other(row)) {
-                return true
-            }
-            return false
-        }
+        return Self.unary(operands, conversion(.type(type), of: node.operands[0]))
     }
 
     /// A literal is read once, so a mistake in it is an error.
-    private static func coercion(
-        _ target: Coercion, _ expression: Expression, _ operands: [Evaluate]
-    )
+    private func coercion(_ target: Coercion, _ expression: Expression, _ operands: [Evaluate])
         throws(SQLError) -> Evaluate
     {
         guard let literal = expression.operands[0].literal else {
-            return unary(operands, target.apply)
+            return Self.unary(operands, conversion(target, of: expression.operands[0]))
         }
         do throws(Failure) {
             return { [value = try target.apply(literal)] _ in value }
@@ -237,7 +209,19 @@ struct Compiler {
         }
     }
 
-    /// `list[0]` is null, as in ksqlDB. It is reported, because it can never be anything else.
+    /// A number of JSON is a double here. In PostgreSQL it is a NUMERIC, whose halves go away from zero.
+    private func conversion(_ target: Coercion, of operand: Expression) -> SQLType.Conversion {
+        guard rules.isUntyped, [.type(.int), .type(.bigint), .smallInteger].contains(target),
+            operand.readsColumn,
+            ![.cast(.double), .coercion(.type(.double))].contains(operand.kind)
+        else { return target.apply }
+        return { value throws(Failure) in
+            guard case .double(let number) = value else { return try target.apply(value) }
+            return try target.apply(.double(number.rounded()))
+        }
+    }
+
+    /// `list[0]` is null. It is reported, because it can never be anything else.
     private func element(_ expression: Expression, _ operands: [Evaluate]) -> Evaluate {
         let (isZero, place) = (expression.operands[1].literal == 0, expression.place)
         return Self.binary(operands) { [partFailed] whole, index throws(Failure) in
@@ -256,29 +240,27 @@ struct Compiler {
         if let written, escape?.count != 1 {
             throw SQLError("ESCAPE takes one character in quotes", at: written.place)
         }
+        let sign: Unicode.Scalar? = escape?.first ?? (rules.isStrict ? "\\" : nil)
         let patterns = LastResult { [work] text throws(Failure) in
             try work.take(steps: 32 * text.utf8.count)
-            return try LikePattern(text, escape: escape?.first)
+            return try LikePattern(text, escape: sign)
         }
-        let check = backslashCheck(ofLike: expression)
         return Self.binary(operands) { [work] value, pattern throws(Failure) in
             if value.isNull || pattern.isNull { return .null }
             let text = try value.text()
             try work.search(value, for: pattern)
-            let matches = try patterns.value(for: pattern).matches(text)
-            check?(text, matches)
-            return .boolean(matches)
+            return .boolean(try patterns.value(for: pattern).matches(text))
         }
     }
 
-    private static func choice(_ operands: [Evaluate], hasSubject: Bool) -> Evaluate {
-        { row throws(Failure) in
+    private func choice(_ operands: [Evaluate], hasSubject: Bool) -> Evaluate {
+        { [rules] row throws(Failure) in
             let subject = hasSubject ? try operands[0](row) : .null
             for index in stride(from: hasSubject ? 1 : 0, to: operands.count - 1, by: 2) {
                 let condition = try operands[index](row)
                 let holds =
                     hasSubject
-                    ? try Expression.Comparison.equal.holds(subject, condition)
+                    ? try rules.holds(subject, .equal, condition) == true
                     : try condition.isTrue()
                 if holds { return try operands[index + 1](row) }
             }
@@ -314,14 +296,10 @@ extension Expression {
         }
     }
 
-    /// Whether it treats null as false in the operand at this index.
-    func hasCondition(at index: Int) -> Bool {
-        switch kind {
-        case .and, .or: true
-        case .choice(hasSubject: false): index.isMultiple(of: 2) && index < operands.count - 1
-        case .call("COALESCE"), .call("IFNULL"):
-            index == 0 && operands.dropFirst().first?.literal == false
-        default: false
-        }
-    }
+    var readsColumn: Bool { first { $0.columnName != nil } != nil }
+}
+
+extension SQLType {
+    /// Whether CAST and `::` differ for this type in ksqlDB's dialect. In PostgreSQL's, CAST does what `::` does.
+    var isCastAsCoercion: Bool { [.int, .bigint, .boolean, .string].contains(self) }
 }

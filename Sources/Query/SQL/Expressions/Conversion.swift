@@ -85,6 +85,7 @@ extension SQLType {
     private func read(_ value: SQLValue) throws(Failure) -> SQLValue {
         let text = try value.text().trimmed
         if self == .boolean { return .boolean(text.truth ?? false) }
+        if self == .timestamp { return try value.exactTimestamp() }
         let result = try cast(value)
         if case .double(let number) = result, !number.isFinite {
             throw .expected("a finite number", value)
@@ -141,7 +142,7 @@ extension SQLValue {
         case .double(let number) where number.isFinite: return javaText
         case .time: return SQLValue.string(javaText).json
         case .array(let elements): return "[\(elements.map { $0.javaJSON }.joined(separator: ","))]"
-        case .object(let members) where Interval(self) == nil:
+        case .object(let members) where Interval(self) == nil && Instant(self) == nil:
             let entries = members.sorted { $0.name.exact < $1.name.exact }.map {
                 "\(SQLValue.string($0.name).json):\($0.value.javaJSON)"
             }

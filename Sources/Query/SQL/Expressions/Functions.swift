@@ -3,6 +3,7 @@ internal import ApusPrimitives
 
 /// What functions need from outside.
 struct Surroundings {
+    var rules: Rules
     /// For time zones.
     let files: any FileSystem
     /// Milliseconds since 1970.
@@ -40,6 +41,18 @@ struct Function: Sendable {
         self.takesNulls = takesNulls
     }
 
+    /// A function whose result depends on the statement's rules.
+    static func ruled(
+        _ arity: ClosedRange<Int>, _ signature: Signature, takesNulls: Bool = false,
+        _ body: @escaping @Sendable ([SQLValue], Rules) throws(Failure) -> SQLValue
+    ) -> Function {
+        var function = Function(arity, signature) { _, surroundings in
+            { [rules = surroundings.rules] values throws(Failure) in try body(values, rules) }
+        }
+        function.takesNulls = takesNulls
+        return function
+    }
+
     /// Adds a variant around the one that it has.
     func whenTyped(
         _ body:
@@ -64,9 +77,7 @@ struct Function: Sendable {
     private static let general: [String: Function] = [
         "AS_VALUE": Function(1...1, .alike) { $0[0] },
         "COALESCE": firstValue(1...Int.max), "IFNULL": firstValue(1...2),
-        "NULLIF": Function(2...2, .alike, takesNulls: true) { values throws(Failure) in
-            try Expression.Comparison.equal.holds(values[0], values[1]) ? .null : values[0]
-        },
+        "NULLIF": ruled(2...2, .alike, takesNulls: true, nullIfEqual),
         "GREATEST": extreme(.greater), "LEAST": extreme(.less),
         "CARDINALITY": arrayLength,
         "ARRAY_CONTAINS": Function(2...2, search, takesNulls: true) { values throws(Failure) in
@@ -110,6 +121,12 @@ struct Function: Sendable {
         return ([.array(element), .string], .string)
     }
 
+    private static func nullIfEqual(_ values: [SQLValue], _ rules: Rules) throws(Failure)
+        -> SQLValue
+    {
+        try rules.holds(values[0], .equal, values[1]) == true ? .null : values[0]
+    }
+
     private static func firstValue(_ arity: ClosedRange<Int>) -> Function {
         Function(arity, .alike, takesNulls: true) { $0.first { !$0.isNull } ?? .null }
     }
@@ -146,11 +163,14 @@ struct Function: Sendable {
             guard type.isOrdered else { throw Failure("values that have an order") }
             return ([type], type)
         }
-        return Function(1...Int.max, signature, takesNulls: true) { values throws(Failure) in
+        @Sendable func best(_ values: [SQLValue], _ rules: Rules) throws(Failure) -> SQLValue {
             var best = SQLValue.null
-            for value in values where try beats.holds(value, best) || best.isNull { best = value }
+            for value in values where try rules.holds(value, beats, best) ?? best.isNull {
+                best = value
+            }
             return best
         }
+        return ruled(1...Int.max, signature, takesNulls: true, best)
     }
 
     /// Takes a path such as `$.items[0].name`, and gives text. For declared columns, so does JSON's null.

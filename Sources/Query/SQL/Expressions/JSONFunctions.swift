@@ -30,7 +30,8 @@ extension Function {
             let other = Document(values[1], isTyped: document.isTyped)
             let comparison = Expression.Comparison(rawValue: try values[2].text()) ?? .equal
             guard comparison == .equal || comparison == .unequal else {
-                return .boolean(try comparison.holds(document.value, other.value))
+                if document.value.isNull || other.value.isNull { return false }
+                return .boolean(comparison.holds(for: try document.value.compare(other.value)))
             }
             // A declared string can be JSON text, or a string that only looks like it.
             var isEqual = document.value == other.value || values[0] == other.value

@@ -3,7 +3,7 @@ extension Function {
         "ABS": Function(1...1, .ofNumber { type, _ in type }) { values throws(Failure) in
             try values[0].number().sign == .minus ? try values[0].negated() : values[0]
         }.fitted,
-        "ROUND": Function(1...2, rounding, round).fitted, "FLOOR": whole(.down).fitted,
+        "ROUND": ruled(1...2, rounding, round).fitted, "FLOOR": whole(.down).fitted,
         "CEIL": whole(.up).fitted, "CEILING": whole(.up).fitted,
         "SIGN": Function(1...1, .ofNumber { _, _ in .int }) { values throws(Failure) in
             let number = try values[0].number()
@@ -34,8 +34,13 @@ extension Function {
     }
 
     private static func real(_ body: @escaping @Sendable (Double) -> Double) -> Function {
-        Function(1...1, .of(.double, gives: .double)) { values throws(Failure) in
-            .double(body(try values[0].number()))
+        ruled(1...1, .of(.double, gives: .double)) { values, rules throws(Failure) in
+            let argument = try values[0].number()
+            let result = body(argument)
+            if rules.isStrict, argument.isFinite, !result.isFinite {
+                throw Failure("the function has no finite result for \(values[0].sample)")
+            }
+            return .double(result)
         }
     }
 
@@ -55,18 +60,24 @@ extension Function {
         return .decimal(number)
     }
 
-    /// Halves go upwards, also negative ones. A double is rounded as it is written.
-    private static func round(_ values: [SQLValue]) throws(Failure) -> SQLValue {
+    /// In ksqlDB's dialect halves go upwards, also negative ones. In PostgreSQL's they go away from zero, and those of
+    /// a typed double go to the even number. A double is rounded as it is written.
+    private static func round(_ values: [SQLValue], _ rules: Rules) throws(Failure) -> SQLValue {
         let places = values.count == 1 ? 0 : min(max(try values[1].whole(), -99), 99)
+        let rule: SQLDecimal.Rounding = rules.isStrict ? .nearest : .halvesUp
         if case .decimal(let number) = values[0] {
-            return try decimal(number.rounded(to: min(places, number.scale), .halvesUp))
+            return try decimal(number.rounded(to: min(places, number.scale), rule))
         }
-        let double = try values[0].number()
-        guard let written = values[0].exact ?? SQLDecimal(double.description) else {
+        var double = try values[0].number()
+        if rules.isStrict, !rules.isUntyped, values.count == 1 { double.round(.toNearestOrEven) }
+        // Arithmetic on doubles can just miss a half that decimals would hit. Fifteen digits hide that error.
+        let hidesError = rules.isStrict && abs(double) < 1e9 && places <= 5
+        let short = hidesError ? SQLDecimal(double, digits: 15) : nil
+        guard let written = values[0].exact ?? short ?? SQLDecimal(double.description) else {
             // It is not finite, has no fraction, or is tiny.
             return abs(double) < 1 && places < 20 ? (values.count == 1 ? 0 : 0.0) : values[0]
         }
-        guard let rounded = written.rounded(to: min(places, written.scale), .halvesUp) else {
+        guard let rounded = written.rounded(to: min(places, written.scale), rule) else {
             throw .overflow
         }
         if values.count == 2, case .double = values[0] { return .double(rounded.double) }

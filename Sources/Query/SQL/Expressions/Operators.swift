@@ -73,22 +73,20 @@ extension Expression.Arithmetic {
     }
 
     private func requireDivisor(isZero: Bool) throws(Failure) {
-        if isZero, self == .divide || self == .remainder { throw Failure("division by zero") }
+        if isZero, self == .divide || self == .remainder { throw .divisionByZero }
     }
 }
 
 extension Expression.Comparison {
-    /// False if either is null.
-    func holds(_ left: SQLValue, _ right: SQLValue) throws(Failure) -> Bool {
-        if left.isNull || right.isNull { return false }
-        let order = try left.compare(right)
+    /// - Parameter order: below, at or above 0.
+    @inline(__always) func holds(for order: Int) -> Bool {
         switch self {
-        case .equal: return order == 0
-        case .unequal: return order != 0
-        case .less: return order < 0
-        case .atMost: return order <= 0
-        case .greater: return order > 0
-        case .atLeast: return order >= 0
+        case .equal: order == 0
+        case .unequal: order != 0
+        case .less: order < 0
+        case .atMost: order <= 0
+        case .greater: order > 0
+        case .atLeast: order >= 0
         }
     }
 
@@ -124,17 +122,18 @@ extension SQLValue {
         if family == other.family { return order(other) }
         switch (self, other) {
         case (.time, .string): return order(try SQLType.time.cast(other))
-        case (.date, .string), (.date, .timestamp), (.timestamp, .string), (.timestamp, .integer):
-            return SQLValue.integer(try instant()).order(.integer(try other.instant()))
-        case (.string, .time), (.string, .date), (.timestamp, .date), (.string, .timestamp),
-            (.integer, .timestamp):
+        case (.date, .string): return try exactTimestamp().compare(other)
+        case (_, .string) where Instant(self) != nil, (_, .date) where Instant(self) != nil,
+            (_, .integer) where Instant(self) != nil:
+            return order(try other.exactTimestamp())
+        case (.string, .time), (.string, .date),
+            (.string, _) where Instant(other) != nil,
+            (.date, _) where Instant(other) != nil, (.integer, _) where Instant(other) != nil:
             return -(try other.compare(self))
         case (.object, .string) where Interval(self) != nil:
             return order(try Coercion.interval.apply(other))
         case (.string, .object) where Interval(other) != nil: return -(try other.compare(self))
-        default:
-            throw Failure(
-                "\(sample) cannot be compared with \(other.sample); use CAST on one of them")
+        default: throw .incomparable(self, other)
         }
     }
 
@@ -180,7 +179,7 @@ extension SQLValue {
             case .timestamp(let number), .integer(let number): number
             case .date(let days): days.magnitude < 1 << 32 ? days * millisecondsInDay : nil
             case .string(let text): CivilTime.parse(text)
-            default: nil
+            default: Instant(self)?.milliseconds
             }
         guard let milliseconds, milliseconds.magnitude < 1 << 55 else {
             throw .expected("a time such as '2024-05-01T10:30:00', or its milliseconds,", self)

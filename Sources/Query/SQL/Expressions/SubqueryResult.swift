@@ -9,11 +9,16 @@ final class SubqueryResult {
     /// Of a source that is mentioned more than once.
     private(set) var rows: [SQLRow] = []
     private var rowCount = 0
+    private let rules: Rules
+    /// The keys of its values.
     private var values: Set<SQLValue> = []
     /// The first value of each family, without null.
     private var examples: [SQLValue] = []
 
-    init(for use: Subquery.Use?) { self.use = use }
+    init(for use: Subquery.Use?, _ rules: Rules) {
+        self.use = use
+        self.rules = rules
+    }
 
     /// Returns by how many bytes it has grown.
     func add(_ row: SQLRow, at place: TextPlace) throws(SQLError) -> Int {
@@ -32,9 +37,9 @@ final class SubqueryResult {
                 "this subquery stands for one value, and gives several rows; use IN, an aggregate or LIMIT 1",
                 at: place)
         }
-        guard use != .existence, let value = row.values.first, values.insert(value).inserted else {
-            return 0
-        }
+        guard use != .existence, let value = row.values.first,
+            values.insert(rules.key(value)).inserted
+        else { return 0 }
         if !value.isNull, !examples.contains(where: { $0.family == value.family }) {
             examples.append(value)
         }
@@ -60,15 +65,17 @@ final class SubqueryResult {
     private func contains(_ value: SQLValue, _ work: WorkBudget) throws(Failure) -> SQLValue {
         if rowCount == 0 { return false }
         if value.isNull { return .null }
-        if values.contains(value) { return true }
-        for example in examples where example.family != value.family {
+        let isFound = values.contains(rules.key(value))
+        if isFound, !rules.isStrict { return true }
+        for example in examples where !rules.canHash(value, with: example) {
             // This throws unless the two are times in different forms, which a hash cannot match.
-            _ = try value.compare(example)
+            _ = try rules.compare(value, example)
             try work.take(steps: 256 * values.count)
-            for other in values where other.family == example.family {
-                if (try? value.compare(other)) == 0 { return true }
+            if values.contains(where: { (try? rules.holds(value, .equal, $0)) == true }) {
+                return true
             }
         }
+        if isFound { return true }
         return values.contains(.null) ? .null : false
     }
 }

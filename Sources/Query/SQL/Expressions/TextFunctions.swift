@@ -9,11 +9,14 @@ extension Function {
             values throws(Failure) in
             try joined(values[...], separator: "")
         }.orBytes,
+        "||": Function(1...Int.max, .ofText { ([$0], $0) }, concatenated).orBytes,
         "CONCAT_WS": Function(2...Int.max, .ofText { ([$0], $0) }, takesNulls: true) {
             values throws(Failure) in
             values[0].isNull ? .null : try joined(values.dropFirst(), separator: values[0].text())
         }.orBytes,
-        "SUBSTRING": Function(2...3, .ofText { ([$0, .int], $0) }, substring).orBytes,
+        "SUBSTRING": ruled(2...3, .ofText { ([$0, .int], $0) }) { values, rules throws(Failure) in
+            try rules.isStrict ? substr(values) : substring(values)
+        }.orBytes,
         "REPLACE": Function(3...3, .of(.string, gives: .string), replace).whenTyped {
             values, _, usual throws(Failure) in
             guard values[1] == "" else { return try usual(values) }
@@ -29,7 +32,9 @@ extension Function {
             2...4, .of(.string, .string, .int, gives: .int), takesNulls: true, position),
         "MASK": Function(1...5, .of(.string, gives: .string), takesNulls: true, mask),
         "LPAD": padding(atStart: true), "RPAD": padding(atStart: false),
-        "INITCAP": changing(capitalized),
+        "INITCAP": ruled(1...1, .of(.string, gives: .string)) { values, rules throws(Failure) in
+            try .text(capitalized(values[0].text(), afterSpacesOnly: !rules.isStrict))
+        },
     ]
 
     /// Lets a function of strings take declared bytes, each of which it sees as one scalar.
@@ -107,15 +112,35 @@ extension Function {
         return half + half + (count.isMultiple(of: 2) ? "" : text)
     }
 
-    /// Drops the spaces before the first word.
-    private static func capitalized(_ text: String) -> String {
-        func isSpace(_ scalar: Unicode.Scalar) -> Bool {
-            scalar == " " || (9...13).contains(scalar.value)
+    /// PostgreSQL's `||`. None of the values is null.
+    private static func concatenated(_ values: [SQLValue]) throws(Failure) -> SQLValue {
+        let isNested = { (value: SQLValue) in ["ARRAY", "STRUCT"].contains(value.typeName) }
+        guard let nested = values.first(where: isNested) else {
+            return try joined(values.map { .string($0.plainText) }[...], separator: "")
+        }
+        guard case let arrays = values.compactMap({ try? $0.elements() }),
+            arrays.count == values.count
+        else {
+            throw Failure(
+                "|| takes either texts or arrays, and has \(nested.sample); use ARRAY_APPEND, or CONCAT for text"
+            )
+        }
+        return .array(Array(arrays.joined()))
+    }
+
+    /// - Parameter afterSpacesOnly: as ksqlDB does it, which also drops the spaces before the first word.
+    private static func capitalized(_ text: String, afterSpacesOnly: Bool) -> String {
+        func endsWord(_ scalar: Unicode.Scalar) -> Bool {
+            afterSpacesOnly
+                ? scalar == " " || (9...13).contains(scalar.value)
+                : !scalar.properties.isAlphabetic && scalar.properties.numericType == nil
         }
         var (result, beginsWord) = ("", true)
-        for scalar in text.lowercased().unicodeScalars.drop(while: isSpace) {
+        for scalar in text.lowercased().unicodeScalars.drop(while: {
+            afterSpacesOnly && endsWord($0)
+        }) {
             result += beginsWord ? scalar.properties.uppercaseMapping : String(scalar)
-            beginsWord = isSpace(scalar)
+            beginsWord = endsWord(scalar)
         }
         return result
     }

@@ -17,7 +17,7 @@ extension Expression.Arithmetic {
             return try span.scaled { $0 * factor }.value
         case (let span?, .divide, nil):
             guard let divisor = right.double else { return nil }
-            if divisor == 0 { throw Failure("division by zero") }
+            if divisor == 0 { throw .divisionByZero }
             return try span.scaled { $0 / divisor }.value
         case (nil, .add, nil), (nil, .subtract, nil): return try apply(withoutInterval: left, right)
         default: return nil
@@ -56,7 +56,8 @@ extension Expression.Arithmetic {
         if case .time(let start) = time {
             return .time((start &+ span.milliseconds).floorDivided(by: millisecondsInDay).remainder)
         }
-        return try SQLType.timestamp.cast(.timestamp(span.added(to: time.instant())))
+        let moved = try SQLValue.timestamp(span.added(to: time.instant())).instant()
+        return Instant(milliseconds: moved, nanoseconds: Instant(time)?.nanoseconds ?? 0).value
     }
 
     /// The type of the result for declared columns; nil unless the operands are such times or intervals.

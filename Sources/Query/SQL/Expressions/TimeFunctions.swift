@@ -61,6 +61,12 @@ extension Function {
         return Function(letters == nil ? 2...3 : 2...2, signature) {
             literals, surroundings throws(Failure) in
             let patterns = LastResult<TimePattern> { text throws(Failure) in
+                if surroundings.rules.isStrict, isForPostgres(text) {
+                    throw Failure(
+                        "D is the day of the year here; write dd for the day of the month and EEE for the "
+                            + "weekday, or use TO_CHAR and TO_DATE, which take PostgreSQL's patterns"
+                    )
+                }
                 let pattern = try TimePattern(written: text, dialect)
                 if let letters, !pattern.hasOnly(letters) {
                     throw Failure("a pattern for a \(type) has only the letters \(letters)")
@@ -77,6 +83,18 @@ extension Function {
                 return try body(values[0], patterns.value(for: values[1]), zone, surroundings)
             }
         }
+    }
+
+    /// Whether it has the day of the year beside a month, or within `Dy` or `Day`.
+    private static func isForPostgres(_ pattern: String) -> Bool {
+        let pieces = pattern.split(separator: "'", omittingEmptySubsequences: false)
+        let letters = stride(from: 0, to: pieces.count, by: 2).map { pieces[$0] }.joined(
+            separator: " ")
+        let beginsName = zip(letters, letters.dropFirst()).contains {
+            $0 == "D" && "ay".contains($1)
+        }
+        return beginsName
+            || letters.contains("D") && letters.contains("M") && !letters.contains("d")
     }
 
     static func zone(_ name: String, _ files: any FileSystem) throws(Failure)

@@ -56,8 +56,9 @@ extension TypeLayout {
         case (.binary(let bytes), .bytes), (.uuid(let bytes, _), .bytes): return .bytes(bytes)
         case (.binary(let bytes), .string): return Bytes(bytes).text.map(SQLValue.string)
         case (.uuid(_, let text), .string): return .string(text)
-        // As in ksqlDB, it keeps its bits. Such numbers are mostly hashes, and their records must not be left out.
-        case (.unsigned(let number), .bigint): return .integer(Int64(bitPattern: number))
+        // As in ksqlDB, it keeps its bits.
+        case (.unsigned(let number), .bigint) where !keepsUnsigned:
+            return .integer(Int64(bitPattern: number))
         case (.unsigned(let number), _) where type != .bytes:
             return ScalarText.value(String(number), as: type)
         case (.fineTime(let number, let units), .time),

@@ -12,6 +12,8 @@ final class TypeLayout: Sendable {
     /// What one such struct takes of a `MemberAllowance`.
     let cost: Int
     let isAvro: Bool
+    /// As in `SQLFormat`.
+    let keepsUnsigned: Bool
     let hints: HintTables?
 
     private let names: [[UInt8]]
@@ -19,8 +21,12 @@ final class TypeLayout: Sendable {
     /// Positions by the hash of their names, with linear probing. -1 is free, and most slots are.
     private let slots: [Int]
 
-    init(_ type: SQLType, isAvro: Bool, hints: SchemaHints = SchemaHints()) {
+    init(
+        _ type: SQLType, isAvro: Bool, keepsUnsigned: Bool = false,
+        hints: SchemaHints = SchemaHints()
+    ) {
         self.type = type
+        self.keepsUnsigned = keepsUnsigned
         self.isAvro = isAvro
         let parts: [SQLType]
         switch type {
@@ -28,7 +34,9 @@ final class TypeLayout: Sendable {
         case .array(let inner), .map(let inner): (fields, parts) = ([], [inner])
         default: (fields, parts) = ([], [])
         }
-        children = parts.enumerated().map { TypeLayout($1, isAvro: isAvro, hints: hints[part: $0]) }
+        children = parts.enumerated().map {
+            TypeLayout($1, isAvro: isAvro, keepsUnsigned: keepsUnsigned, hints: hints[part: $0])
+        }
         self.hints = HintTables(hints, for: type, fieldCount: fields.count)
         cost = fields.reduce(0) { $0 + 1 + $1.nameSize }
         let texts = fields.map { isAvro ? $0.avroName : $0.name }

@@ -13,7 +13,6 @@ extension Binder {
             "ORDER BY": !written.orderings.isEmpty, "DISTINCT": written.isDistinct,
             "a windowed input": sources.contains { $0.window != nil },
             "a window on a table": sources[0].isTable && written.window != nil,
-            "a join that begins with a table": sources[0].isTable && sources.count > 1,
             "PARTITION BY on a table": makesTable && !partitioning.isEmpty,
             "EXPLODE on a table": makesTable
                 && written.expressions.contains { $0.first { $0.kind == .call("EXPLODE") } != nil },
@@ -48,7 +47,8 @@ extension Binder {
                 return groups.contains { $0.expression.matches(item) }
                     || DeclaredSource.windowFields.contains { $0.name == item.columnName }
             }
-            guard case .declared(0, let index, _) = item.kind else { return false }
+            let own = joinKeys.first { $0.key.expression.matches(item) }?.probe.expression ?? item
+            guard case .declared(0, let index, _) = own.kind else { return false }
             return index < sources[0].keyCount || item.isStoredWindowBound
         }
     }
@@ -57,11 +57,12 @@ extension Binder {
     ///
     /// - Parameter counts: one for each source.
     func joinedTable(readBeyond counts: [Int]) -> DeclaredSource? {
-        zip(sources.indices, counts).dropFirst().first { index, count in
-            guard sources[index].isTable, sources[index].columns.count > count else { return false }
+        zip(sources.indices, counts).first { index, count in
+            guard sources.count > 1, sources[index].isTable, sources[index].columns.count > count
+            else { return false }
             var narrowed = sources
             narrowed[index].columns.removeSubrange(count...)
-            let other = try? Binder(written, sources: narrowed, isStreaming: true)
+            let other = try? Binder(written, sources: narrowed, rules, isStreaming: true)
             return other?.items.count != items.count
         }.map { sources[$0.0] }
     }
@@ -80,6 +81,10 @@ extension Binder {
                     at: join.condition.place)
             }
             return
+        }
+        guard !sources[0].isTable else {
+            throw SQLError(
+                "a table can be joined only with tables; put the stream first", at: place)
         }
         guard index == 0 else {
             throw .unsupported("a join with a stream after another join", at: place)
@@ -168,6 +173,13 @@ extension Binder {
         if !partitioning.isEmpty {
             return partitioning.count == 1 && partitioning[0].type == nil
                 ? [] : partitioning.map(part)
+        }
+        if sources[0].isTable {
+            return try (0..<sources[0].keyCount).map { index throws(SQLError) in
+                let (choices, value, name) = part(try column(index, of: 0, at: written.place))
+                let equal = joinKeys.filter { $0.probe.expression.matches(value.expression) }
+                return (choices + equal.map(\.key.expression), value, name)
+            }
         }
         if let key = unnamedJoinKey { return [([key.value.expression], key.value, key.name)] }
         guard let last = joinKeys.last else {

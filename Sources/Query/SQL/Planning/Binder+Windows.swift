@@ -15,7 +15,7 @@ extension Binder {
         let arguments = Array(typed.prefix(call.argumentCount))
         try Self.requireMeasurable(call, typed)
         let plain = try Expression(call.callKind, call.parts(of: node).arguments, at: node.place)
-        switch try call.work(for: plain) {
+        switch try call.work(for: plain, rules) {
         case .function(let function):
             let type = try Self.type(of: function, arguments, converting: &operands)
             return try TypedExpression(node.kind, operands, type, at: node.place)
@@ -33,7 +33,9 @@ extension Binder {
             let result = try TypedExpression(node.kind, operands, type, at: node.place)
             let isSum = aggregate.aggregate == .sum || plain.statistic?.measure == .sum
             guard isSum, type != .interval else { return result }
-            return try TypedExpression(.cast(type), [result.expression], type, at: node.place)
+            var sum = try TypedExpression(.cast(type), [result.expression], type, at: node.place)
+            sum.isNumeric = rules.isStrict && argument == .bigint
+            return sum
         }
     }
 

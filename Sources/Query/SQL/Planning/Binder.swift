@@ -14,6 +14,7 @@ final class Binder {
 
     let written: Select
     let sources: [DeclaredSource]
+    let rules: Rules
     private let aliases: [String]
     private let fields: [[SQLField]]
     private let names: [[String]]
@@ -38,11 +39,12 @@ final class Binder {
 
     /// - Parameter subqueries: the columns of each.
     init(
-        _ select: Select, sources: [DeclaredSource], isStreaming: Bool,
+        _ select: Select, sources: [DeclaredSource], _ rules: Rules, isStreaming: Bool,
         subqueries: [Subquery: [SQLField]] = [:], budget: TypingBudget = TypingBudget(),
         queries: BoundQueries? = nil
     ) throws(SQLError) {
         self.queries = queries
+        self.rules = rules
         self.subqueries = subqueries
         self.budget = budget
         (written, bound, self.sources, self.isStreaming) = (select, select, sources, isStreaming)
@@ -98,7 +100,7 @@ final class Binder {
                 topic: Name(found.0.topic, isQuoted: true), place: written.place,
                 isTable: found.0.isTable && !isStreaming, alias: Name(found.1, isQuoted: true),
                 query: written.query, branches: written.branches, function: written.function,
-                arguments: written.arguments)
+                arguments: written.arguments, size: written.size)
         }
         _ = try Columns(all, declared: sources)
         bound.source = all.first
@@ -207,7 +209,7 @@ final class Binder {
         -> TypedExpression
     {
         let typer = Typer(
-            lookUp: { [self] node throws(SQLError) in try lookUp(node, in: scope) },
+            rules: rules, lookUp: { [self] node throws(SQLError) in try lookUp(node, in: scope) },
             isRecordTime: { ["ROWTIME", "WINDOWSTART", "WINDOWEND"].contains($0.columnName) },
             budget: budget, subqueries: subqueries)
         return try typer.check(expression)
@@ -227,7 +229,7 @@ final class Binder {
         let outer = operands.suffix(query.outerColumnCount)
         let fields = try queries?.bind(query, outer: outer.map(\.type)) ?? []
         let typer = Typer(
-            lookUp: { _ in nil }, isRecordTime: { _ in false }, budget: budget,
+            rules: rules, lookUp: { _ in nil }, isRecordTime: { _ in false }, budget: budget,
             subqueries: [query: fields])
         let whole = try typer.subquery(node, query, use, operands.dropLast(outer.count))
         return try TypedExpression(
@@ -273,7 +275,7 @@ final class Binder {
             node.operands.first ?? Expression(literal: true, at: node.place), in: .rows)
         let kept =
             node.statistic?.measure == .object ? try check(node.operands[1], in: .rows) : argument
-        guard let type = try AggregateCall(aggregate, node).resultType(for: kept.type) else {
+        guard let type = try AggregateCall(aggregate, node, rules).resultType(for: kept.type) else {
             throw SQLError(
                 "\(node.statistic?.title ?? aggregate.rawValue) does not take the type \(argument.type?.description ?? "NULL"); use CAST",
                 at: node.place)
@@ -293,7 +295,9 @@ final class Binder {
         let isSum = aggregate == .sum || node.statistic?.measure == .sum
         return TypedExpression(
             expression: isSum && type != .interval
-                ? try Expression(.cast(type), [call], at: node.place) : call, type: type)
+                ? try Expression(.cast(type), [call], at: node.place) : call, type: type,
+            isNumeric: rules.isStrict && type == .bigint
+                && (isSum ? argument.type == .bigint : aggregate != .count && argument.isNumeric))
     }
 
     private func places(of name: Name, in candidates: Range<Int>) -> [(source: Int, index: Int)] {
@@ -380,7 +384,10 @@ final class Binder {
             index < fields[source].count - DeclaredSource.placeFields.count
             ? .declared(source: source, index: index, name: field.name)
             : .column(qualifier: Name(aliases[source], isQuoted: true), name: Name(field.name))
-        return TypedExpression(expression: try Expression(kind, at: place), type: field.type)
+        let inner = written.sources[source].query.flatMap { queries?.binders[$0] }
+        return TypedExpression(
+            expression: try Expression(kind, at: place), type: field.type,
+            isNumeric: inner?.items.dropFirst(index).first?.value.isNumeric ?? false)
     }
 
     // MARK: Items

@@ -6,7 +6,7 @@ struct BoundStatement {
     let subqueries: [Subquery: Binder]
 
     /// nil if it reads topics.
-    init?(_ select: Select, in catalog: SQLCatalog) throws(SQLError) {
+    init?(_ select: Select, in catalog: SQLCatalog, _ rules: Rules) throws(SQLError) {
         let stored = select.storedSources
         guard let first = stored.lazy.compactMap(catalog.source).first else { return nil }
         if let topic = stored.first(where: { catalog.source($0) == nil }) {
@@ -15,7 +15,7 @@ struct BoundStatement {
                     + "or write \(first.topic.enclosed(in: "'")) to read both as topics",
                 at: topic.place)
         }
-        let queries = BoundQueries(catalog, model: first)
+        let queries = BoundQueries(catalog, model: first, rules)
         for query in select.allSubqueries where !query.isCorrelated {
             _ = try queries.bind(query, outer: [])
         }
@@ -30,11 +30,13 @@ final class BoundQueries {
     private let catalog: SQLCatalog
     /// It lends its formats to the sources that are not stored.
     private let model: DeclaredSource
+    private let rules: Rules
     private let budget = TypingBudget()
     private var fields: [Subquery: [SQLField]] = [:]
     private(set) var binders: [Subquery: Binder] = [:]
 
-    init(_ catalog: SQLCatalog, model: DeclaredSource) {
+    init(_ catalog: SQLCatalog, model: DeclaredSource, _ rules: Rules) {
+        self.rules = rules
         self.catalog = catalog
         self.model = model
     }
@@ -78,7 +80,8 @@ final class BoundQueries {
             throw .unsupported("PARTITION BY with a subquery", at: term.place)
         }
         let binder = try Binder(
-            select, sources: sources, isStreaming: select.emitPlace != nil, subqueries: fields,
+            select, sources: sources, rules, isStreaming: select.emitPlace != nil,
+            subqueries: fields,
             budget: budget, queries: self)
         if select.emitPlace != nil, select.isGrouped { try binder.requireStreamable() }
         if let term = select.partitioning.first, binder.makesTable {
@@ -97,7 +100,7 @@ final class BoundQueries {
         var before = Select(place: select.place, source: sources.isEmpty ? nil : select.source)
         before.joins = Array(select.joins.prefix(max(sources.count - 1, 0)))
         let binder = try Binder(
-            before, sources: sources, isStreaming: false, subqueries: fields, budget: budget,
+            before, sources: sources, rules, isStreaming: false, subqueries: fields, budget: budget,
             queries: self)
         return try arguments.map { argument throws(SQLError) in try binder.checkInRows(argument) }
     }

@@ -17,20 +17,37 @@ struct Field {
         }
     }
 
+    /// The last stage that reads a field. Later stages get only the fields that they need.
+    enum Use: Comparable {
+        /// None does. A name was taken for another source's, so no record may have it.
+        case absence
+        case filter
+        /// The key by which its source is held for a join.
+        case key
+        case row
+    }
+
     let kind: Kind
     let slot: Int
+    var use = Use.row
 }
 
 /// Gives each column that a query names a slot in its rows.
 ///
-/// A topic declares nothing, so any name may be a column. In a join, a name without a qualifier is looked for in the
-/// records of each source. The slots of declared sources are their whole rows, one after another.
+/// A topic declares nothing, so any name may be a column. In a join, a name without a qualifier belongs to the one source
+/// that is known to have it. Otherwise it is looked for in the records of each source. The slots of declared sources are their whole rows, one after another.
 final class Columns {
     /// A member that the query names, and the slots that would have it.
     struct Mention {
         let name: Name
         let place: TextPlace
         let slots: [Int]
+    }
+
+    struct Absence {
+        let name: Name
+        let source: Int
+        let slot: Int
     }
 
     fileprivate static let builtIn: KeyValuePairs<String, Field.Kind> = [
@@ -44,15 +61,22 @@ final class Columns {
     let names: [String]
     /// `*` stands for the sources at these indexes.
     let shownSources: [Int]
+    private let written: [Select.Source]
     private let functions: [RowFunction?]
+    /// The columns of USING, which several sources have.
+    var sharedNames: [Name] = []
+    /// The stage whose expressions are being compiled.
+    var use = Field.Use.row
     /// A name without a qualifier is looked for in so many of the first sources.
     var visibleCount: Int
     private(set) var fields: [[Field]]
     private(set) var mentions: [Mention] = []
+    private(set) var absences: [Absence] = []
     private(set) var innerMembers: [InnerMember] = []
     private(set) var slotCount = 0
 
     init(_ sources: [Select.Source], declared: [DeclaredSource] = []) throws(SQLError) {
+        written = sources
         names = sources.map(\.name)
         shownSources = sources.indices.filter { !sources[$0].isHidden }
         functions = sources.map(\.function)
@@ -66,7 +90,8 @@ final class Columns {
             let own = source.rowFields.indices.dropLast(DeclaredSource.placeFields.count).map(
                 Field.Kind.declared)
             for kind in own + [.time, .partition, .offset] {
-                fields[index].append(Field(kind: kind, slot: try newSlot(at: sources[index].place)))
+                let slot = try newSlot(at: sources[index].place)
+                fields[index].append(Field(kind: kind, slot: slot, use: .filter))
             }
         }
         for case (let index, let function?) in functions.enumerated() where declared.isEmpty {
@@ -102,10 +127,31 @@ final class Columns {
                 "there is no column \(name.text); there are "
                     + known.map(\.text.text).joined(separator: ", "), at: place)
         }
-        if let known = fields[source].first(where: { $0.kind == kind }) { return known.slot }
-        fields[source].append(Field(kind: kind, slot: try newSlot(at: place)))
+        if let known = fields[source].firstIndex(where: { $0.kind == kind }) {
+            fields[source][known].use = max(fields[source][known].use, use)
+            return fields[source][known].slot
+        }
+        fields[source].append(Field(kind: kind, slot: try newSlot(at: place), use: use))
         return slotCount - 1
     }
+
+    /// The query fails if a record of this topic or subquery has the name.
+    func presumeAbsent(_ name: Name, in source: Int) throws(SQLError) {
+        if functions[source] != nil
+            || absences.contains(where: { ($0.name, $0.source) == (name, source) })
+        {
+            return
+        }
+        let usual = exchange(&use, with: .absence)
+        defer { use = usual }
+        absences.append(
+            Absence(
+                name: name, source: source,
+                slot: try slot(of: .member(name), in: source, at: written[source].place)))
+    }
+
+    /// False for ROWTIME and the like.
+    static func isMember(_ name: Name) -> Bool { kind(of: name) == .member(name) }
 
     private static func kind(of name: Name) -> Field.Kind {
         builtIn.first { name.resembles($0.key) }?.value ?? .member(name)
@@ -132,8 +178,23 @@ final class Columns {
         }
         let kind = Self.kind(of: qualifier ?? name)
         let open = openSources
-        let isAnywhere = if case .member = kind { open.count > 1 } else { false }
-        return (isAnywhere ? nil : open.first ?? 0, kind, inner)
+        guard case .member(let member) = kind, open.count > 1 else {
+            return (open.first ?? 0, kind, inner)
+        }
+        let owners = open.filter {
+            written[$0].knownNames == nil || written[$0].isKnownToHave(member)
+        }
+        let isShared = sharedNames.contains { $0.resembles(member.text.text) }
+        let isOwned = owners.count == 1 && written[owners[0]].knownNames != nil && !isShared
+        return (isOwned ? owners[0] : nil, kind, inner)
+    }
+
+    /// The sources that an expression may read.
+    func sources(of expression: Expression) -> Set<Int> {
+        guard let target = target(of: expression) else {
+            return expression.operands.reduce(into: []) { $0.formUnion(sources(of: $1)) }
+        }
+        return target.source.map { [$0] } ?? Set(openSources)
     }
 
     /// nil for an expression that is not a column.
@@ -159,6 +220,12 @@ final class Columns {
                 mentions.append(Mention(name: name, place: column.place, slots: slots))
             }
             if slots.count > 1 { read = only(name, among: slots) }
+            // Only the first records have shown that the other sources lack it.
+            if let source, column.bareName != nil || inner != nil {
+                for other in openSources where other != source {
+                    try presumeAbsent(name, in: other)
+                }
+            }
         }
         guard let inner else { return read }
         return { [read, member = innerMember(inner, at: column.place)] row throws(Failure) in

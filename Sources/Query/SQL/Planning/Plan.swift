@@ -7,13 +7,14 @@ struct Clause {
     /// What it draws on, together with the other clauses of its stage.
     var work = WorkBudget()
     var inColumns = ColumnExpression.undecided
+    /// For EXPLAIN; nil if the planner has made it up.
+    var written: Expression?
 }
 
-/// Passes on the failures of parts of expressions, which become null while the rest is computed, and their surprises.
+/// Passes on the failures of parts of expressions, which become null while the rest is computed.
 final class PartFailures {
     /// Whoever runs the plan sets it.
     var note: (Failure, TextPlace) -> Void = { _, _ in }
-    var noteSurprise: (Surprise, SQLValue, TextPlace) -> Void = { _, _, _ in }
 }
 
 /// A query that is ready to run. Records pass its stages in the order of these properties.
@@ -27,21 +28,24 @@ struct Plan {
         var arguments: [Clause] = []
         /// It gives the rows of a lateral subquery.
         var result: SubqueryResult?
+        /// In a join, the conditions that read only this source. A row that fails one is neither held nor joined.
+        var filters: [Clause] = []
     }
 
-    /// The source at the same index plus one is held in memory by its keys.
+    /// Its source is held in memory by its keys.
     struct Join {
-        let isLeft: Bool
-        /// Of the sources before it, and of its own.
-        let probes: [Clause], keys: [Clause]
-        let conditions: [Clause]
+        let source: Int
+        var isLeft = false
         var isRight = false
         /// Whether its source is not held, because its rows depend on the sources before it.
         var isLateral = false
-        /// These parts of WHERE read only earlier sources. A row that fails one starts no series.
-        var guards: [Clause] = []
-        /// The rows of its source must have nothing in these slots.
-        var presumed: [(name: Name, slot: Int)] = []
+        /// Of the sources that have been joined before it, and of its own.
+        var probes: [Clause] = []
+        var keys: [Clause] = []
+        /// What else two rows must satisfy to match.
+        var conditions: [Clause] = []
+        /// After a left join: what its rows must satisfy, also those without a partner.
+        var filters: [Clause] = []
     }
 
     /// Turns rows into rows of the keys, the window's start and end, and the results of the calls.
@@ -66,17 +70,21 @@ struct Plan {
     }
 
     let place: TextPlace
+    let rules: Rules
     let partFailures = PartFailures()
     /// For the expressions up to the grouping, and for those of the result.
     let rowWork = WorkBudget(), resultWork = WorkBudget()
     var sources: [Source] = []
     var slotCount = 0
     var mentions: [Columns.Mention] = []
+    var absences: [Columns.Absence] = []
     var innerMembers: [InnerMember] = []
     /// Whether the first source's records without a value are left out.
     var dropsTombstones = false
     /// What the filter says about the keys of the first source, if that is a declared table.
     var keyFilters: [Clause] = []
+    /// The source that is not held. Its rows pass through the joins, in their order here.
+    var streamedSource = 0
     var joins: [Join] = []
     var filter: Clause?
     /// Each slot gets the elements of its array in turn.
@@ -96,13 +104,21 @@ struct Plan {
     var limit = Int.max
     /// How many rows are skipped before the limit counts.
     var offset = 0
-    /// Whether its rows are the statement's result, and may have intervals that must become text.
-    var showsIntervals = false
+    /// Whether its values may be intervals, or times finer than milliseconds.
+    var hasInnerValues = false
+    /// Whether its rows are the statement's result, and may have such values, which `SQLValue.shown` converts.
+    var showsInnerValues = false
     /// The sources whose timestamps a join compares.
     var needsTimes: Set<Int> = []
     var follows = false
     /// Whether the filter says from which time or offset on it wants records.
     var hasStart = false
+
+    /// The sources in the order in which they are read: the held ones, and then the streamed one.
+    var readingOrder: [Int] {
+        joins.reversed().filter { !$0.isLateral }.map(\.source)
+            + (sources.isEmpty ? [] : [streamedSource])
+    }
 
     /// Walks the explosions' arrays side by side. A shorter one goes on with nulls.
     func explode<Thrown>(

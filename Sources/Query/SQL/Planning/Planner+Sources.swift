@@ -1,165 +1,6 @@
 internal import ApusPrimitives
 
-extension Select {
-    /// Each join recurses once.
-    private static let mostJoins = 16
-
-    func requireFewJoins() throws(SQLError) {
-        guard let excess = joins.dropFirst(Self.mostJoins).first else { return }
-        throw SQLError("a query may have at most \(Self.mostJoins) joins", at: excess.source.place)
-    }
-}
-
 extension Planner {
-    // MARK: Joins
-
-    func planJoins() throws(SQLError) {
-        try select.requireFewJoins()
-        defer { columns.visibleCount = columns.names.count }
-        for (index, join) in select.joins.enumerated() {
-            columns.visibleCount = index + 2
-            plan.joins.append(try planJoin(join, source: index + 1))
-            for name in select.source?.function?.presumedNames ?? []
-            where join.source.function == nil {
-                if declared.isEmpty {
-                    let slot = try columns.slot(
-                        of: .member(name), in: index + 1, at: join.source.place)
-                    plan.joins[index].presumed.append((name, slot))
-                } else if name.index(amongDeclared: declared[index + 1].columns.map(\.name)) != nil
-                {
-                    throw .presumedWrongly(name, in: join.source)
-                }
-            }
-        }
-    }
-
-    private var keepsRightRows: Bool { select.joins.contains(where: \.isRight) }
-
-    private func planJoin(_ join: Select.Join, source own: Int) throws(SQLError) -> Plan.Join {
-        let unclear = join.condition.first { node in
-            columns.target(of: node).map { $0.source ?? .max > own } ?? false
-        }
-        if let unclear {
-            throw SQLError(
-                "in ON, write each column with this source or an earlier one, as in \(columns.names[own]).id",
-                at: unclear.place)
-        }
-        let isLateral =
-            join.source.arguments.contains { $0.first { $0.columnName != nil } != nil }
-            || join.source.query?.isCorrelated == true
-        if isLateral, join.isRight {
-            throw SQLError(
-                "the source of a RIGHT or FULL JOIN cannot read the sources before it",
-                at: join.source.place)
-        }
-        var (probes, keys, conditions) = ([Clause](), [Clause](), [Clause]())
-        for name in join.sharedColumns {
-            let (probe, key) = try sides(sharing: name, in: join, source: own)
-            guard !isLateral else {
-                throw .unsupported("USING with a lateral source", at: probe.place, "use ON")
-            }
-            probes.append(probe)
-            keys.append(key)
-        }
-        for condition in join.condition.conjuncts where condition.literal != true {
-            if !isLateral, let (probe, key) = sides(of: condition, joining: own) {
-                keys.append(try ofRows(key))
-                probes.append(try ofRows(probe))
-            } else {
-                conditions.append(try ofRows(condition: condition))
-            }
-        }
-        if keys.isEmpty, !isLateral, !join.isLeft, !keepsRightRows {
-            // WHERE still checks its equalities, and reports their surprises. Its names may mean any source.
-            columns.visibleCount = columns.names.count
-            let watches = exchange(&watchesSurprises, with: false)
-            defer { watchesSurprises = watches }
-            for condition in select.filter?.conjuncts ?? [] {
-                guard let (probe, key) = sides(of: condition, joining: own) else { continue }
-                keys.append(try ofRows(key))
-                probes.append(try ofRows(probe))
-            }
-        }
-        if let span = join.within {
-            plan.needsTimes.formUnion([0, own])
-            conditions.append(try nearness(span, of: own, at: join.source.place))
-        }
-        return Plan.Join(
-            isLeft: join.isLeft, probes: probes, keys: keys, conditions: conditions,
-            isRight: join.isRight, isLateral: isLateral,
-            guards: isLateral ? try guards(of: join.source, at: own) : [])
-    }
-
-    /// WHERE may be what keeps a series from being endless, or its step from being zero.
-    private func guards(of source: Select.Source, at own: Int) throws(SQLError) -> [Clause] {
-        guard !keepsRightRows,
-            source.function?.calls.contains(where: { $0.kind == .series }) == true
-        else { return [] }
-        columns.visibleCount = columns.names.count
-        func mustWait(_ node: Expression) -> Bool {
-            switch node.kind {
-            case .subquery: true
-            // WHERE runs again afterwards, and must give the same answer.
-            case .call, .typedCall: node.operands.isEmpty
-            default: columns.target(of: node).map { $0.source ?? .max >= own } ?? false
-            }
-        }
-        return try (select.filter?.conjuncts ?? []).filter { $0.first(where: mustWait) == nil }
-            .map(ofRows(condition:))
-    }
-
-    /// nil unless it is an equality of which one side reads only this source, and the other only earlier ones.
-    private func sides(of condition: Expression, joining own: Int) -> (
-        probe: Expression, key: Expression
-    )? {
-        func reads(_ side: Expression, only matches: (Int) -> Bool) -> Bool {
-            side.first { columns.target(of: $0) != nil } != nil
-                && side.first {
-                    columns.target(of: $0).map { !matches($0.source ?? .max) } ?? false
-                }
-                    == nil
-        }
-        let sides = condition.kind == .comparison(.equal) ? condition.operands : []
-        guard let key = sides.first(where: { side in reads(side) { $0 == own } }),
-            let probe = sides.first(where: { side in reads(side) { $0 < own } })
-        else { return nil }
-        return (probe, key)
-    }
-
-    /// Compiles a column of USING. On the left it is that of whichever source has it.
-    private func sides(sharing name: Name, in join: Select.Join, source own: Int) throws(SQLError)
-        -> (probe: Clause, key: Clause)
-    {
-        let place = join.source.place
-        // Without a qualifier, the name means the function's column, even where an outer join has made that null.
-        let outer = join.isRight ? select.sources.prefix(own) : []
-        if (outer + [join.source]).contains(where: { $0.function?.index(of: name) != nil }) {
-            throw .unsupported("USING with this column of a function", at: place, "use ON")
-        }
-        let qualifier = Name(columns.names[own], isQuoted: true)
-        let key = try ofRows(Expression(.column(qualifier: qualifier, name: name), at: place))
-        columns.visibleCount = own
-        defer { columns.visibleCount = own + 1 }
-        return (try ofRows(Expression(.column(qualifier: nil, name: name), at: place)), key)
-    }
-
-    private func nearness(_ span: Int64, of source: Int, at place: TextPlace) throws(SQLError)
-        -> Clause
-    {
-        let (left, right) = (
-            try columns.slot(of: .time, in: 0, at: place),
-            try columns.slot(of: .time, in: source, at: place)
-        )
-        return Clause(
-            evaluate: {
-                .boolean(
-                    abs(Int128($0[left].integer ?? 0) - Int128($0[right].integer ?? 0)) <= span)
-            },
-            place: place)
-    }
-
-    // MARK: Reads
-
     /// Call it last, when all columns are known.
     func planSources() throws(SQLError) {
         var arguments: [[Clause]] = []
@@ -168,12 +9,11 @@ extension Planner {
             arguments.append(try source.arguments.map(ofRows(_:)))
         }
         columns.visibleCount = columns.names.count
-        // What is compiled from here on repeats parts of the filter, which reports their surprises itself.
-        watchesSurprises = false
+        try planAbsences()
         for (index, (source, fields)) in zip(select.sources, columns.fields).enumerated() {
             let coder =
                 declared.isEmpty || !source.isStored
-                ? nil : try SourceCoder(declared[index], at: source.place)
+                ? nil : try SourceCoder(declared[index], at: source.place, rules: plan.rules)
             var scan = SQLScan(
                 topic: source.topic.text.text, follows: plan.follows, isDeclared: coder != nil)
             scan.needsKeys = coder == nil && fields.contains { $0.kind == .key || $0.kind == .all }
@@ -198,7 +38,8 @@ extension Planner {
                 Plan.Source(
                     written: source, fields: fields, scan: scan, coder: coder,
                     arguments: arguments[index],
-                    result: source.query.flatMap { surroundings.subqueries[$0] }))
+                    result: source.query.flatMap { surroundings.subqueries[$0] },
+                    filters: sourceFilters[index] ?? []))
         }
         if select.source?.isTable == true, !keepsRightRows, let table = declared.first {
             plan.keyFilters = try (select.filter?.conjuncts ?? []).filter {
@@ -207,9 +48,28 @@ extension Planner {
         }
         (plan.slotCount, plan.mentions) = (columns.slotCount, columns.mentions)
         plan.innerMembers = columns.innerMembers
+        plan.absences = columns.absences
         let isProjection = plan.filter == nil && plan.grouping == nil && plan.joins.isEmpty
         plan.dropsTombstones =
             !isProjection && columns.fields.first?.contains { $0.kind == .value } == false
+    }
+
+    /// Names have been given to sources by what was known of them. The reading has to confirm that for topics.
+    private func planAbsences() throws(SQLError) {
+        for (index, source) in select.sources.enumerated() where source.function == nil {
+            let outerNames = select.source?.function?.presumedNames ?? []
+            guard declared.isEmpty else {
+                let own = declared[index].columns.map(\.name)
+                if let name = outerNames.first(where: { $0.index(amongDeclared: own) != nil }) {
+                    throw .presumedWrongly(name, in: source)
+                }
+                continue
+            }
+            for name in outerNames + select.namesOfSubqueries.filter({ !source.isKnownToHave($0) })
+            {
+                try columns.presumeAbsent(name, in: index)
+            }
+        }
     }
 
     private static func readsOnlyKeys(_ condition: Expression, of table: DeclaredSource) -> Bool {

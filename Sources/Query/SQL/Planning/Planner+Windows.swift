@@ -33,7 +33,7 @@ extension Planner {
     {
         var (arguments, window) = call.parts(of: node)
         let plain = try Expression(call.callKind, arguments, at: node.place)
-        let work = try call.work(for: plain)
+        let work = try call.work(for: plain, surroundings.rules)
         if case .aggregate(let aggregate) = work {
             arguments = [
                 try aggregate.statistic?.argument(of: plain) ?? arguments.first
@@ -136,7 +136,7 @@ extension Planner {
 
 extension WindowCall {
     /// - Parameter plain: the call without its window.
-    func work(for plain: Expression) throws(SQLError) -> WindowPlan.WindowWork {
+    func work(for plain: Expression, _ rules: Rules) throws(SQLError) -> WindowPlan.WindowWork {
         if let function {
             try Compiler.require(function.arity, function.rawValue, plain)
             return .function(function)
@@ -147,7 +147,7 @@ extension WindowCall {
                 "OVER must follow an aggregate or a window function such as RANK()", at: plain.place
             )
         }
-        var call = try AggregateCall(aggregate, plain)
+        var call = try AggregateCall(aggregate, plain, rules)
         call.showsEmptySum = true
         return .aggregate(call)
     }

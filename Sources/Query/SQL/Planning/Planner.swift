@@ -1,6 +1,6 @@
 internal import ApusPrimitives
 
-/// Checks a query and compiles it. `Planner+Sources.swift` has the joins, and what narrows a read.
+/// Checks a query and compiles it. `Planner+Joins.swift` has the joins, and `Planner+Sources.swift` what narrows a read.
 final class Planner {
     let select: Select
     /// Empty if the sources are topics.
@@ -8,7 +8,9 @@ final class Planner {
     let columns: Columns
     let surroundings: Surroundings
     var plan: Plan
-    var watchesSurprises = false
+    private(set) var isStreaming = false
+    /// By source, until `planSources` gives them to the plan.
+    var sourceFilters: [Int: [Clause]] = [:]
 
     /// The items that are expressions, and each one's alias.
     private let items: [(expression: Expression, alias: String?)]
@@ -17,8 +19,6 @@ final class Planner {
     private var groups: [Expression] = []
     private var sets: [Set<Int>]?
     private var calls: [Plan.Grouping.Call] = []
-    private var isStreaming = false
-    private lazy var roundedDivisions = select.roundedDivisions
     /// For the expressions of rows; nil while each needs its own.
     private var rowWork: WorkBudget?
 
@@ -29,12 +29,11 @@ final class Planner {
     ) throws(SQLError) -> Plan {
         let planner = try Planner(select, declared, surroundings)
         planner.isStreaming = isStreaming
-        planner.watchesSurprises = !isStreaming
         // The stages of a job have their own threads, so they cannot share a budget.
         planner.rowWork = isStreaming ? nil : planner.plan.rowWork
-        try planner.planJoins()
+        let rest = try planner.planJoins()
         planner.rowWork = planner.plan.rowWork
-        planner.plan.filter = try select.filter.map(planner.ofRows(condition:))
+        try planner.planFilter(rest)
         if select.isGrouped { try planner.planGroups() } else { try planner.planRows() }
         try planner.planSources()
         if select.groupingSets != nil || !planner.plan.windows.calls.isEmpty {
@@ -57,7 +56,20 @@ final class Planner {
                 nil
             }
         }
-        plan = Plan(place: select.place)
+        if let place = select.testAsAlias, surroundings.rules.isStrict {
+            throw SQLError(
+                "this could be a test or an alias; write IS NULL or IS NOT NULL, or put AS before it",
+                at: place)
+        }
+        columns.sharedNames = select.joins.flatMap(\.sharedColumns)
+        plan = Plan(place: select.place, rules: surroundings.rules)
+        plan.hasInnerValues = select.allExpressions.contains { expression in
+            expression.mayMakeFineTime
+                || expression.first {
+                    [.arithmetic(.subtract), .coercion(.interval)].contains($0.kind)
+                }
+                    != nil
+        }
         (plan.isDistinct, plan.follows) = (select.isDistinct, select.emitPlace != nil)
         plan.aliases = items.compactMap(\.alias)
         plan.limit = select.limit ?? .max
@@ -80,26 +92,43 @@ final class Planner {
             },
             innerMember: columns.innerMember,
             partFailed: { [parts = plan.partFailures] in parts.note($0, $1) },
-            work: work ?? plan.resultWork, watch: watch)
+            work: work ?? plan.resultWork)
+        var evaluate = try compiler.compile(expression, asCondition: asCondition)
+        // A job stores its values, in state and in topics.
+        if isStreaming, !asCondition, expression.mayMakeFineTime {
+            evaluate = { [evaluate] row throws(Failure) in try evaluate(row).inMilliseconds }
+        }
         return Clause(
-            evaluate: try compiler.compile(expression, asCondition: asCondition),
-            place: expression.place, work: compiler.work
-        )
+            evaluate: evaluate, place: expression.place, work: compiler.work, written: expression)
     }
 
-    private var watch: SurpriseWatch? {
-        guard watchesSurprises else { return nil }
-        return SurpriseWatch(
-            note: { [parts = plan.partFailures] in parts.noteSurprise($0, $1, $2) },
-            isMember: { [self] node in
-                guard case .member? = columns.target(of: node)?.kind else { return false }
-                return declared.isEmpty && windowBound(node) == nil && !isTimeOfSubquery(node)
-            }, roundedPlaces: roundedDivisions,
-            isBigint: { [declared] node in
-                guard case .declared(let source, let index, _) = node.kind, source < declared.count
-                else { return false }
-                return declared[source].rowFields.dropFirst(index).first?.type == .bigint
-            })
+    /// - Parameter condition: what is left of WHERE.
+    private func planFilter(_ condition: Expression?) throws(SQLError) {
+        columns.use = plan.joins.isEmpty ? .filter : .row
+        defer { columns.use = .row }
+        plan.filter = try condition.map(ofRows(condition:))
+    }
+
+    /// The same with a literal in place of each cast and each sum of constants, so that no row computes those.
+    private func folded(_ node: Expression) throws(SQLError) -> Expression {
+        let whole =
+            node.operands.isEmpty
+            ? node : try Expression(node.kind, node.operands.map(folded), at: node.place)
+        switch node.kind {
+        case .cast, .coercion, .convert, .arithmetic, .typedArithmetic, .negate, .orNull: break
+        case .call("NOW"), .call("CURRENT_TIMESTAMP"), .call("CURRENT_DATE"):
+            if plan.follows || isStreaming { return whole }
+        default: return whole
+        }
+        // Text is left alone, because it can be long.
+        guard whole.operands.allSatisfy({ $0.literal?.weight ?? .max < 256 }) else { return whole }
+        let compiler = Compiler(
+            surroundings: surroundings, lookUp: { _ in nil }, isRecordTime: { _ in false },
+            innerMember: InnerMember.init,
+            partFailed: { failure, _ throws(Failure) in throw failure })
+        guard let value = try? compiler.compile(whole)([]), value.string == nil, !value.isNull
+        else { return whole }
+        return Expression(literal: value, at: node.place)
     }
 
     /// Whether it is a record's or a window's time that a subquery has passed on under its name.
@@ -119,7 +148,8 @@ final class Planner {
         try ofRows(condition, asCondition: true)
     }
 
-    private func ofRows(_ expression: Expression, asCondition: Bool) throws(SQLError) -> Clause {
+    private func ofRows(_ written: Expression, asCondition: Bool) throws(SQLError) -> Clause {
+        let expression = try folded(written)
         var compiled = try clause(
             expression, work: rowWork ?? WorkBudget(), asCondition: asCondition
         ) {
@@ -131,7 +161,8 @@ final class Planner {
             }
             return try columns.lookUp(node)
         }
-        compiled.inColumns = ColumnExpression(expression, columns, asCondition: asCondition)
+        compiled.inColumns = ColumnExpression(
+            expression, columns, plan.rules, asCondition: asCondition)
         return compiled
     }
 
@@ -142,10 +173,7 @@ final class Planner {
 
     /// The name of an item's column; nil if it has none of its own.
     private static func name(of item: (expression: Expression, alias: String?)) -> String? {
-        switch item.expression.kind {
-        case .column(_, let name), .member(let name): item.alias ?? name.text.text
-        default: item.alias
-        }
+        item.alias ?? item.expression.ownName
     }
 
     /// The index of the item whose column has this bare name, as a whole term of ORDER BY may say.
@@ -192,7 +220,8 @@ final class Planner {
         throws(SQLError)
     {
         var terms: [Expression] = []
-        for ordering in select.orderings {
+        for var ordering in select.orderings {
+            if ordering.leavesNullsOpen, plan.rules.isStrict { ordering.putsNullsFirst = true }
             let index =
                 try item(numberedBy: ordering.expression) ?? item(calledBy: ordering.expression)
                 ?? item(shownAs: ordering.expression)
@@ -206,12 +235,18 @@ final class Planner {
                     "with DISTINCT, ORDER BY takes only what SELECT has",
                     at: ordering.expression.place)
             }
-            let key =
+            var key =
                 if let index { itemClauses[index] } else {
                     try clause(ordering.expression, lookUp: lookUp)
                 }
+            let term = index.map { items[$0].expression } ?? ordering.expression
+            if !select.isGrouped,
+                index != nil || term.first(where: { item(standingFor: $0) != nil }) == nil
+            {
+                key.inColumns = ColumnExpression(term, columns, plan.rules, asCondition: false)
+            }
             plan.orderings.append((ordering, key))
-            terms.append(index.map { items[$0].expression } ?? ordering.expression)
+            terms.append(term)
         }
         try planDistinctKeys(terms)
     }
@@ -333,13 +368,7 @@ final class Planner {
         if node.kind == .call("GROUPING") {
             return try groupingBits(node, keys: groups, sets: sets)
         }
-        if Aggregate(of: node) != nil { return try result(of: node, mayWarn: true) }
-        if watchesSurprises, let sum = node.sumOrZero {
-            // The sum is never null, so it stands for the whole.
-            return try clause(node.operands[0]) { [self] inner throws(SQLError) in
-                inner.kind == sum.kind ? try result(of: sum, mayWarn: false) : nil
-            }.evaluate
-        }
+        if Aggregate(of: node) != nil { return try result(of: node) }
         if case .call(let name) = node.kind, node.operands.first?.bareName?.mayMeanPresent == true,
             Name(name).mayMeanPresent
         {
@@ -361,26 +390,18 @@ final class Planner {
     }
 
     /// Reads the result of an aggregate in a group's row.
-    private func result(of node: Expression, mayWarn: Bool) throws(SQLError) -> Evaluate? {
+    private func result(of node: Expression) throws(SQLError) -> Evaluate? {
         guard let aggregate = Aggregate(of: node) else { return nil }
         let known = calls.firstIndex { columns.areSame($0.written, node, ignoringCase: false) }
         if known == nil { calls.append(try call(aggregate, node)) }
         let slot = groups.count + 2 + (known ?? calls.count - 1)
-        guard aggregate == .sum, watchesSurprises else { return { $0[slot] } }
-        return { [place = node.place, parts = plan.partFailures] row in
-            guard row[slot].isNull else { return row[slot] }
-            if mayWarn { parts.noteSurprise(.emptySum, .null, place) }
-            return 0
-        }
+        return { $0[slot] }
     }
 
     private func call(_ aggregate: Aggregate, _ node: Expression) throws(SQLError)
         -> Plan.Grouping.Call
     {
-        var call = try AggregateCall(aggregate, node)
-        call.showsEmptySum = watchesSurprises
-        call.noteTextOrder = watch.map { watch in { watch.note(.timeSortedAsText, $0, node.place) }
-        }
+        let call = try AggregateCall(aggregate, node, plan.rules)
         guard calls.count < 1000 else {
             throw SQLError("a query may have at most 1000 aggregates", at: node.place)
         }

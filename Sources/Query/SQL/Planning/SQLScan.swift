@@ -25,6 +25,12 @@ package struct SQLScan: Sendable {
     /// No record of the table with another key is wanted. nil if the keys' bytes are not certain.
     package var keys: [Bytes]?
 
+    package init(topic: String, follows: Bool = false, isDeclared: Bool = false) {
+        self.topic = topic
+        self.follows = follows
+        self.isDeclared = isDeclared
+    }
+
     package var isTable: Bool { table != nil }
 }
 

@@ -69,16 +69,6 @@ extension Expression {
         }
     }
 
-    /// The sum in `COALESCE(SUM(…), 0)`, which may have a cast around it; nil for another expression.
-    var sumOrZero: Expression? {
-        guard kind == .call("COALESCE") || kind == .call("IFNULL"), operands.count == 2,
-            operands[1].literal == 0
-        else { return nil }
-        var sum = operands[0]
-        if case .cast = sum.kind { sum = sum.operands[0] }
-        return sum.kind == .call("SUM") ? sum : nil
-    }
-
     var isStoredWindowBound: Bool {
         if case .declared(_, _, let name) = kind {
             DeclaredSource.windowFields.contains { $0.name == name }

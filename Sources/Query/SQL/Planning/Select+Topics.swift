@@ -1,8 +1,9 @@
 internal import ApusPrimitives
 
 extension Select {
-    /// The query as it runs on topics. A name such as CURRENT_DATE becomes a call, which gets the member of that name.
-    func onTopics() throws(SQLError) -> Select {
+    /// The query as it runs on topics. A name such as CURRENT_DATE becomes a call. In ksqlDB's dialect, that gets the
+    /// member of the same name.
+    func onTopics(_ rules: Rules) throws(SQLError) -> Select {
         if let term = partitioning.first {
             throw .unsupported(
                 "PARTITION BY on a topic", at: term.place, "it gives a declared stream a new key")
@@ -13,7 +14,7 @@ extension Select {
             })
         else { return self }
         var aliases: [String] = []
-        var readsRecords = sources.contains { $0.function == nil }
+        var readsRecords = !rules.isStrict && sources.contains { $0.function == nil }
         func changed(_ expression: Expression) throws(SQLError) -> Expression {
             try expression.replacing { node throws(SQLError) in
                 guard let name = node.bareName, name.mayMeanPresent, name.index(in: aliases) == nil

@@ -15,8 +15,13 @@ struct StatementPlan {
     var parts: [Part] = []
     var main: Plan
 
-    init(_ select: Select, in catalog: SQLCatalog, _ surroundings: Surroundings) throws(SQLError) {
-        let bound = try BoundStatement(select, in: catalog)
+    /// - Parameter topics: is asked about each stored source. The catalog has the names of declared ones.
+    init(
+        _ written: Select, in catalog: SQLCatalog, _ surroundings: Surroundings,
+        topics: @escaping (Select.Source) -> SourceFacts = { _ in SourceFacts() }
+    ) throws(SQLError) {
+        let select = try catalog.resolving(written, topics: topics)
+        let bound = try BoundStatement(select, in: catalog, surroundings.rules)
         let queries = select.allSubqueries
         let mentions = ([select] + queries.map(\.select)).flatMap(\.mentionedSubqueries)
         var surroundings = surroundings
@@ -25,7 +30,8 @@ struct StatementPlan {
             try select.requireNoJob()
             var plan =
                 if let binder { try binder.plan(surroundings) } else {
-                    try Planner.plan(select.namingColumns(of: parts).onTopics(), surroundings)
+                    try Planner.plan(
+                        select.namingColumns(of: parts).onTopics(surroundings.rules), surroundings)
                 }
             try plan.renameColumns(select.columnNames)
             try plan.requireEqualWidths(of: parts)
@@ -36,22 +42,66 @@ struct StatementPlan {
             let uses = mentions.filter { $0.query == query }.map(\.use)
             var inner = try plan(query.select, bound?.subqueries[query])
             try inner.becomeSubquery(for: uses[0])
-            let result = uses == [nil] && !query.isCorrelated ? nil : SubqueryResult(for: uses[0])
+            let isStreamed = uses == [nil] && !query.isCorrelated
+            let result = isStreamed ? nil : SubqueryResult(for: uses[0], surroundings.rules)
             surroundings.subqueries[query] = result
             parts.append(Part(query: query, plan: inner, result: result))
         }
         main = try plan(select, bound?.main)
-        main.showsIntervals = ([select] + queries.map(\.select)).flatMap(\.allExpressions).contains
-        {
-            $0.first { [.arithmetic(.subtract), .coercion(.interval)].contains($0.kind) } != nil
+        // A subquery with * reads only the members that the one query around it wants. Outer ones come first.
+        for index in parts.indices.reversed() where bound == nil && parts[index].result == nil {
+            let query = parts[index].query
+            let readers = ([main] + parts.map(\.plan)).flatMap(\.sources)
+            guard let reader = readers.first(where: { $0.written.query == query }),
+                let narrow = try query.select.selecting(reader)
+            else { continue }
+            parts[index].plan = try plan(narrow, nil)
+            try parts[index].plan.becomeSubquery(for: nil)
         }
+        main.showsInnerValues = main.hasInnerValues || parts.contains(where: \.plan.hasInnerValues)
         self.parts = parts
     }
 
     func part(for query: Subquery?) -> Part? { parts.first { $0.query == query } }
 }
 
+extension SQLCatalog {
+    /// The query with what is known of its sources, and with its correlated subqueries rewritten.
+    func resolving(
+        _ select: Select, topics: @escaping (Select.Source) -> SourceFacts = { _ in SourceFacts() }
+    ) throws(SQLError) -> Select {
+        try Correlation.resolve(select) { written in
+            var facts = topics(written)
+            if let declared = source(written) { facts.names = declared.rowFields.map(\.name) }
+            return facts
+        }
+    }
+}
+
 extension Select {
+    /// The same with the members that a reader wants in place of a lone `*`; nil if that could change its rows.
+    fileprivate func selecting(_ reader: Plan.Source) throws(SQLError) -> Select? {
+        guard items.count == 1, case .all(nil, let place) = items[0], joins.isEmpty,
+            source?.isStored == true, !isDistinct, orderings.isEmpty,
+            reader.written.branches.isEmpty,
+            reader.fields.allSatisfy({ $0.use != .absence })
+        else { return nil }
+        var narrow = self
+        narrow.items = []
+        var taken: Set<ExactString> = []
+        for field in reader.fields {
+            guard case .member(let name) = field.kind, Columns.isMember(name), !name.mayMeanPresent,
+                taken.insert(name.text).inserted
+            else { return nil }
+            let column = try Expression(.column(qualifier: nil, name: name), at: place)
+            narrow.items.append(.expression(column, alias: nil))
+        }
+        if narrow.items.isEmpty {
+            narrow.items = [.expression(Expression(literal: true, at: place), alias: nil)]
+        }
+        return narrow
+    }
+
     /// The same with names in place of a lone `*`, if it stands for the known columns of a function or a subquery.
     fileprivate func namingColumns(of parts: [StatementPlan.Part]) throws(SQLError) -> Select {
         let shown = sources.filter { !$0.isHidden }

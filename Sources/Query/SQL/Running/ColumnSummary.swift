@@ -23,6 +23,8 @@ struct ColumnSummary {
         }
     }
 
+    var names: [String] { entries.map(\.name) }
+
     var rows: [SQLRow] {
         entries.map { name, types, count, example in
             let type = types.isEmpty ? "NULL" : types.joined(separator: " or ")

@@ -13,6 +13,9 @@ struct CombinedRows {
     /// These are the columns of the first query. They are nil with `*` of a topic, whose members match by name.
     private let names: [String]?
     private let evaluation: Evaluation
+    /// False for UNION ALL, which takes rows of any types.
+    private let compares: Bool
+    private var types: KeyTypes
     /// For each branch, how often it has each row.
     private var counts: [[SQLValue: Int]]
     /// They are in the order in which they have to be read.
@@ -22,6 +25,8 @@ struct CombinedRows {
         self.branches = branches
         self.evaluation = evaluation
         names = first.plan.hasFixedColumns ? first.plan.columnNames : nil
+        compares = branches.contains { $0.operation != .union || !$0.keepsDuplicates }
+        types = KeyTypes(evaluation.plan.rules)
         counts = branches.map { _ in [:] }
         func operands(isUnion: Bool) -> [Operand] {
             branches.indices.filter { (branches[$0].operation == .union) == isUnion }.map {
@@ -36,10 +41,10 @@ struct CombinedRows {
     /// Returns the row if it belongs to the result.
     mutating func add(_ row: SQLRow, of operand: Operand) throws(SQLError) -> SQLRow? {
         if branches.isEmpty { return row }
-        let key: SQLValue =
-            names == nil
-            ? .object(zip(row.columns, row.values).filter { !$1.isNull }.map(SQLMember.init))
-            : .array(row.values)
+        let key = row.key(byPosition: names != nil, evaluation.plan.rules)
+        if names != nil, compares {
+            try evaluation.refuse(types.add(row.values)) { _ in operand.query.select.place }
+        }
         if let branch = operand.branch, branches[branch].operation != .union {
             try count(key, in: branch)
             return nil

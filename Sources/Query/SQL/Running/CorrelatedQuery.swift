@@ -44,7 +44,7 @@ final class CorrelatedQuery {
             weight = 0
         }
         let before = evaluation.borrowed
-        let result = SubqueryResult(for: use)
+        let result = SubqueryResult(for: use, pipeline.plan.rules)
         var growth = key.weight + 192
         for row in try pipeline.rows(forOuter: outer) {
             growth += try result.add(row, at: pipeline.plan.place)

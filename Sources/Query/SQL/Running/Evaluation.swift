@@ -19,13 +19,7 @@ final class Evaluation {
 
     init(_ plan: Plan, _ memory: MemoryBudget) {
         (self.plan, self.memory) = (plan, memory)
-        plan.partFailures.note = { [weak self] in try? self?.note($0, at: $1) }
-        plan.partFailures.noteSurprise = { [troubles] surprise, value, place in
-            if troubles.countAgain(.surprise(surprise, place)) { return }
-            troubles.note(.surprise(surprise, place)) { [example = value.sample] in
-                "\(place): \(surprise.sentence(count: $0, example: example))"
-            }
-        }
+        plan.partFailures.note = { [weak self] in self?.count($0, at: $1) }
     }
 
     /// Fewer than no bytes give memory back.
@@ -41,7 +35,7 @@ final class Evaluation {
     /// The values that follow are held together, and those before them no longer.
     func beginRow() { rowBytes = 0 }
 
-    /// Null if the expression fails.
+    /// In ksqlDB's dialect, it is null if the expression fails.
     func value(_ clause: Clause, _ row: Row) throws(SQLError) -> SQLValue {
         let value: SQLValue
         do throws(Failure) { value = try clause.evaluate(row) } catch {
@@ -53,7 +47,7 @@ final class Evaluation {
         return value
     }
 
-    /// False if the expression fails.
+    /// In ksqlDB's dialect, it is false if the expression fails.
     func holds(_ clause: Clause, _ row: Row) throws(SQLError) -> Bool {
         do throws(Failure) { return try clause.evaluate(row).isTrue() } catch {
             try note(error, at: clause.place)
@@ -61,29 +55,59 @@ final class Evaluation {
         }
     }
 
-    /// Sets `key` to the clauses' values. Returns false if one of them is null.
-    func fill(_ key: inout [SQLValue], with clauses: [Clause], _ row: Row) throws(SQLError) -> Bool
+    func holds(all conditions: [Clause], _ row: Row) throws(SQLError) -> Bool {
+        for index in conditions.indices where try !holds(conditions[index], row) { return false }
+        return true
+    }
+
+    /// Sets `key` to the clauses' values. Unless it `takesNulls`, it stops at a null and returns false.
+    func fill(_ key: inout [SQLValue], with clauses: [Clause], _ row: Row, takesNulls: Bool = false)
+        throws(SQLError) -> Bool
     {
         beginRow()
         key.removeAll(keepingCapacity: true)
-        for clause in clauses {
-            key.append(try value(clause, row))
-            if key[key.count - 1].isNull { return false }
+        for index in clauses.indices {
+            key.append(try value(clauses[index], row))
+            if !takesNulls, key[index].isNull { return false }
         }
         return true
     }
 
+    /// It ends the query, or in ksqlDB's dialect becomes a warning.
     func note(_ failure: Failure, at place: TextPlace) throws(SQLError) {
         if failure.endsQuery { throw SQLError(failure.reason, at: place) }
+        guard plan.rules.isStrict else { return count(failure, at: place) }
+        let record = currentRecord.map { "at \($0): " } ?? ""
+        throw SQLError(record + failure.reason, at: place, .invalidData)
+    }
+
+    /// Ends a query in PostgreSQL's dialect if there is a mismatch. ksqlDB's keeps such keys apart.
+    func refuse(_ mismatch: KeyTypes.Mismatch?, at place: (Int) -> TextPlace) throws(SQLError) {
+        guard let mismatch, plan.rules.isStrict else { return }
+        try note(mismatch.failure, at: place(mismatch.index))
+    }
+
+    /// As `refuse`, with a warning in ksqlDB's dialect.
+    func noteSortedApart(_ mismatch: KeyTypes.Mismatch, at place: TextPlace) throws(SQLError) {
+        try refuse(mismatch) { _ in place }
+        troubles.note(.mismatch(place)) {
+            "\(place): ORDER BY sorts \($0.counted("row")) apart, because \(mismatch.value.sample) has "
+                + "another type than \(mismatch.example.sample); use CAST"
+        }
+    }
+
+    private func count(_ failure: Failure, at place: TextPlace) {
         if troubles.countAgain(.failure(place)) { return }
-        let record = current.map { source, origin in
-            let topic = plan.sources[source].scan.topic
-            return plan.sources[source].written.isStored
-                ? ", first at \(origin.description(in: topic))"
-                : ", first at row \(origin.offset) of \(topic)"
-        }
+        let record = currentRecord.map { ", first at \($0)" } ?? ""
         troubles.note(.failure(place)) { count in
-            "\(place): the expression failed for \(count.counted("row"))\(record ?? ""): \(failure.reason)"
+            "\(place): the expression failed for \(count.counted("row"))\(record): \(failure.reason)"
         }
+    }
+
+    private var currentRecord: String? {
+        guard let (source, origin) = current else { return nil }
+        let (topic, written) = (plan.sources[source].scan.topic, plan.sources[source].written)
+        if written.isHidden { return nil }
+        return written.isStored ? origin.description(in: topic) : "row \(origin.offset) of \(topic)"
     }
 }

@@ -26,14 +26,15 @@ struct GroupingSets {
         self.sets = sets.map { $0.sorted() }
         groups = try self.sets.map { set throws(SQLError) in
             try Groups(
-                Plan.Grouping(keys: set.map { keys[$0] }, window: nil, calls: calls), evaluation)
+                Plan.Grouping(keys: set.map { keys[$0] }, window: nil, calls: calls), evaluation,
+                groupsNulls: true)
         }
     }
 
     mutating func add(_ row: Row, from origin: RecordOrigin) throws(SQLError) {
         evaluation.beginRow()
         values.removeAll(keepingCapacity: true)
-        for key in grouping.keys { values.append(Self.wrapped(try evaluation.value(key, row))) }
+        for key in grouping.keys { values.append(try evaluation.value(key, row)) }
         for call in grouping.calls { values.append(try evaluation.value(call.argument, row)) }
         for index in groups.indices { try groups[index].add(values, from: origin) }
     }
@@ -54,22 +55,10 @@ struct GroupingSets {
             let own = try groups[set].row(of: group - starts[set])
         else { return nil }
         var row = Row(repeating: .null, count: grouping.keys.count)
-        for (key, value) in zip(sets[set], own) { row[key] = Self.unwrapped(value) }
+        for (key, value) in zip(sets[set], own) { row[key] = value }
         row += own.dropFirst(sets[set].count)
         row[grouping.keys.count] = .integer(Int64(set))
         guard let having = grouping.having else { return row }
         return try evaluation.holds(having, row) ? row : nil
-    }
-
-    /// `Groups` drops null keys. So a null goes into an array, and an array does too, to stay apart from it.
-    private static func wrapped(_ key: SQLValue) -> SQLValue {
-        switch key {
-        case .null, .array: .array([key])
-        default: key
-        }
-    }
-
-    private static func unwrapped(_ key: SQLValue) -> SQLValue {
-        if case .array(let inner) = key { inner[0] } else { key }
     }
 }

@@ -7,21 +7,24 @@ internal import CApusJSONMembers
 struct Groups {
     private let grouping: Plan.Grouping
     private let evaluation: Evaluation
-    private var table = GroupTable()
-    /// The numbers that stand for values such as doubles and arrays in the table's keys.
-    private var numbers: [SQLValue: Int] = [:]
+    private var table: KeyTable
+    /// Whether a row with a null in its key has a group.
+    private let groupsNulls: Bool
     /// By group, the keys that the table cannot give back.
     private var keptKeys: [Int: [SQLValue]] = [:]
     private var accumulators: [Accumulator] = []
     /// Kept from row to row, so that a row of a known group allocates nothing.
     private var key: [SQLValue] = []
-    private var keyWords = GroupKeys()
     private var arguments: [SQLValue] = []
     /// The groups that the last row went into.
     private(set) var changed: [Int] = []
 
-    init(_ grouping: Plan.Grouping, _ evaluation: Evaluation) throws(SQLError) {
+    init(_ grouping: Plan.Grouping, _ evaluation: Evaluation, groupsNulls: Bool = false)
+        throws(SQLError)
+    {
         (self.grouping, self.evaluation) = (grouping, evaluation)
+        table = KeyTable(evaluation.plan.rules)
+        self.groupsNulls = groupsNulls || evaluation.plan.rules.isStrict
         // Without keys there is one group, even if no row comes.
         if grouping.keys.isEmpty, grouping.window == nil { _ = try index(of: []) }
     }
@@ -30,7 +33,7 @@ struct Groups {
 
     mutating func add(_ row: Row, from origin: RecordOrigin) throws(SQLError) {
         changed.removeAll(keepingCapacity: true)
-        guard try evaluation.fill(&key, with: grouping.keys, row) else {
+        guard try evaluation.fill(&key, with: grouping.keys, row, takesNulls: groupsNulls) else {
             return evaluation.troubles.note(.nullKeys) {
                 "\($0.counted("row")) with a null in GROUP BY went into no group; COALESCE gives them one"
             }
@@ -52,37 +55,21 @@ struct Groups {
     }
 
     private mutating func index(of key: [SQLValue]) throws(SQLError) -> Int {
-        keyWords.truncate(to: 0)
-        var isRecoverable = true
-        for value in key {
-            let isKept = keyWords.append(value) { value in
-                if let number = numbers[value] { return number }
-                numbers[value] = numbers.count
-                return numbers.count - 1
-            }
-            if !isKept { isRecoverable = false }
-        }
-        let range = keyWords.words.indices
-        let hash = keyWords.hash(range)
-        if let known = table.group(of: range, in: keyWords, hash: hash) { return known }
-        if !isRecoverable { keptKeys[count] = key }
-        return try addGroup(range, of: keyWords, hash: hash, weight: key.weight)
-    }
-
-    private mutating func addGroup(
-        _ range: Range<Int>, of keys: GroupKeys, hash: UInt32, weight: Int
-    ) throws(SQLError)
-        -> Int
-    {
-        guard count < GroupTable.mostGroups else {
+        if let known = table.number(of: key) { return known }
+        guard !table.isFull else {
             throw SQLError(
                 "a query may have at most \(count) groups", at: evaluation.plan.place, .memoryLimit)
+        }
+        var weight = key.weight
+        if !key.allSatisfy({ GroupKeys.keeps($0, evaluation.plan.rules) }) {
+            keptKeys[count] = key
+            weight += 32
         }
         // Arrays and tables are partly empty, and are there twice while they grow.
         try evaluation.hold(
             weight + 96 + 2 * grouping.calls.count * MemoryLayout<Accumulator>.stride,
             for: "its groups")
-        table.add(range, of: keys, hash: hash)
+        try evaluation.refuse(table.add(key)) { [grouping] in grouping.keys[$0].place }
         accumulators += repeatElement(Accumulator(), count: grouping.calls.count)
         return count - 1
     }
@@ -125,11 +112,12 @@ struct Groups {
             index += 1
             let row = Int(entry.row)
             let group: Int
-            if let known = table.group(of: entry.key, in: keys, hash: entry.hash) {
+            if let known = table.number(of: entry.key, in: keys, hash: entry.hash) {
                 group = known
             } else {
-                let key = columns.keys.compactMap { built.value(of: batch.column($0)[row]) }
-                group = try addGroup(entry.key, of: keys, hash: entry.hash, weight: key.weight)
+                evaluation.current = (0, places[row].origin)
+                group = try self.index(
+                    of: columns.keys.compactMap { built.value(of: batch.column($0)[row]) })
             }
             for call in arguments.indices {
                 let cell = arguments[call][row]
@@ -145,7 +133,7 @@ struct Groups {
 
     /// A group's keys, its window's bounds and its results; nil if it does not satisfy HAVING.
     func row(of group: Int) throws(SQLError) -> Row? {
-        var row = keptKeys[group] ?? table.key(of: group)
+        var row = keptKeys[group] ?? table.key(group)
         if let size = grouping.window?.shape.size {
             row.append(.integer((row.last?.integer ?? 0) + size))
         } else {

@@ -26,44 +26,63 @@ struct NewestRecords {
     }
 }
 
-/// The rows of a join's right side, by their keys.
+/// The rows of a source that is held for a join, by their keys. It keeps only the slots that later stages read.
+///
+/// Invariant: the rows of one key are a chain, in the order in which they came.
 struct JoinIndex {
-    private(set) var rows: [[SQLValue]] = []
+    private let slots: [Int]
+    /// Those of row `i` begin at `i * slots.count`.
+    private var values: [SQLValue] = []
+    /// For each row, the next one of its key; -1 for the last.
+    private var successors: [Int32] = []
+    /// By the number of the key.
+    private var chains: [(first: Int32, last: Int32)] = []
+    private var keys: KeyTable
     /// For each row, whether it has found a partner.
     var hasMatched: [Bool] = []
-    private var numbersByKey: [[SQLValue]: [Int]] = [:]
-    /// For each part of the key, a value of each family that it has had.
-    private var examples: [[SQLValue]]
 
-    init(keyCount: Int) { examples = Array(repeating: [], count: keyCount) }
+    init(_ fields: [Field], _ rules: Rules) {
+        slots = fields.filter { $0.use == .row }.map(\.slot)
+        keys = KeyTable(rules)
+    }
 
-    /// Returns by how many bytes it has grown. A row without a key matches nothing.
-    mutating func add(_ values: [SQLValue], for key: [SQLValue]?) -> Int {
-        rows.append(values)
+    var isFull: Bool { hasMatched.count >= GroupTable.mostGroups }
+    var types: KeyTypes { keys.types }
+
+    /// Keeps the source's part of a row. One without a key matches nothing.
+    ///
+    /// - Precondition: it is not full.
+    /// - Returns: by how many bytes it has grown, and a part of the key that cannot be compared with the others.
+    mutating func add(_ row: Row, for key: [SQLValue]?) -> (growth: Int, KeyTypes.Mismatch?) {
+        let number = Int32(successors.count)
+        // Arrays and tables are partly empty.
+        var growth = 16
+        for slot in slots {
+            values.append(row[slot])
+            growth += row[slot].weight + MemoryLayout<SQLValue>.stride / 2
+        }
+        successors.append(-1)
         hasMatched.append(false)
-        guard let key else { return values.weight + 16 }
-        let count = numbersByKey.count
-        numbersByKey[key, default: []].append(rows.count - 1)
-        for (index, part) in key.enumerated()
-        where !examples[index].contains(where: { $0.family == part.family }) {
-            examples[index].append(part)
+        guard let key else { return (growth, nil) }
+        guard let chain = keys.number(of: key) else {
+            chains.append((number, number))
+            return (growth + key.weight + 24, keys.add(key))
         }
-        return values.weight + 32 + (numbersByKey.count > count ? key.weight + 96 : 0)
+        successors[Int(chains[chain].last)] = number
+        chains[chain].last = number
+        return (growth, nil)
     }
 
-    /// The indexes of the rows that have this key.
-    func numbers(for key: [SQLValue]) -> [Int] { numbersByKey[key] ?? [] }
-
-    var unmatched: [[SQLValue]] { rows.indices.filter { !hasMatched[$0] }.map { rows[$0] } }
-
-    /// A part of the key that could match no row because of its type, and a value that the rows have there.
-    func mismatch(in key: [SQLValue]) -> (index: Int, example: SQLValue)? {
-        for (index, part) in key.enumerated() {
-            guard let example = examples[index].first else { return nil }
-            if !examples[index].contains(where: { $0.family == part.family }) {
-                return (index, example)
-            }
-        }
-        return nil
+    /// The number of the first row that has this key.
+    mutating func firstRow(of key: [SQLValue]) -> Int? {
+        keys.number(of: key).map { Int(chains[$0].first) }
     }
+
+    func row(after number: Int) -> Int? { successors[number] < 0 ? nil : Int(successors[number]) }
+
+    func load(_ number: Int, into row: inout Row) {
+        for index in slots.indices { row[slots[index]] = values[number * slots.count + index] }
+    }
+
+    var unmatched: [Int] { hasMatched.indices.filter { !hasMatched[$0] } }
 }

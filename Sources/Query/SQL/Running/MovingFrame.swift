@@ -56,8 +56,10 @@ struct MovingFrame {
             let key = partition.input(order.keys[0], at: found)
             // A bound that overflows lies beyond all keys but the nulls.
             let side =
-                if let bound { direction.order(key, bound) } else if key.isNull {
-                    direction.order(key, own)
+                if let bound {
+                    direction.order(key, bound, by: partition.all.rules)
+                } else if key.isNull {
+                    direction.order(key, own, by: partition.all.rules)
                 } else { edge == .following ? -1 : 1 }
             guard side < 0 || side == 0 && isEnd else { break }
             found += 1

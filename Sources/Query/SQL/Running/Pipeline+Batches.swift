@@ -16,12 +16,25 @@ extension Pipeline {
         -> [SQLRecord]
     {
         let selected = batch.selected
-        let inputs = batch.program.inputs.map { (slot: $0.slot, cells: batch.column($0.column)) }
+        let inputs = batch.program.inputs.map {
+            (slot: $0.slot, cells: batch.column($0.column), isForFilter: $0.isForFilter)
+        }
+        let sortKeys = batch.program.sortKeys.first.map(batch.column)
+        let built = batch.built
         var records: [SQLRecord] = []
         while next < selected.count, !results.isComplete {
             let index = Int(selected[next].row)
             let need = selected[next].need
+            if selected[next].hasSortKey,
+                let key = sortKeys.flatMap({ built.value(of: $0[index]) }),
+                results.isBeyondLimit(key)
+            {
+                next += 1
+                continue
+            }
             if need == .reading {
+                // The first rows of a sorted query give it the limit by which it spares the others.
+                if sortKeys != nil, records.count >= 128 { break }
                 records.append(batch.block.record(at: batch.firstIndex + index))
                 next += 1
                 continue
@@ -33,22 +46,14 @@ extension Pipeline {
             }
             try step()
             next += 1
-            for (slot, cells) in inputs { row[slot] = batch.built.value(of: cells[index]) ?? .null }
+            for (slot, cells, isForFilter) in inputs where !isForFilter || need == .filtering {
+                row[slot] = built.value(of: cells[index]) ?? .null
+            }
             results.hasValue = true
             try takeRow(
                 of: source, from: batch.places[index].origin, isAccepted: need == .accepting)
             if results.readyWeight >= weight { break }
         }
         return records
-    }
-
-    private mutating func takeRow(of source: Int, from origin: RecordOrigin, isAccepted: Bool)
-        throws
-    {
-        // With joins, a batch knows nothing of the filter.
-        guard isAccepted, plan.joins.isEmpty else { return try takeRow(of: source, from: origin) }
-        evaluation.current = (source, origin)
-        plan.rowWork.beginRow()
-        try accept(from: origin)
     }
 }

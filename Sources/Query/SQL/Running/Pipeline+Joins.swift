@@ -40,43 +40,32 @@ extension Pipeline {
         }
     }
 
-    // MARK: Right sides
+    // MARK: Held sources
 
     /// Keeps the source's part of `row` for its join.
     mutating func hold(rowOf source: Int) throws(SQLError) {
-        for (name, slot) in plan.joins[source - 1].presumed where !row[slot].isNull {
-            throw .presumedWrongly(name, in: plan.sources[source].written)
+        guard let index = plan.joins.firstIndex(where: { $0.source == source }) else { return }
+        let hasKey = try evaluation.fill(&joinKey, with: plan.joins[index].keys, row)
+        guard hasKey || plan.joins[index].isRight else { return }
+        guard !joinIndexes[index].isFull else {
+            throw SQLError("a join may hold at most a billion rows", at: plan.place, .memoryLimit)
         }
-        var key: [SQLValue] = []
-        let hasKey = try fill(&key, with: plan.joins[source - 1].keys)
-        guard hasKey || plan.joins[source - 1].isRight else { return }
-        let growth = joinIndexes[source - 1].add(
-            readers[source].slots.map { row[$0] }, for: hasKey ? key : nil)
-        try evaluation.hold(growth, for: "the right side of a join")
+        let (growth, mismatch) = joinIndexes[index].add(row, for: hasKey ? joinKey : nil)
+        if mismatch != nil { try evaluation.refuse(mismatch) { plan.joins[index].keys[$0].place } }
+        try evaluation.hold(growth, for: "the held side of a join")
     }
 
-    /// Returns false if the key has a null. A date becomes its midnight, so that it meets a timestamp.
-    private func fill(_ key: inout [SQLValue], with clauses: [Clause]) throws(SQLError) -> Bool {
-        guard try evaluation.fill(&key, with: clauses, row) else { return false }
-        for index in key.indices {
-            if case .date = key[index], let time = try? key[index].instant() {
-                key[index] = .timestamp(time)
-            }
-        }
-        return true
-    }
-
-    /// The rows that a RIGHT or FULL JOIN still owes. Ask for each join in turn, after the first source.
-    func unmatchedRows(of join: Int) -> [[SQLValue]] {
+    /// The rows that a RIGHT or FULL JOIN still owes. Ask for each join in turn, after the streamed source.
+    func unmatchedRows(of join: Int) -> [Int] {
         plan.joins[join].isRight ? joinIndexes[join].unmatched : []
     }
 
-    mutating func add(unmatched values: [SQLValue], of index: Int) throws {
+    mutating func add(unmatched number: Int, of index: Int) throws {
         evaluation.current = nil
         results.hasValue = true
         plan.rowWork.beginRow()
         for slot in row.indices { row[slot] = .null }
-        for (slot, value) in zip(readers[index + 1].slots, values) { row[slot] = value }
+        joinIndexes[index].load(number, into: &row)
         try join(index + 1, from: RecordOrigin())
     }
 
@@ -84,28 +73,32 @@ extension Pipeline {
 
     mutating func join(_ index: Int, from origin: RecordOrigin) throws {
         guard index < plan.joins.count else { return try filter(from: origin) }
-        for condition in plan.joins[index].guards {
-            guard try evaluation.holds(condition, row) else { return }
-        }
         let hasMatch =
             plan.joins[index].isLateral
             ? try joinLateral(index, from: origin) : try joinHeld(index, from: origin)
         guard plan.joins[index].isLeft, !hasMatch else { return }
-        for slot in readers[index + 1].slots { row[slot] = .null }
+        for slot in readers[plan.joins[index].source].slots { row[slot] = .null }
+        try goOn(after: index, from: origin)
+    }
+
+    private mutating func goOn(after index: Int, from origin: RecordOrigin) throws {
+        guard try evaluation.holds(all: plan.joins[index].filters, row) else { return }
         try join(index + 1, from: origin)
     }
 
     /// Returns whether a row has matched.
     private mutating func joinHeld(_ index: Int, from origin: RecordOrigin) throws -> Bool {
-        var key: [SQLValue] = []
-        guard try fill(&key, with: plan.joins[index].probes) else { return false }
-        let slots = readers[index + 1].slots
-        let candidates = joinIndexes[index].numbers(for: key)
-        if candidates.isEmpty { noteMismatch(of: key, in: index) }
+        guard try evaluation.fill(&joinKey, with: plan.joins[index].probes, row) else {
+            return false
+        }
+        var next = joinIndexes[index].firstRow(of: joinKey)
+        if next == nil, let mismatch = joinIndexes[index].types.check(joinKey) {
+            try note(mismatch, at: plan.joins[index].probes[mismatch.index].place)
+        }
         var hasMatch = false
-        for number in candidates {
-            if results.isComplete { break }
-            for (slot, value) in zip(slots, joinIndexes[index].rows[number]) { row[slot] = value }
+        while let number = next, !results.isComplete {
+            next = joinIndexes[index].row(after: number)
+            joinIndexes[index].load(number, into: &row)
             guard try joinCandidate(index, from: origin) else { continue }
             joinIndexes[index].hasMatched[number] = true
             hasMatch = true
@@ -115,7 +108,7 @@ extension Pipeline {
 
     /// Returns whether a row has matched.
     private mutating func joinLateral(_ index: Int, from origin: RecordOrigin) throws -> Bool {
-        let source = index + 1
+        let source = plan.joins[index].source
         var hasMatch = false
         for values in try generatedRows(of: source) {
             if results.isComplete { break }
@@ -142,19 +135,16 @@ extension Pipeline {
     private mutating func joinCandidate(_ index: Int, from origin: RecordOrigin) throws -> Bool {
         try step()
         plan.rowWork.beginRow()
-        for condition in plan.joins[index].conditions {
-            guard try evaluation.holds(condition, row) else { return false }
-        }
-        try join(index + 1, from: origin)
+        guard try evaluation.holds(all: plan.joins[index].conditions, row) else { return false }
+        try goOn(after: index, from: origin)
         return true
     }
 
-    private func noteMismatch(of key: [SQLValue], in join: Int) {
-        guard let (index, example) = joinIndexes[join].mismatch(in: key) else { return }
-        let place = plan.joins[join].probes[index].place
+    private func note(_ mismatch: KeyTypes.Mismatch, at place: TextPlace) throws(SQLError) {
+        try evaluation.refuse(mismatch) { _ in place }
         evaluation.troubles.note(.mismatch(place)) {
-            "\(place): \($0.counted("row")) could join nothing, because \(key[index].sample) has another "
-                + "type than \(example.sample); use CAST on one of them"
+            "\(place): \($0.counted("row")) could join nothing, because \(mismatch.value.sample) has another "
+                + "type than \(mismatch.example.sample); use CAST on one of them"
         }
     }
 }

@@ -2,7 +2,7 @@ internal import ApusPrimitives
 
 /// Takes the records of a query's sources, and makes its rows. It performs no I/O.
 ///
-/// The right sides of the joins come first, each to its end, and then the first source. Rows gather in `results`
+/// The held sources come first, each to its end, and then the streamed one. Rows gather in `results`
 /// until the caller takes them.
 struct Pipeline {
     let evaluation: Evaluation
@@ -15,6 +15,8 @@ struct Pipeline {
     /// Of the source that is being read, if it is a table.
     private var table = NewestRecords()
     var joinIndexes: [JoinIndex]
+    /// Kept from row to row, so that a lookup allocates nothing.
+    var joinKey: [SQLValue] = []
     /// It numbers the rows of functions, as offsets number records.
     var generatedCount: Int64 = 0
     var groups: Groups?
@@ -33,7 +35,7 @@ struct Pipeline {
             $0.written.query == nil ? nil : SubqueryReader($0.fields)
         }
         row = Row(repeating: .null, count: plan.slotCount)
-        joinIndexes = plan.joins.map { JoinIndex(keyCount: $0.keys.count) }
+        joinIndexes = plan.joins.map { JoinIndex(plan.sources[$0.source].fields, plan.rules) }
         groups = try plan.grouping.map { grouping throws(SQLError) in
             try Groups(grouping, evaluation)
         }
@@ -58,7 +60,7 @@ struct Pipeline {
         try takeRow(of: source, key: record.key, hasValue: record.value != nil, from: record.origin)
     }
 
-    /// As in a persistent query, a record that does not fit its declaration is left out as a whole.
+    /// A record that does not fit its declaration ends the query, or else is left out as a whole.
     private mutating func add(declared record: SQLRecord, of source: Int) throws {
         guard let coder = plan.sources[source].coder else { return }
         decoded.removeAll(keepingCapacity: true)
@@ -67,6 +69,12 @@ struct Pipeline {
         do { (hasKey, hasValue) = try coder.read(record, schemas, into: &decoded) } catch
             where error is Failure || error is SQLSchemaMismatch
         {
+            if plan.rules.isStrict, !coder.source.skipsSchemaErrors {
+                throw SQLError(
+                    "\(record.origin.description(in: coder.source.topic)) does not fit \(coder.source.title) (\(error)); "
+                        + "correct the declaration, or add SKIP_SCHEMA_ERRORS = TRUE to it to leave such records out",
+                    at: plan.sources[source].written.place, .invalidData)
+            }
             return readers[source].noteUnreadable(
                 record, because: "\(error)", evaluation.troubles)
         }
@@ -132,11 +140,30 @@ struct Pipeline {
     /// For a query without FROM.
     mutating func addEmptyRow() throws { try filter(from: RecordOrigin()) }
 
-    mutating func takeRow(of source: Int, from origin: RecordOrigin) throws {
+    /// - Parameter isAccepted: whether a batch has found that it satisfies its source's filters. Without a join,
+    ///   that is the query's filter.
+    mutating func takeRow(of source: Int, from origin: RecordOrigin, isAccepted: Bool = false)
+        throws
+    {
         evaluation.current = (source, origin)
         plan.rowWork.beginRow()
-        if source == 0 { return try join(0, from: origin) }
+        if isAccepted, plan.joins.isEmpty { return try accept(from: origin) }
+        guard try isAccepted || evaluation.holds(all: plan.sources[source].filters, row) else {
+            return
+        }
+        if source == plan.streamedSource { return try join(0, from: origin) }
         try hold(rowOf: source)
+    }
+
+    /// Call it when a source has been read. Throws if it has a name that was taken for another source's.
+    func requireAbsences(in source: Int) throws(SQLError) {
+        for absence in plan.absences where absence.source == source {
+            guard
+                subqueryReaders[source]?.hasFound(absence.slot)
+                    ?? readers[source].hasFound(absence.slot)
+            else { continue }
+            throw .presumedWrongly(absence.name, in: plan.sources[source].written)
+        }
     }
 
     // MARK: Stages

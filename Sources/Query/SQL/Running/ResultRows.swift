@@ -11,12 +11,13 @@ struct ResultRows {
     private var firstRows: [[SQLValue]: Int] = [:]
     /// The keys of the last row within the limit, once so many have come.
     private var cutoff: [SQLValue]?
-    /// For each key of ORDER BY, the family of its first value that is not null, and how that is shown.
-    private var firstKeys: [(family: Int, sample: String)?]
+    private let rules: Rules
+    private var sortedTypes: KeyTypes
+    private var distinctTypes: KeyTypes
+    private let directions: [Statistic.Direction]
     /// How many more rows the limit allows, with those that are still to be skipped.
     private var room: Int
     private var rowsToSkip: Int
-    private var surprises: SortSurprises
     private var ready: [SQLRow] = []
     private(set) var readyWeight = 0
     /// False while the row is that of a declared record without a value.
@@ -24,8 +25,13 @@ struct ResultRows {
 
     init(_ evaluation: Evaluation) {
         self.evaluation = evaluation
-        firstKeys = evaluation.plan.orderings.map { _ in nil }
-        surprises = SortSurprises(evaluation.plan)
+        rules = evaluation.plan.rules
+        sortedTypes = KeyTypes(rules)
+        distinctTypes = KeyTypes(rules)
+        directions = evaluation.plan.orderings.map {
+            Statistic.Direction(
+                isDescending: $0.written.isDescending, putsNullsFirst: $0.written.putsNullsFirst)
+        }
         outputs = evaluation.plan.outputs
         names = evaluation.plan.columnNames
         rowsToSkip = evaluation.plan.limit == 0 ? 0 : evaluation.plan.offset
@@ -34,6 +40,12 @@ struct ResultRows {
 
     var isComplete: Bool { room == 0 || evaluation.isAbandoned }
 
+    /// Whether a row is certain to be cut by LIMIT, if this is its first key of ORDER BY.
+    func isBeyondLimit(_ key: SQLValue) -> Bool {
+        guard let last = cutoff?.first, key.family == last.family else { return false }
+        return directions[0].order(key, last, by: rules) > 0
+    }
+
     mutating func add(_ source: Row) throws(SQLError) {
         if isComplete { return }
         evaluation.beginRow()
@@ -41,22 +53,26 @@ struct ResultRows {
         let keys = try evaluation.plan.orderings.map { ordering throws(SQLError) in
             try evaluation.value(ordering.key, source)
         }
-        surprises.count(keys)
-        if let cutoff { surprises.check(cutoff, against: keys) }
-        noteMixedTypes(in: keys)
-        if let cutoff, !Self.precedes(keys, cutoff, evaluation.plan) { return }
+        if let mismatch = sortedTypes.add(keys) {
+            try evaluation.noteSortedApart(
+                mismatch, at: evaluation.plan.orderings[mismatch.index].key.place)
+        }
+        if let cutoff, !precedes(keys, cutoff) { return }
         let rival = firstRows.isEmpty ? nil : firstRows[distinctKey(in: keys)]
-        if let rival, !Self.precedes(keys, unsorted[rival].keys, evaluation.plan) { return }
+        if let rival, !precedes(keys, unsorted[rival].keys) { return }
         var row = try project(source)
         if evaluation.plan.isDistinct {
-            let whole: SQLValue =
-                names.count == outputs.count
-                ? .array(row.values)
-                : .object(zip(row.columns, row.values).filter { !$1.isNull }.map(SQLMember.init))
+            let hasFixedColumns = names.count == outputs.count
+            if hasFixedColumns {
+                try evaluation.refuse(distinctTypes.add(row.values)) { [evaluation] _ in
+                    evaluation.plan.place
+                }
+            }
+            let whole = row.key(byPosition: hasFixedColumns, rules)
             guard seen.insert(whole).inserted else { return }
             try evaluation.hold(whole.weight + 48, for: "DISTINCT")
         }
-        if evaluation.plan.showsIntervals {
+        if evaluation.plan.showsInnerValues {
             row = SQLRow(columns: row.columns, values: row.values.map(\.shown))
         }
         let weight = row.weight(sharingNames: names.count == outputs.count)
@@ -92,25 +108,13 @@ struct ResultRows {
     }
 
     private func distinctKey(in keys: [SQLValue]) -> [SQLValue] {
-        Array(keys.prefix(evaluation.plan.distinctKeyCount))
+        keys.prefix(evaluation.plan.distinctKeyCount).map(rules.key)
     }
 
     /// With DISTINCT ON, the keys are held a second time in a table that is partly empty.
     private func weight(of entry: (keys: [SQLValue], row: SQLRow)) -> Int {
         entry.row.weight(sharingNames: names.count == outputs.count)
             + entry.keys.weight * (evaluation.plan.distinctKeyCount > 0 ? 2 : 1)
-    }
-
-    private mutating func noteMixedTypes(in keys: [SQLValue]) {
-        for (index, key) in keys.enumerated() where !key.isNull {
-            if firstKeys[index] == nil { firstKeys[index] = (key.family, key.sample) }
-            guard let first = firstKeys[index], first.family != key.family else { continue }
-            let place = evaluation.plan.orderings[index].key.place
-            evaluation.troubles.note(.mismatch(place)) {
-                "\(place): ORDER BY sorts \($0.counted("row")) apart, because \(key.sample) has another "
-                    + "type than \(first.sample); use CAST"
-            }
-        }
     }
 
     private func project(_ source: Row) throws(SQLError) -> SQLRow {
@@ -138,21 +142,19 @@ struct ResultRows {
         return SQLRow(columns: hasFixedColumns ? names : columns, values: values)
     }
 
-    private static func precedes(_ left: [SQLValue], _ right: [SQLValue], _ plan: Plan) -> Bool {
+    private func precedes(_ left: [SQLValue], _ right: [SQLValue]) -> Bool {
         for index in left.indices {
-            guard case let order = left[index].order(right[index]), order != 0 else { continue }
-            let written = plan.orderings[index].written
-            let hasNull = left[index].isNull || right[index].isNull
-            return (order < 0) != (hasNull ? written.putsNullsFirst : written.isDescending)
+            let order = directions[index].order(left[index], right[index], by: rules)
+            if order != 0 { return order < 0 }
         }
         return false
     }
 
     /// Rows with equal keys keep their order.
     private mutating func sortAndCut() throws(SQLError) {
-        let plan = evaluation.plan
-        unsorted.sort { Self.precedes($0.keys, $1.keys, plan) }
-        surprises.checkCut(unsorted.lazy.map(\.keys), keeping: room)
+        var sorted = exchange(&unsorted, with: [])
+        sorted.sort { precedes($0.keys, $1.keys) }
+        unsorted = consume sorted
         guard unsorted.count > room else { return }
         for entry in unsorted[room...] { try evaluation.hold(-weight(of: entry), for: "") }
         unsorted.removeLast(unsorted.count - room)
@@ -162,10 +164,6 @@ struct ResultRows {
     /// Call it once, after the last row.
     mutating func finish() throws(SQLError) {
         try sortAndCut()
-        surprises.finish(unsorted.lazy.map(\.keys))
-        if names.contains(where: { Name($0).index(in: ["ISNULL", "NOTNULL"]) != nil }) {
-            evaluation.plan.partFailures.noteSurprise(.testAsAlias, .null, evaluation.plan.place)
-        }
         ready += unsorted.dropFirst(rowsToSkip).map(\.row)
         unsorted = []
     }
@@ -177,6 +175,13 @@ struct ResultRows {
 }
 
 extension SQLRow {
+    /// What DISTINCT and set operations compare. The members of `*` match by their names.
+    func key(byPosition: Bool, _ rules: Rules) -> SQLValue {
+        let keys = values.map(rules.key)
+        return byPosition
+            ? .array(keys) : .object(zip(columns, keys).filter { !$1.isNull }.map(SQLMember.init))
+    }
+
     /// About how many bytes it takes in memory.
     package func weight(sharingNames: Bool = false) -> Int {
         32 + values.weight + (sharingNames ? 0 : columns.map(SQLValue.string).weight)

@@ -50,6 +50,7 @@ extension SQLSession {
             if isAlone || block.count == 0 { try await takeFilled(leaving: 0) }
             for range in block.batchRanges where !pipeline.results.isComplete {
                 let batch = spare.popLast() ?? ColumnBatch(program)
+                batch.avroLayouts = topics.avroLayouts
                 if exchange(&isFirst, with: false) || isAlone {
                     batch.fill(range, of: block)
                     try await feed(batch, of: source, &pipeline, receive)

@@ -14,8 +14,9 @@ extension SQLSession {
             if part.query.isCorrelated {
                 var pipeline = try Pipeline(part.plan, memory, isStopped: isStopped)
                 pipeline.evaluation.enclosing = main
-                warnings += try await read(1..<part.plan.sources.count, of: plans, into: &pipeline)
-                { _ in }
+                warnings += try await read(
+                    part.plan.readingOrder.dropLast(), of: plans, into: &pipeline
+                ) { _ in }
                 correlated.append(
                     CorrelatedQuery(pipeline, answering: result, memoryLimit: memory.limit))
                 continue

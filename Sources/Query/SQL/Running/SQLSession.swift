@@ -16,10 +16,7 @@ package enum SQLOutput {
 package struct SQLSession {
     package typealias Receive = nonisolated(nonsending) (SQLOutput) async throws -> Void
 
-    private static let describedRecords = 1000
-
-    /// Whether EMIT CHANGES and new persistent queries begin with the earliest records.
-    package var followsFromStart = false
+    package var settings = SessionSettings()
     /// How many threads may fill batches of columns. With 1, a query starts no task.
     package var threads = 1
     /// Without columns, the row evaluator reads every record. Tests compare the two ways.
@@ -47,15 +44,20 @@ package struct SQLSession {
         self.memory = MemoryBudget(limit: memory.limit, setting: memory.setting)
     }
 
-    /// Throws the mistakes that can be found without reading anything.
-    package func check(_ statement: SQLStatement) throws(SQLError) {
-        if case .set(let name, let value) = statement.kind {
-            var copy = self
-            _ = try copy.set(name, to: value, at: statement.place)
+    /// The settings that have an effect, by ksqlDB's names.
+    package var properties: [(name: String, value: String)] {
+        [("ksql.service.id", catalog.name)] + settings.properties
+    }
+
+    /// Throws the mistakes that can be found without reading anything. A SET takes effect.
+    package mutating func check(_ statement: SQLStatement) throws(SQLError) {
+        _ = try settings.apply(statement)
+        guard case .select(let select) = statement.kind, try streamPlan(of: statement) == nil else {
+            return
         }
-        if case .select(let select) = statement.kind, try streamPlan(of: statement) == nil {
-            _ = try plan(select)
-        }
+        // Only the records tell which names of a subquery are those of the query around it.
+        if readsTopics(select), select.mayCorrelate, select.needsNames { return }
+        _ = try plan(select)
     }
 
     /// Such as "; did you mean orders?", or empty.
@@ -77,7 +79,8 @@ package struct SQLSession {
     /// The columns of a SELECT's result; nil unless it reads streams or tables.
     package func resultFields(of statement: SQLStatement) throws(SQLError) -> [SQLField]? {
         guard case .select(let select) = statement.kind else { return nil }
-        return try bind(select)?.resultFields.map { SQLField($0.name, $0.type.shown) }
+        let fields = try bind(select)?.resultFields.map { SQLField($0.name, $0.type.shown) }
+        return select.isExplained && fields != nil ? [SQLField(PlanText.column, .string)] : fields
     }
 
     /// The plan of a push query that only a stream job can run; nil for any other statement.
@@ -96,7 +99,7 @@ package struct SQLSession {
 
     /// nil if the query reads topics.
     func bind(_ select: Select) throws(SQLError) -> Binder? {
-        try BoundStatement(select, in: catalog)?.main
+        try BoundStatement(catalog.resolving(select), in: catalog, Rules(settings.dialect))?.main
     }
 
     // MARK: Running
@@ -105,10 +108,8 @@ package struct SQLSession {
         async throws
     {
         switch statement.kind {
-        case .set(let name, let value):
-            if let warning = try set(name, to: value, at: statement.place) {
-                try await receive(.warning(warning))
-            }
+        case .set:
+            if let warning = try settings.apply(statement) { try await receive(.warning(warning)) }
         case .select(let select) where select.isPrint:
             let keys = select.source.flatMap { PrintedKeys(of: $0.topic, in: catalog) }
             try await run(select) { output in
@@ -134,40 +135,32 @@ package struct SQLSession {
         }
     }
 
-    private nonisolated(nonsending) func describe(_ source: Select.Source, _ receive: Receive)
-        async throws
-    {
-        var (summary, warnings) = (ColumnSummary(), [SQLOutput]())
-        let select = Select(
-            place: source.place, items: [.all(source: nil, source.place)], source: source,
-            limit: Self.describedRecords)
-        try await run(select) { output in
-            if case .rows(let rows) = output { summary.add(rows) }
-            if case .warning = output { warnings.append(output) }
-        }
-        let rows = summary.rows
-        for output in [.columns(ColumnSummary.columns)] + (rows.isEmpty ? [] : [.rows(rows)])
-            + warnings
-        {
-            try await receive(output)
-        }
+    func readsTopics(_ select: Select) -> Bool {
+        select.storedSources.contains { catalog.source($0) == nil }
     }
 
     private func surroundings(of select: Select) -> Surroundings {
         // A query that ends has one time, so that all rows are judged alike.
         let start = select.emitPlace == nil ? clock.wall().rawValue : nil
-        return Surroundings(files: files) { [clock] in start ?? clock.wall().rawValue }
+        let rules = Rules(settings.dialect, readsTopics: readsTopics(select))
+        return Surroundings(rules: rules, files: files) { [clock] in start ?? clock.wall().rawValue
+        }
     }
 
-    func plan(_ select: Select) throws(SQLError) -> StatementPlan {
+    /// - Parameter facts: by the names of the stored sources.
+    func plan(_ select: Select, facts: [Name: SourceFacts] = [:]) throws(SQLError) -> StatementPlan
+    {
         try select.requireNoJob()
-        return try StatementPlan(select, in: catalog, surroundings(of: select))
+        return try StatementPlan(select, in: catalog, surroundings(of: select)) {
+            facts[$0.topic] ?? SourceFacts()
+        }
     }
 
     nonisolated(nonsending) func withTopics(_ plan: Plan) async throws -> Plan {
         guard !plan.sources.isEmpty else { return plan }
         var plan = plan
-        plan.sources[0].scan.startsAtEnd = plan.follows && !plan.hasStart && !followsFromStart
+        plan.sources[0].scan.startsAtEnd =
+            plan.follows && !plan.hasStart && settings.startsAtEarliest != true
         guard let names = try await topics.names() else { return plan }
         for (index, source) in plan.sources.enumerated() where source.written.isStored {
             guard let found = source.written.topic.index(in: names) else {
@@ -185,11 +178,15 @@ package struct SQLSession {
         return plan
     }
 
-    private nonisolated(nonsending) func run(_ select: Select, _ receive: Receive) async throws {
-        var plans = try plan(select)
+    nonisolated(nonsending) func run(_ select: Select, _ receive: Receive) async throws {
+        var plans = try await plan(select, facts: facts(for: select))
         plans.main = try await withTopics(plans.main)
         for index in plans.parts.indices {
             plans.parts[index].plan = try await withTopics(plans.parts[index].plan)
+        }
+        if select.isExplained {
+            try await receive(.columns([PlanText.column]))
+            return try await receive(.rows(PlanText(plans, usesColumns: usesColumns).rows))
         }
         var pipeline = try Pipeline(plans.main, memory, isStopped: isStopped)
         try await receive(.columns(plans.main.columnNames))
@@ -216,7 +213,7 @@ package struct SQLSession {
     {
         let plan = pipeline.plan
         if plan.sources.isEmpty { try pipeline.addEmptyRow() }
-        let warnings = try await read(plan.sources.indices, of: plans, into: &pipeline, receive)
+        let warnings = try await read(plan.readingOrder[...], of: plans, into: &pipeline, receive)
         for join in plan.joins.indices {
             try await feed(pipeline.unmatchedRows(of: join), &pipeline, receive) {
                 try $0.add(unmatched: $1, of: join)
@@ -228,16 +225,15 @@ package struct SQLSession {
         return warnings + pipeline.takeWarnings(isAtEnd: true)
     }
 
-    /// Gives the pipeline these sources, the last one first. Returns the warnings of the subqueries among them.
+    /// Gives the pipeline these sources. Returns the warnings of the subqueries among them.
     nonisolated(nonsending) func read(
-        _ sources: Range<Int>, of plans: StatementPlan, into pipeline: inout Pipeline,
+        _ sources: ArraySlice<Int>, of plans: StatementPlan, into pipeline: inout Pipeline,
         _ receive: Receive
     ) async throws -> [String] {
         let plan = pipeline.plan
         var warnings: [String] = []
         pipeline.schemas = schemas
-        for source in sources.reversed() where !pipeline.results.isComplete {
-            if source > 0, plan.joins[source - 1].isLateral { continue }
+        for source in sources where !pipeline.results.isComplete {
             if let part = plans.part(for: plan.sources[source].written.query) {
                 warnings += try await read(part, of: plans, as: source, into: &pipeline, receive)
             } else if plan.sources[source].written.function != nil {
@@ -250,6 +246,7 @@ package struct SQLSession {
                     try $0.add(entry: $1, of: source)
                 }
             }
+            try pipeline.requireAbsences(in: source)
         }
         return warnings
     }

@@ -2,10 +2,13 @@ internal import ApusPrimitives
 
 extension SQLStatement {
     /// Runs a query at once, with these records as each of its topics. For the fuzzer, which cannot wait.
-    package func rows(of records: [SQLRecord], memoryLimit: Int) throws -> [SQLRow] {
+    package func rows(of records: [SQLRecord], memoryLimit: Int, dialect: SQLDialect) throws
+        -> [SQLRow]
+    {
         guard case .select(let select) = kind else { return [] }
         let plans = try StatementPlan(
-            select, in: SQLCatalog(named: ""), Surroundings(files: PosixFileSystem()) { 0 })
+            select, in: SQLCatalog(named: ""),
+            Surroundings(rules: Rules(dialect, readsTopics: true), files: PosixFileSystem()) { 0 })
         let memory = MemoryBudget(limit: memoryLimit, setting: "memoryLimit")
         var results: [Subquery: [SQLRow]] = [:]
         // A series can be endless, so the query is stopped after so many steps.
@@ -17,7 +20,6 @@ extension SQLStatement {
             }
         }
         func read(_ source: Int, into pipeline: inout Pipeline) throws {
-            if source > 0, pipeline.plan.joins[source - 1].isLateral { return }
             let written = pipeline.plan.sources[source].written
             if let part = plans.part(for: written.query) {
                 var combined = CombinedRows(part, written.branches, pipeline.evaluation)
@@ -39,7 +41,7 @@ extension SQLStatement {
         func rows(of plan: Plan) throws -> [SQLRow] {
             var pipeline = try pipeline(plan)
             if plan.sources.isEmpty { try pipeline.addEmptyRow() }
-            for source in plan.sources.indices.reversed() { try read(source, into: &pipeline) }
+            for source in plan.readingOrder { try read(source, into: &pipeline) }
             for join in plan.joins.indices {
                 for row in pipeline.unmatchedRows(of: join) {
                     try pipeline.add(unmatched: row, of: join)
@@ -57,7 +59,7 @@ extension SQLStatement {
                 if part.query.isCorrelated, let result = part.result {
                     var inner = try pipeline(part.plan)
                     inner.evaluation.enclosing = Evaluation(plans.main, memory)
-                    for source in part.plan.sources.indices.dropFirst() {
+                    for source in part.plan.readingOrder.dropLast() {
                         try read(source, into: &inner)
                     }
                     correlated.append(

@@ -43,6 +43,8 @@ struct SubqueryReader {
         }
     }
 
+    func hasFound(_ slot: Int) -> Bool { foundSlots.contains(slot) }
+
     /// Whether one of the slots is its own, and either a row had that column or there was no row.
     func mayHave(_ slots: [Int]) -> Bool {
         fields.contains {

@@ -6,7 +6,6 @@ final class Troubles {
     enum Key: Hashable {
         case failure(TextPlace)
         case mismatch(TextPlace)
-        case surprise(Surprise, TextPlace)
         case unknownName(TextPlace, Name)
         case unreadable(topic: String)
         case keyless(topic: String)

@@ -30,6 +30,7 @@ final class WindowRows {
     }
 
     var count: Int { rows.count }
+    var rules: Rules { evaluation.plan.rules }
 
     func hold(_ bytes: Int) throws(SQLError) { try evaluation.hold(bytes, for: "the rows of OVER") }
 
@@ -61,7 +62,7 @@ final class WindowRows {
         results = plan.calls.map { _ in Array(repeating: .null, count: count) }
         leavingOrder = Array(rows.indices)
         for (number, order) in plan.orders.enumerated() {
-            noteMixedTypes(in: order.keys)
+            try noteMixedTypes(in: rules.isStrict ? order.partition + order.keys : order.keys)
             let sorted = try sorted(by: order)
             if !order.written.keys.isEmpty { leavingOrder = sorted }
             let calls = plan.calls.indices.filter { plan.calls[$0].order == number }
@@ -104,7 +105,8 @@ final class WindowRows {
         return try rows.indices.sorted { left, right in
             try step()
             for index in keys.indices {
-                let order = directions[index].order(keys[index][left], keys[index][right])
+                let order = directions[index].order(
+                    keys[index][left], keys[index][right], by: rules)
                 if order != 0 { return order < 0 }
             }
             return false
@@ -117,20 +119,17 @@ final class WindowRows {
             try step()
             return position == 0
                 || keys.contains {
-                    inputs[$0][sorted[position]] != inputs[$0][sorted[position - 1]]
+                    rules.order(inputs[$0][sorted[position]], inputs[$0][sorted[position - 1]]) != 0
                 }
         } + [sorted.count]
     }
 
-    private func noteMixedTypes(in keys: [Int]) {
+    private func noteMixedTypes(in keys: [Int]) throws(SQLError) {
         for key in keys {
-            guard let first = inputs[key].first(where: { !$0.isNull }) else { continue }
-            let place = plan.inputs[key].place
-            for value in inputs[key] where !value.isNull && value.family != first.family {
-                evaluation.troubles.note(.mismatch(place)) {
-                    "\(place): ORDER BY sorts \($0.counted("row")) apart, because \(value.sample) has "
-                        + "another type than \(first.sample); use CAST"
-                }
+            var types = KeyTypes(rules)
+            for value in inputs[key] {
+                guard let mismatch = types.add([value]) else { continue }
+                try evaluation.noteSortedApart(mismatch, at: plan.inputs[key].place)
             }
         }
     }
@@ -138,8 +137,8 @@ final class WindowRows {
 
 extension Statistic.Direction {
     /// Below 0 if the left value comes first in this direction, and 0 if the two are peers.
-    func order(_ left: SQLValue, _ right: SQLValue) -> Int {
+    func order(_ left: SQLValue, _ right: SQLValue, by rules: Rules) -> Int {
         let isReversed = left.isNull || right.isNull ? putsNullsFirst : isDescending
-        return isReversed ? right.order(left) : left.order(right)
+        return isReversed ? rules.order(right, left) : rules.order(left, right)
     }
 }

@@ -34,12 +34,13 @@ extension StreamPlan {
 
     /// A row's group and the arguments of its aggregates; nil if it goes into no group.
     package func grouped(_ row: [SQLValue]) throws -> (key: Bytes, arguments: Bytes)? {
-        guard holds(plan.filter, row), let keys = plan.grouping?.keys else { return nil }
+        guard try holds(plan.filter, row), let keys = plan.grouping?.keys else { return nil }
         var values: [SQLValue] = []
         values.reserveCapacity(keys.count + calls.count)
         try evaluate(keys, row, into: &values)
-        if let null = values.firstIndex(where: \.isNull) {
-            note(
+        // A table has no row without a key, but a push query can show one.
+        if sink != nil || !plan.rules.isStrict, let null = values.firstIndex(where: \.isNull) {
+            try reject(
                 Failure("a row is left out, because this term of GROUP BY is null"),
                 at: keys[null].place)
             return nil
@@ -77,17 +78,19 @@ extension StreamPlan {
             {
                 continue
             }
-            add(value, to: &state, call: index)
+            if let failure = add(value, to: &state, call: index) {
+                try reject(failure, at: calls[index].argument.place)
+            }
         }
     }
 
-    func add(_ value: SQLValue, to state: inout GroupState, call index: Int) {
+    /// Returns why the value was not added, if it was not.
+    func add(_ value: SQLValue, to state: inout GroupState, call index: Int) -> Failure? {
         do throws(Failure) {
             _ = try state.accumulators[index].add(
                 value, to: storedForm(of: calls[index].aggregate), from: RecordOrigin())
-        } catch {
-            note(error, at: calls[index].argument.place)
-        }
+            return nil
+        } catch { return error }
     }
 
     package func merge(_ later: GroupState, into state: inout GroupState) {
@@ -117,9 +120,13 @@ extension StreamPlan {
         for index in calls.indices {
             row.append(state.accumulators[index].result(of: storedForm(of: calls[index].aggregate)))
         }
-        let isShown = !isGone && holds(plan.grouping?.having, row)
-        guard exchange(&state.isShown, with: isShown) || isShown else { return nil }
-        var result = try result(of: row, isDeletion: !isShown)
+        var shown: StreamResult?
+        // If the group's row fails, that is counted and the row is deleted. The record still counts for later rows.
+        do throws(Failure) {
+            if !isGone, try holds(plan.grouping?.having, row) { shown = try result(of: row) }
+        } catch { if !plan.rules.isStrict { throw error } }
+        guard exchange(&state.isShown, with: shown != nil) || shown != nil else { return nil }
+        var result = if let shown { shown } else { try result(of: row, isDeletion: true) }
         (result.window, result.time) = (window, state.time)
         return result
     }

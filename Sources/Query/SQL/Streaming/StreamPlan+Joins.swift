@@ -3,15 +3,15 @@ package import ApusPrimitives
 /// The keys and the rows of joins.
 extension StreamPlan {
     /// The key by which a row looks for its partners; nil if the row can have no result.
-    package func probe(of row: [SQLValue], in join: Int) -> Bytes? {
-        let key = value(plan.joins[join].probes[0], row)
-        return key.isNull && !joins[join].isLeft
+    package func probe(of row: [SQLValue], in join: Int) throws -> Bytes? {
+        let key = try value(plan.joins[join].probes[0], row)
+        return key.isNull && !joins[join].isLeft && !beginsWithTable
             ? nil : PackedValues.pack(CollectionOfOne(key), asKey: true)
     }
 
     /// The key of a row of the join's own source; nil if it is null.
-    package func key(of own: [SQLValue], in join: Int) -> Bytes? {
-        let key = value(
+    package func key(of own: [SQLValue], in join: Int) throws -> Bytes? {
+        let key = try value(
             plan.joins[join].keys[0], repeatElement(.null, count: width(of: 0...join)) + own)
         return key.isNull ? nil : PackedValues.pack(CollectionOfOne(key), asKey: true)
     }

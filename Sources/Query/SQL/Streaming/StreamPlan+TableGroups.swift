@@ -68,7 +68,8 @@ package struct TableGroupState {
 
 /// The aggregate of a table, in which a row's new value takes the place of its old one.
 extension StreamPlan {
-    package var groupsTable: Bool { isGrouped && sources[0].source.isTable }
+    package var beginsWithTable: Bool { sources[0].source.isTable }
+    package var groupsTable: Bool { isGrouped && beginsWithTable }
 
     /// What tells a row of the first source from its others.
     package func identity(of row: [SQLValue]) -> Bytes { sources[0].identity(of: row) }
@@ -143,8 +144,8 @@ extension StreamPlan {
                 }
             } else if sign < 0 {
                 state.group.accumulators[index].removeEntry(value)
-            } else {
-                add(value, to: &state.group, call: index)
+            } else if let failure = add(value, to: &state.group, call: index) {
+                note(failure, at: call.argument.place)
             }
         }
     }

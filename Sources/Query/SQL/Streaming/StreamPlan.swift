@@ -103,7 +103,7 @@ package final class StreamPlan: @unchecked Sendable {
     )
         throws(SQLError)
     {
-        guard query.planVersion == PersistentQuery.planVersion,
+        guard let rules = query.dialect.map({ Rules($0) }),
             let select = try SQLStatement.parse(query.text).first?.persistentSelect,
             select.sources.count == query.sources.count, !query.sources.isEmpty
         else {
@@ -111,11 +111,11 @@ package final class StreamPlan: @unchecked Sendable {
                 "a later release has created \(query.id); upgrade this program", at: TextPlace(),
                 .unsupported)
         }
-        let binder = try Binder(select, sources: query.sources, isStreaming: true)
+        let binder = try Binder(select, sources: query.sources, rules, isStreaming: true)
         try binder.requireStreamable()
         try binder.convert(binder.arrangeColumns(), to: query.sink)
         try self.init(
-            binder, sink: query.sink, Surroundings(world), failures,
+            binder, sink: query.sink, Surroundings(rules, world), failures,
             formerColumnCounts: query.formerColumnCounts)
     }
 
@@ -137,14 +137,14 @@ package final class StreamPlan: @unchecked Sendable {
 
     // MARK: Rows
 
-    /// Appends the clauses' values. One that fails is null.
+    /// Appends the clauses' values.
     func evaluate(_ clauses: some Sequence<Clause>, _ row: Row, into values: inout [SQLValue])
         throws(Failure)
     {
         var bytes = 0
         values.reserveCapacity(values.count + clauses.underestimatedCount)
         for clause in clauses {
-            let value = value(clause, row, beginsRow: bytes == 0)
+            let value = try value(clause, row, beginsRow: bytes == 0)
             bytes += value.weight
             if bytes > Self.mostRowBytes {
                 throw Failure("a row has more than \(Self.mostRowBytes >> 20) MiB")
@@ -153,22 +153,45 @@ package final class StreamPlan: @unchecked Sendable {
         }
     }
 
-    func value(_ clause: Clause, _ row: Row, beginsRow: Bool = true) -> SQLValue {
+    /// An expression that fails is counted. In ksqlDB's dialect it is then null.
+    func value(_ clause: Clause, _ row: Row, beginsRow: Bool = true) throws(Failure) -> SQLValue {
         if beginsRow { clause.work.beginRow() }
         do throws(Failure) { return try clause.evaluate(row) } catch {
-            note(error, at: clause.place)
+            try reject(error, at: clause.place)
             return .null
         }
     }
 
+    /// Counts a failure. In PostgreSQL's dialect it also throws, which makes the record a dead letter.
+    func reject(_ failure: Failure, at place: TextPlace) throws(Failure) {
+        note(failure, at: place)
+        if plan.rules.isStrict { throw Failure("\(place): \(failure.reason)") }
+    }
+
     func note(_ failure: Failure, at place: TextPlace) { failures.add(failure, at: place) }
 
-    func holds(_ condition: Clause?, _ row: Row) -> Bool {
-        condition.map { value($0, row).boolean == true } ?? true
+    func holds(_ condition: Clause?, _ row: Row) throws(Failure) -> Bool {
+        guard let condition else { return true }
+        return try value(condition, row).boolean == true
     }
 
     /// Gives the results of a row in a query without groups.
+    ///
+    /// - Parameter setAside: gets the failure of a table's row. The key is deleted from the result then, because its
+    ///   earlier row no longer holds.
     package func results(
+        of row: [SQLValue], hasKey: Bool, hasValue: Bool, setAside: (any Error) throws -> Void,
+        _ take: (StreamResult) throws -> Void
+    ) throws {
+        do { try results(of: row, hasKey: hasKey, hasValue: hasValue, take) } catch let failure
+            as Failure where sources[0].source.isTable && hasValue && plan.rules.isStrict
+        {
+            try results(of: row, hasKey: hasKey, hasValue: false, take)
+            try setAside(failure)
+        }
+    }
+
+    private func results(
         of row: [SQLValue], hasKey: Bool, hasValue: Bool, _ take: (StreamResult) throws -> Void
     ) throws {
         func emit(_ result: consuming StreamResult) throws {
@@ -180,7 +203,7 @@ package final class StreamPlan: @unchecked Sendable {
             try take(result)
         }
         let isTable = sources[0].source.isTable
-        guard hasValue, holds(plan.filter, row) else {
+        guard hasValue, try holds(plan.filter, row) else {
             if isTable || plan.filter == nil && plan.explosions.isEmpty {
                 try emit(result(of: row, isDeletion: true))
             }
@@ -198,7 +221,9 @@ package final class StreamPlan: @unchecked Sendable {
     func result(of row: Row, isDeletion: Bool = false) throws(Failure) -> StreamResult {
         var result = StreamResult(isDeletion: isDeletion)
         if isDeletion, sink == nil {
-            result.columns = zip(outputs, isKey).map { $1 ? value($0, row) : .null }
+            for (output, isKey) in zip(outputs, isKey) {
+                result.columns.append(isKey ? try value(output, row) : .null)
+            }
             return result
         }
         try evaluate(
@@ -236,5 +261,7 @@ package final class ExpressionFailures: Sendable {
 }
 
 extension Surroundings {
-    init(_ world: World) { self.init(files: world.files) { world.clock.wall().rawValue } }
+    init(_ rules: Rules, _ world: World) {
+        self.init(rules: rules, files: world.files) { world.clock.wall().rawValue }
+    }
 }

@@ -14,7 +14,7 @@ enum Aggregate: String, CaseIterable {
     /// Any of those that only finite queries have. No call has this name.
     case statistic = "a statistic"
 
-    /// How many entries a list, a set or a histogram keeps.
+    /// How many values a call may ask to keep. In ksqlDB's dialect it bounds lists, sets and histograms too.
     static let mostEntries = 1000
 
     init?(of expression: Expression) {

@@ -80,8 +80,6 @@ struct Expression: Sendable {
     /// Its nodes. One that is shared counts each time.
     private(set) var size = 1
     private(set) var isParameter = false
-    /// Whether it is a call of CONCAT that typing has made of `||`.
-    var wasOperator = false
     /// Only the parser reads it.
     var form: Form?
 

@@ -20,7 +20,15 @@ extension Parser {
         var select = Select(place: advance().place)
         select.isDistinct = take("DISTINCT")
         try distinctKeys(of: &select)
-        select.items = try list { parser throws(SQLError) in try parser.item() }
+        select.items = try list { parser throws(SQLError) in
+            let item = try parser.item()
+            if case .expression(_, _?) = item, parser.peek(-2).keyword != "AS",
+                ["ISNULL", "NOTNULL"].contains(parser.peek(-1).keyword)
+            {
+                select.testAsAlias = parser.peek(-1).place
+            }
+            return item
+        }
         if take("FROM") { try sources(of: &select) }
         if next.keyword == "WINDOW", !isAtNamedWindow { select.window = try window() }
         if take("WHERE") { select.filter = try expression() }
@@ -170,11 +178,11 @@ extension Parser {
     mutating func ordering(nullsAreLargest: Bool = false) throws(SQLError) -> Select.Ordering {
         let expression = try expression()
         let isDescending = !take("ASC") && take("DESC")
-        let movesNulls = isDescending && !nullsAreLargest && next.keyword != "NULLS"
+        let isOpen = isDescending && next.keyword != "NULLS"
         let putsNullsFirst =
             !take("NULLS", "LAST") && (take("NULLS", "FIRST") || nullsAreLargest && isDescending)
         return Select.Ordering(
-            expression: expression, movesNulls: movesNulls, isDescending: isDescending,
+            expression: expression, leavesNullsOpen: isOpen, isDescending: isDescending,
             putsNullsFirst: putsNullsFirst)
     }
 }

@@ -157,8 +157,15 @@ struct Parser {
 
     private mutating func statement() throws(SQLError) -> SQLStatement.Kind {
         let first = next
-        if ["SELECT", "WITH", "VALUES", "("].contains(first.keyword) {
-            return .select(try Correlation.resolve(query()))
+        let queryStarts = ["SELECT", "WITH", "VALUES", "("]
+        let isExplained = queryStarts.contains(peek(1).keyword) && take("EXPLAIN")
+        if queryStarts.contains(next.keyword) {
+            var select = try query()
+            select.isExplained = isExplained
+            if isExplained, let place = select.emitPlace {
+                throw .unsupported("EXPLAIN of a query with EMIT", at: place)
+            }
+            return .select(select)
         }
         if let command = try connectorCommand() { return .connector(command) }
         if take("CREATE") { return .create(try create()) }
@@ -178,9 +185,9 @@ struct Parser {
             return .describe(try topic())
         }
         if take("EXPLAIN") {
-            if ["SELECT", "CREATE", "INSERT"].contains(next.keyword) {
+            if ["CREATE", "INSERT"].contains(next.keyword) {
                 throw .unsupported(
-                    "EXPLAIN of a statement", at: next.place, "name a query of SHOW QUERIES")
+                    "EXPLAIN of \(next.keyword)", at: next.place, "name a query of SHOW QUERIES")
             }
             return .explain(query: try placedName("the id of a query"))
         }

@@ -38,7 +38,7 @@ struct RowFunction {
     var isHidden = false
     /// The alias of a function with one column stands for that column.
     var wholeName: Name?
-    /// An outer row lists here the columns of outer functions that its subquery names without a qualifier. The query
+    /// An outer row lists here the outer columns that its subquery names without a qualifier. The query
     /// fails if one of its own sources has such a name too.
     var presumedNames: [Name] = []
 
@@ -72,7 +72,7 @@ struct RowFunction {
 extension SQLError {
     static func presumedWrongly(_ name: Name, in source: Select.Source) -> SQLError {
         SQLError(
-            "both \(source.name) and a function around this subquery have \(name.text); qualify it",
+            "\(name.text) was taken for a column of another source, but \(source.name) has it too; qualify it",
             at: source.place)
     }
 }

@@ -26,10 +26,18 @@ struct Select: Sendable {
         var isLateral = false
         /// In a subquery, this is a source of the query around it, which a warning can suggest.
         var outerName: String?
+        /// Its columns, or the members that its first records have; nil if nobody has looked.
+        var knownNames: [String]?
+        /// About how many rows it has; nil if that is not known.
+        var size: Int64?
 
         var isStored: Bool { query == nil && function == nil }
         var isHidden: Bool { function?.isHidden == true }
         var name: String { (alias ?? topic).text.text }
+
+        func isKnownToHave(_ name: Name) -> Bool {
+            knownNames?.contains(where: name.resembles) == true
+        }
     }
 
     struct Branch: Sendable {
@@ -77,10 +85,10 @@ struct Select: Sendable {
 
     struct Ordering: Sendable {
         var expression: Expression
-        /// Whether it puts nulls last without saying so, where PostgreSQL puts them first.
-        var movesNulls = false
+        /// Whether it is descending without a word on nulls. Only PostgreSQL's dialect then puts them first.
+        var leavesNullsOpen = false
         let isDescending: Bool
-        let putsNullsFirst: Bool
+        var putsNullsFirst: Bool
         /// Whether it is a key of DISTINCT ON. Those come after the terms of ORDER BY.
         var isDistinctKey = false
     }
@@ -107,6 +115,12 @@ struct Select: Sendable {
     var isPrint = false
     /// The query around it gives these names to its first columns.
     var columnNames: [Name] = []
+    /// Whether it asks for its plan instead of its rows.
+    var isExplained = false
+    /// Where an item ends with ISNULL or NOTNULL, which is an alias in ksqlDB and a test in PostgreSQL.
+    var testAsAlias: TextPlace?
+    /// Names that its subqueries take for their own, because no source was known to have them.
+    var namesOfSubqueries: [Name] = []
 
     /// Those of its own FROM and JOIN. `storedSources` has all that it reads.
     var sources: [Source] { (source.map { [$0] } ?? []) + joins.map(\.source) }

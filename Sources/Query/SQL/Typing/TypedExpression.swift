@@ -3,6 +3,8 @@ struct TypedExpression {
     var expression: Expression
     /// nil only for a bare NULL.
     var type: SQLType?
+    /// Whether it is a whole number that PostgreSQL would type as NUMERIC, so that its quotient has a fraction.
+    var isNumeric = false
 }
 
 extension TypedExpression {
@@ -59,7 +61,8 @@ extension SQLValue {
     /// The narrowest type; nil for null, an array or an object.
     var literalType: SQLType? {
         switch self {
-        case .null, .array, .object: nil
+        case .null, .array: nil
+        case .object: Instant(self) == nil ? nil : .timestamp
         case .boolean: .boolean
         case .integer(let number): Int32(exactly: number) == nil ? .bigint : .int
         case .double: .double

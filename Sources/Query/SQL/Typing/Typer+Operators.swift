@@ -58,6 +58,26 @@ extension Typer {
             [left.expression, right.expression], type, at: place)
     }
 
+    /// As in PostgreSQL: only a quotient of integers is truncated, and any other has at least 16 digits.
+    static func quotient(_ left: TypedExpression, _ right: TypedExpression, at place: TextPlace)
+        throws(SQLError) -> TypedExpression
+    {
+        let usual = try arithmetic(.divide, left, right, at: place)
+        if case .decimal(let precision, let scale)? = usual.type {
+            if scale >= 16 { return usual }
+            if precision - scale + 16 <= SQLDecimal.mostDigits {
+                let type = SQLType.capped(whole: precision - scale, scale: 16)
+                return try TypedExpression(
+                    .typedArithmetic(.divide, type), usual.expression.operands, type, at: place)
+            }
+        } else if usual.type != .bigint || !left.isNumeric && !right.isNumeric {
+            return usual
+        }
+        return try TypedExpression(
+            .arithmetic(.divide), [left.converted(to: .double), right.expression], .double,
+            at: place)
+    }
+
     private static func digits(
         of sign: Expression.Arithmetic, _ left: (whole: Int, scale: Int),
         _ right: (whole: Int, scale: Int)
@@ -132,6 +152,17 @@ extension Typer {
         return try operands.map { operand throws(SQLError) in
             type.isNumber && operand.type != .string
                 ? operand.expression : try operand.converted(to: type)
+        }
+    }
+}
+
+extension Expression {
+    /// Whether PostgreSQL would give it the type NUMERIC, if it is a BIGINT here.
+    func isNumeric(with operands: [TypedExpression]) -> Bool {
+        switch kind {
+        case .call("ROUND"): true
+        case .cast, .coercion, .call("DIV"): false
+        default: operands.contains(where: \.isNumeric)
         }
     }
 }

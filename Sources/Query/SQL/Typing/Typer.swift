@@ -5,6 +5,7 @@ internal import ApusPrimitives
 /// Equal expressions give equal results. What a node needs of an operand is put around that operand, so a term of
 /// GROUP BY can be found within a larger expression. Only literals are replaced.
 struct Typer {
+    let rules: Rules
     /// Is asked about each node first. Returns nil for a node that it leaves to the typer.
     let lookUp: (Expression) throws(SQLError) -> TypedExpression?
     /// Whether a typed node is a record's or a window's time, which may be compared with a date in quotes.
@@ -31,7 +32,9 @@ struct Typer {
         case .structure: break
         default: try budget.unify(operands, at: node.place)
         }
-        let result = try combine(node, operands)
+        var result = try combine(node, operands)
+        result.isNumeric =
+            rules.isStrict && result.type == .bigint && node.isNumeric(with: operands)
         try budget.spend(result.type?.size ?? 1, at: node.place)
         return result
     }
@@ -61,10 +64,14 @@ struct Typer {
         case .comparison, .between, .isDistinct, .isIn:
             return try condition(compared(operands, by: node.kind))
         case .negate: return try Self.negation(operands[0], at: place)
+        case .arithmetic(.divide) where rules.isStrict:
+            return try Self.quotient(operands[0], operands[1], at: place)
         case .arithmetic(let sign), .typedArithmetic(let sign, _):
             return try Self.arithmetic(sign, operands[0], operands[1], at: place)
         case .choice(let hasSubject):
             return try Self.choice(operands, hasSubject: hasSubject, at: place)
+        case .cast(let type) where rules.isStrict && type.isCastAsCoercion:
+            return try Self.coercion(.type(type), of: operands[0], at: place)
         case .cast(let type), .convert(_, let type):
             return try Self.cast(operands[0], to: type, at: place)
         case .coercion(let target): return try Self.coercion(target, of: operands[0], at: place)
@@ -73,7 +80,8 @@ struct Typer {
         case .subquery(let query, let use): return try subquery(node, query, use, operands)
         case .member(let name): return try Self.member(name, of: operands[0], at: place)
         case .element: return try Self.element(operands[1], of: operands[0], at: place)
-        case .concatenate: return try Self.call("CONCAT", node, Self.joinable(operands))
+        case .concatenate:
+            return try Self.call(rules.isStrict ? "||" : "CONCAT", node, Self.joinable(operands))
         case .call(let name), .typedCall(let name, _): return try Self.call(name, node, operands)
         case .array, .map, .structure: return try Self.constructor(node, operands)
         case .orNull: return try operands[0].orNull()
@@ -178,10 +186,8 @@ struct Typer {
             arguments.append(
                 try operand.widened(to: parameter, as: "argument \(index + 1) of \(shown)"))
         }
-        var result = try TypedExpression(
+        return try TypedExpression(
             function.variant == nil ? .call(name) : .typedCall(name, types.result), arguments,
             types.result, at: node.place)
-        result.expression.wasOperator = node.kind == .concatenate
-        return result
     }
 }

@@ -146,12 +146,13 @@ extension SQLType {
 }
 
 extension SQLValue {
-    /// The same, with text in place of each interval.
+    /// The same, with text in place of each interval, and whole milliseconds in each timestamp.
     var shown: SQLValue {
         switch self {
         case .array(let elements): .array(elements.map(\.shown))
         case .object(let members):
             Interval(self).map { .string($0.text) }
+                ?? Instant(self).map { .timestamp($0.milliseconds) }
                 ?? .object(members.map { SQLMember($0.name, $0.value.shown) })
         default: self
         }
@@ -162,7 +163,7 @@ extension SQLValue {
         var text = description
         switch self {
         case .double: return text.hasSuffix(".0") ? String(text.dropLast(2)) : text
-        case .time, .timestamp:
+        case _ where family == 5 || family == 6:
             while text.last == "0" { text.removeLast() }
             if text.last == "." { text.removeLast() }
             return String(text.map { $0 == "T" ? " " : $0 })

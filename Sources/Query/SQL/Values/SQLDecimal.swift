@@ -8,7 +8,7 @@ public struct SQLDecimal: Sendable, Hashable, CustomStringConvertible {
     enum Rounding {
         /// Halves away from zero, as a cast and a division do it.
         case nearest
-        /// Halves towards positive infinity, as `ROUND` does it.
+        /// Halves towards positive infinity, as ksqlDB's `ROUND` does it.
         case halvesUp
         case down, up, towardZero
     }

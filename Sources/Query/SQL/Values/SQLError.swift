@@ -13,6 +13,8 @@ public struct SQLError: Error, Sendable, Hashable, CustomStringConvertible {
         public static let unknownTopic = Kind(description: "unknownTopic")
         /// The query needs more memory than it may have.
         public static let memoryLimit = Kind(description: "memoryLimit")
+        /// A record has a value for which the query has no right answer, such as text where it needs a number.
+        public static let invalidData = Kind(description: "invalidData")
     }
 
     /// The sort of the error.
@@ -45,7 +47,7 @@ struct TextPlace: Sendable, Hashable, CustomStringConvertible {
     var description: String { "line \(line), column \(column)" }
 }
 
-/// Why an expression has no value for one row. The query goes on, unless `endsQuery`.
+/// Why an expression has no value for one row. Only a query in ksqlDB's dialect goes on, and not even that if `endsQuery`.
 ///
 /// A class, so that the closures which may throw it return little.
 final class Failure: Error, CustomStringConvertible {

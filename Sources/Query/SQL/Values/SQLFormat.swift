@@ -18,6 +18,14 @@ package struct SQLFormat: Sendable, Hashable {
     var delimiter = UInt8(ascii: ",")
     /// The full name of the Avro record or the Protobuf message.
     package var schemaName: String?
+    /// Whether a `uint64` keeps its value where ksqlDB would make it negative. It is a reader's choice, and not stored.
+    package var keepsUnsigned = false
 
     package init(_ kind: Kind) { self.kind = kind }
+
+    func keepingUnsigned(_ isKept: Bool) -> SQLFormat {
+        var format = self
+        format.keepsUnsigned = isKept
+        return format
+    }
 }

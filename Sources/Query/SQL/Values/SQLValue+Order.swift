@@ -48,7 +48,7 @@ extension SQLValue: Hashable {
         case .time: 5
         case .timestamp: 6
         case .array: 7
-        case .object: 8
+        case .object: Instant(self) == nil ? 8 : 6
         case .null: 9
         }
     }
@@ -68,8 +68,10 @@ extension SQLValue: Hashable {
             if let first = Interval(self), let second = Interval(other) {
                 return Self.order(first.length, second.length)
             }
+            if family == 6 || other.family == 6 { fallthrough }
             return Self.order(lists: Self.flattened(left), Self.flattened(right))
         default:
+            if let left = Instant(self), let right = Instant(other) { return left.order(right) }
             return family == 1 && other.family == 1 ? order(number: other) : family - other.family
         }
     }

@@ -18,7 +18,8 @@ extension SQLValue: CustomStringConvertible {
             String(Self.text(ofTime: days &* millisecondsInDay).prefix { $0 != "T" })
         case .time(let milliseconds): String(Self.text(ofTime: milliseconds).suffix(12))
         case .timestamp(let milliseconds): Self.text(ofTime: milliseconds)
-        case .array, .object: Interval(self)?.text ?? json
+        case .array, .object:
+            Interval(self)?.text ?? Instant(self).map { Self.text(ofTime: $0.milliseconds) } ?? json
         }
     }
 
@@ -41,7 +42,7 @@ extension SQLValue: CustomStringConvertible {
             for element in elements { element.write(to: &writer) }
             writer.endArray()
         case .object(let members):
-            if let interval = Interval(self) { return writer.write(interval.text) }
+            if Interval(self) != nil || Instant(self) != nil { return writer.write(description) }
             writer.beginObject()
             for member in members {
                 writer.name(member.name)

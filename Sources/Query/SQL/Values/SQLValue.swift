@@ -82,7 +82,8 @@ public enum SQLValue: Sendable {
         case .time: "TIME"
         case .timestamp: "TIMESTAMP"
         case .array: "ARRAY"
-        case .object: Interval(self) == nil ? "STRUCT" : "INTERVAL"
+        case .object:
+            Instant(self) != nil ? "TIMESTAMP" : Interval(self) == nil ? "STRUCT" : "INTERVAL"
         }
     }
 

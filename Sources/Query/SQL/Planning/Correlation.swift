@@ -5,15 +5,23 @@ internal import ApusPrimitives
 /// Such a subquery gets a hidden first source, whose one row has those columns, and its own sources are joined to
 /// that. So they are read once, and held by the keys that WHERE compares. The columns themselves become the last
 /// operands of the subquery's node, or the arguments of its source.
+///
+/// To tell whose column a name without a qualifier is, it first notes in each source what is known about it.
 struct Correlation {
     private static let outerRow = Name("the query around it", isQuoted: true)
 
     /// All mentions of a query of WITH must still share it afterwards.
     private var named: [Subquery: Subquery] = [:]
 
-    static func resolve(_ select: Select) throws(SQLError) -> Select {
-        if select.mentionedSubqueries.isEmpty { return select }
-        var correlation = Correlation()
+    private let facts: (Select.Source) -> SourceFacts
+    /// The names of subqueries that no source is known to have.
+    private var unknownNames: [Name] = []
+
+    /// - Parameter facts: is asked about each stored source.
+    static func resolve(_ select: Select, knowing facts: @escaping (Select.Source) -> SourceFacts)
+        throws(SQLError) -> Select
+    {
+        var correlation = Correlation(facts: facts)
         return try correlation.resolveSubqueries(of: select, within: [])
     }
 
@@ -22,7 +30,15 @@ struct Correlation {
         throws(SQLError) -> Select
     {
         var select = written
-        let own = written.sources
+        let earlierCount = unknownNames.count
+        var known = KnownSources(ofStored: facts)
+        for (index, var source) in written.sources.enumerated() {
+            let found = known.facts(of: source)
+            source.knownNames = found.names
+            source.size = found.size
+            select.setSource(source, at: index)
+        }
+        let own = select.sources
         try select.changeExpressions { expression, visible, _ throws(SQLError) in
             try resolve(expression, within: own.prefix(visible) + outer)
         }
@@ -40,6 +56,7 @@ struct Correlation {
             }
             select.setSource(source, at: index)
         }
+        select.namesOfSubqueries = Array(unknownNames[earlierCount...])
         return select
     }
 
@@ -50,7 +67,8 @@ struct Correlation {
             guard case .subquery(let written, let use) = node.kind else { return nil }
             var operands: [Expression] = []
             for operand in node.operands { operands.append(try resolve(operand, within: outer)) }
-            let (query, columns) = try resolve(written, within: outer)
+            let (query, columns) = try resolve(
+                use == .existence ? written.withoutStar : written, within: outer)
             return try Expression(.subquery(query, use), operands + columns, at: node.place)
         }
     }
@@ -78,7 +96,8 @@ struct Correlation {
         if outer.isEmpty { return (Subquery(select), []) }
         select.source?.outerName = outer.first?.name
         var presumed: [Name] = []
-        let columns = try Self.takeOuterColumns(of: &select, within: outer, &presumed)
+        let columns = try Self.takeOuterColumns(
+            of: &select, within: outer, &presumed, &unknownNames)
         guard let first = columns.first else { return (Subquery(select), []) }
         let refused: KeyValuePairs = [
             "a RIGHT or FULL JOIN": select.joins.contains(where: \.isRight),
@@ -97,9 +116,12 @@ struct Correlation {
         return (Subquery(select), columns)
     }
 
-    /// - Parameter presumed: gets the names that are taken for outer ones, although its own sources might have them.
+    /// - Parameters:
+    ///   - presumed: gets the names that are taken for outer ones, although its own sources might have them.
+    ///   - unknown: gets those that are taken for its own, although only outer sources might have them.
     private static func takeOuterColumns(
-        of select: inout Select, within outer: [Select.Source], _ presumed: inout [Name]
+        of select: inout Select, within outer: [Select.Source], _ presumed: inout [Name],
+        _ unknown: inout [Name]
     )
         throws(SQLError) -> [Expression]
     {
@@ -117,13 +139,23 @@ struct Correlation {
             if first.mayMeanPresent || knowsAliases && first.index(in: aliases) != nil {
                 return false
             }
-            // Only the columns of functions are known here. Any other source may have the name.
             let seen = sources.prefix(visible)
             if seen.contains(where: { $0.function?.index(of: first) != nil }) { return false }
             if seen.allSatisfy({ $0.function != nil }) { return true }
-            guard outer.contains(where: { $0.function?.index(of: first) != nil }),
-                seen.allSatisfy({ $0.query?.isCorrelated != true })
-            else { return false }
+            if seen.contains(where: { $0.isKnownToHave(first) }) { return false }
+            let isOfFunction =
+                outer.contains { $0.function?.index(of: first) != nil }
+                && seen.allSatisfy { $0.query?.isCorrelated != true }
+            if !isOfFunction {
+                // Every topic has ROWTIME and the like, and a source that nobody has looked at may have any name.
+                guard Columns.isMember(first),
+                    seen.allSatisfy({ $0.function != nil || $0.knownNames != nil })
+                else { return false }
+                guard outer.contains(where: { $0.isKnownToHave(first) }) else {
+                    if !unknown.contains(first) { unknown.append(first) }
+                    return false
+                }
+            }
             if !presumed.contains(first) { presumed.append(first) }
             return true
         }
@@ -194,5 +226,17 @@ extension Select {
         for index in orderings.indices {
             orderings[index].expression = try change(orderings[index].expression, count, true)
         }
+    }
+}
+
+extension Subquery {
+    /// For EXISTS, which reads no column of its rows.
+    fileprivate var withoutStar: Subquery {
+        guard select.items.count == 1, case .all(nil, let place) = select.items[0],
+            select.source != nil, !select.isDistinct, !select.isGrouped, select.orderings.isEmpty
+        else { return self }
+        var narrow = select
+        narrow.items = [.expression(Expression(literal: true, at: place), alias: nil)]
+        return Subquery(narrow)
     }
 }

@@ -1,18 +1,18 @@
-internal import ApusArguments
 internal import ApusPrimitives
-internal import ApusSQL
+package import ApusSQL
 internal import ApusSchemaClient
-internal import ApusSchemas
+package import ApusSchemas
 
-/// Turns keys and values that have a schema into JSON for a query. Used by one task.
-///
-/// It looks for a registry when the first such record comes. A small integer looks like one too, so it is no error if
-/// nobody has named a registry and none is found.
-final class SchemaDecoder {
-    private enum State {
-        case unused, absent
-        case connected(SchemaRegistry, isNamed: Bool)
+/// Turns keys and values that have a schema into JSON for a query on topics. Used by one task.
+package final class SchemaDecoder {
+    package enum Finding {
+        case schema(ParsedSchema)
+        /// With the reason. A small integer looks like a schema's id too, so this fails no query.
+        case unknown(String)
+        case noRegistry(advice: String)
     }
+
+    package typealias Find = nonisolated(nonsending) (SchemaIdentifier) async throws -> Finding
 
     /// What a record's key and value seem to be framed with.
     private struct Frames {
@@ -42,20 +42,23 @@ final class SchemaDecoder {
 
     /// They are prepared for `members`.
     private var decoders: [SchemaIdentifier: QueryDecoder] = [:]
+    /// For batches of columns, by the ids of the Avro schemas that have been met.
+    package private(set) var layouts: [Int32: AvroLayout] = [:]
     private var members: WantedMembers?
     private var valueCount = 0
     /// The schemas that keys have named. Once too many of them were unknown, no new one is tried.
     private var keySchemas: Set<SchemaIdentifier> = []
     private var unknownCount = 0
-    private let options: RegistryOptions
-    private let shell: Shell
-    private var state = State.unused
+    private var hasRegistry = true
+    private let find: Find
+    private let warn: (String) -> Void
 
-    init(_ options: RegistryOptions, _ shell: Shell) {
-        (self.options, self.shell) = (options, shell)
+    package init(find: @escaping Find, warn: @escaping (String) -> Void) {
+        self.find = find
+        self.warn = warn
     }
 
-    func beginTopic() {
+    package func beginTopic() {
         (keySchemas, unknownCount) = ([], 0)
         valueCount = 0
     }
@@ -77,7 +80,7 @@ final class SchemaDecoder {
     }
 
     /// Decodes the records that are framed, and gives all to `take`, in pieces. Returns whether to go on.
-    nonisolated(nonsending) func deliver(
+    package nonisolated(nonsending) func deliver(
         _ records: [SQLRecord], of scan: SQLScan, to take: SQLTopics.TakeDecoded
     ) async throws -> Bool {
         let framed = records.indices.compactMap { Self.frames(of: records[$0], at: $0, scan) }
@@ -134,10 +137,10 @@ final class SchemaDecoder {
             record.decodedKey = (json, isTyped)
         } else if isNew {
             unknownCount += 1
-            if unknownCount == Self.mostUnknownSchemas, case .connected = state {
-                shell.errors.write(
-                    "apus: warning: keys seem to name \(unknownCount) unknown schemas, so those with "
-                        + "further ones stay undecoded\n")
+            if unknownCount == Self.mostUnknownSchemas, hasRegistry {
+                warn(
+                    "keys seem to name \(unknownCount) unknown schemas, so those with further ones stay undecoded"
+                )
             }
         }
     }
@@ -170,24 +173,20 @@ final class SchemaDecoder {
         -> Lookup
     {
         if let known = decoders[identifier] { return .found(known) }
-        if case .unused = state {
-            state = try options.connectIfAny(shell).map(State.connected) ?? .absent
-        }
-        guard case .connected(let registry, let isNamed) = state else {
-            return .failed("it seems to have a schema; add --registry URL")
-        }
-        do {
-            switch try await registry.schema(identifier) {
-            case .failure(let error): return .failed("\(error)")
-            case .success(let schema):
-                if decoders.count == Self.mostDecoders { decoders = [:] }
-                let decoder = QueryDecoder(schema) { [members] in members?.contains($0) ?? true }
-                decoders[identifier] = decoder
-                return .found(decoder)
+        switch try await find(identifier) {
+        case .unknown(let reason): return .failed(reason)
+        case .noRegistry(let advice):
+            hasRegistry = false
+            return .failed("it seems to have a schema; \(advice)")
+        case .schema(let schema):
+            if decoders.count == Self.mostDecoders { decoders = [:] }
+            let decoder = QueryDecoder(schema) { [members] in members?.contains($0) ?? true }
+            decoders[identifier] = decoder
+            if case .id(let id) = identifier {
+                if layouts.count == Self.mostDecoders { layouts = [:] }
+                layouts[id] = layouts[id] ?? AvroLayout(schema)
             }
-        } catch is SchemaRegistryError where !isNamed {
-            state = .absent
-            return try await lookUp(identifier)
+            return .found(decoder)
         }
     }
 }
