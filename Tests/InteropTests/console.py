@@ -406,6 +406,7 @@ SCENARIOS = {
     schemas.schemas_stay_text_and_failures_are_explained: ([1], WRITABLE),
     queries.a_query_runs_streams_and_stops: ([1], {}),
     queries.persistent_queries_are_listed_charted_and_folded: ([1], WRITABLE),
+    queries.a_plain_topic_is_asked_and_declared: ([1], WRITABLE),
     queries.windowed_keys_are_decoded_by_their_schemas: ([1], {}),
     queries.results_are_bounded_and_failures_are_explained: ([1], {}),
     queries.connectors_are_listed_and_stay_text: ([1], WRITABLE),

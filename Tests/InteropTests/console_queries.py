@@ -152,6 +152,8 @@ def a_query_runs_streams_and_stops(stage: Any, page: Any) -> None:
 
         page.type("q")
         run(page, "SELECT COUNT(*) AS n FROM orders;")
+        page.sees("does not fit the stream ORDERS", "failed after")
+        run(page, "SELECT COUNT(status) AS n FROM 'orders';")
         page.sees("Warning: ", "1 row · done")
         stage.look("query-warning")
         run(page, f"SHOW STREAMS;\n/* ; */ DROP STREAM `{MARKUP}`;")
@@ -214,6 +216,43 @@ def persistent_queries_are_listed_charted_and_folded(stage: Any, page: Any) -> N
         stage.look("query-describe")
         run(page, "PRINT orders FROM BEGINNING LIMIT 2;")
         page.sees("2 rows", "key: order-")
+
+
+def a_plain_topic_is_asked_and_declared(stage: Any, page: Any) -> None:
+    stage.produce("payments", ['{"payer": "=1+1", "cents": -5}', '{"cents": 2.5, "cardKind": {"a b": [1]}}'])
+    with sql_gateway(stage, page, {}):
+        page.sees("ORDERS\tstream")
+        page.type("SELECT * FROM paym")
+        require("the names", ["payments"], lambda: texts(page, ".suggestions button"))
+        page.type("Tab", " WHERE cen")
+        require("the names", ["cents"], lambda: texts(page, ".suggestions button"))
+        page.type("Tab", " < 3 ORDER BY cents")
+        press_run(page)
+        page.sees("2 rows · done")
+        assert texts(page, ".rows th")[-3:] == ["payer", "cents", "cardKind"]
+        stage.look("query-topic")
+        page.value("saveFile = (name, lines) => (document.saved = lines.join(''))")
+        page.choose("Save as CSV")
+        saved = page.value("document.saved").splitlines()
+        assert saved[1].endswith('"\'=1+1",-5,') and saved[2].endswith(',2.5,"{""a b"":[1]}"'), saved
+
+        page.type("t")
+        page.sees("payments", "Show the gateway’s topics")
+        assert "_schemas" not in texts(page, "td a")
+        page.value("document.querySelector('main [type=checkbox]').click()")
+        page.sees("_schemas")
+        page.choose("payments")
+        page.choose("Declare…")
+        page.sees("ORDERS\tstream")
+        press_run(page)
+        page.sees("`cents` DOUBLE", "STRUCT<`a b` ARRAY<BIGINT>>")
+        stage.look("query-draft")
+        page.choose("Edit this declaration")
+        page.wait("document.querySelector('.editor').value.startsWith('CREATE STREAM')")
+        press_run(page)
+        page.sees("PAYMENTS\tstream")
+        run(page, "SELECT SUM(`cents`) FROM payments;")
+        page.sees("-2.5", "1 row · done")
 
 
 def windowed_keys_are_decoded_by_their_schemas(stage: Any, page: Any) -> None:
@@ -472,7 +511,7 @@ def queries_run_with_the_rights_of_the_user(stage: Any, page: Any) -> None:
         ask(gateway, TIERS)
         log_in_as_alice(page)
         page.sees("No persistent queries", "ORDERS\tstream")
-        for query in ("SELECT * FROM orders;", "PRINT orders FROM BEGINNING;"):
+        for query in ("SELECT * FROM orders;", "SELECT * FROM 'orders';", "DESCRIBE 'orders';", "PRINT orders FROM BEGINNING;"):
             run(page, query)
             page.sees("Read", "failed after")
             assert "paid" not in page.value("document.body.innerText")

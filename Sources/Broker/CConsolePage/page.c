@@ -48,6 +48,7 @@ TEXT(apus_console_script,
      PART("chart.js")
      PART("connectors.js")
      PART("catalog.js")
+     PART("completion.js")
      PART("query.js")
      PART("windows.js")
      PART("navigation.js"))
@@ -79,6 +80,7 @@ TEXT(apus_console_script,
     __has_include("../Console/Page/chart.js") && \
     __has_include("../Console/Page/connectors.js") && \
     __has_include("../Console/Page/catalog.js") && \
+    __has_include("../Console/Page/completion.js") && \
     __has_include("../Console/Page/query.js") && \
     __has_include("../Console/Page/windows.js") && \
     __has_include("../Console/Page/navigation.js"))

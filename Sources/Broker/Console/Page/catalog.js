@@ -63,7 +63,7 @@ const sourceTable = sources =>
       'Key.wide': s => s.keyFormat,
       'Value.wide': s => s.valueFormat,
     },
-    'No streams or tables. Declare a topic with CREATE STREAM before you select from it.',
+    'No streams or tables. SELECT also reads plain topics, and DESCRIBE with a topic’s name drafts its declaration.',
   );
 
 /** @param {Decoded} schema @returns {string} */
@@ -116,6 +116,12 @@ const resultViews = new Map(
       fieldTable(s.fields),
       s.statement && el('pre', s.statement),
       note(s.errorStats || null),
+    ],
+    topic_description: r => [
+      facts({ Topic: topicLink(r.topic) }),
+      table(r.fields, { 'Column.code': (/** @type {Decoded} */ f) => f.name, 'Type.code': f => f.type }, 'No members.'),
+      el('pre', r.declaration),
+      el('div.bar', link('Edit this declaration', 'query', { sql: r.declaration })),
     ],
     queryDescription: ({ queryDescription: q }) => [
       facts({

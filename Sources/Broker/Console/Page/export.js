@@ -83,6 +83,14 @@ const csvLines = messages =>
   [Object.keys(csvColumns), ...messages.map(m => Object.values(csvColumns).map(cell => cell(m)))]
     .map(row => row.map(csvCell).join(',') + '\r\n');
 
+/** @param {string} name @param {string[]} lines */
+function saveFile(name, lines) {
+  const href = URL.createObjectURL(new Blob(lines, { type: 'application/octet-stream' }));
+  el('a', { href, download: name }).click();
+  // The browser may still be asking where to save it.
+  setTimeout(() => URL.revokeObjectURL(href), 60000);
+}
+
 /** @param {string} topic @param {Message[]} listed */
 function offerExport(topic, listed) {
   const formats = [new Option('JSON lines', 'jsonl'), new Option('CSV', 'csv')];
@@ -93,10 +101,7 @@ function offerExport(topic, listed) {
       // In the order in which they would have to be produced again.
       messages.sort((a, b) => a.index - b.index || compare(a.offset, b.offset));
       const lines = format === 'csv' ? csvLines(messages) : messages.map(jsonLine);
-      const href = URL.createObjectURL(new Blob(lines, { type: 'application/octet-stream' }));
-      el('a', { href, download: `${topic}.${format}` }).click();
-      // The browser may still be asking where to save it.
-      setTimeout(() => URL.revokeObjectURL(href), 60000);
+      saveFile(`${topic}.${format}`, lines);
       closeDialog();
     },
     el('label', 'Format', el('select', { name: 'format' }, formats)),

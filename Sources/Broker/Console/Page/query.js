@@ -58,7 +58,8 @@ class Run {
     this.shownRows += Run.step;
     this.draw();
   });
-  parts = [this.problem, this.warnings, this.results, this.picture, this.table, this.more];
+  save = button('Save as CSV', () => saveFile('result.csv', this.rows.csvLines()));
+  parts = [this.problem, this.warnings, this.results, this.picture, this.table, el('div.bar', this.more, this.save)];
 
   /** Throws what the gateway refuses. @param {string} script @param {Fields} properties */
   async perform(script, properties) {
@@ -113,6 +114,7 @@ class Run {
     redraw(this.table, shown.length ? rowTable(columns, shown) : isQuery && this.emptyNote());
     this.table.firstChild?.scrollTo(scrollLeft, scrollTop);
     this.more.hidden = shown.length === kept.length;
+    this.save.hidden = !kept.length;
     const progress = [
       isQuery && counted(total, 'row'),
       shown.length < total && `${count(shown.length)} shown`,
@@ -171,7 +173,7 @@ function queryView(view, { sql }) {
   const editor = el('textarea.editor', {
     value: draft,
     ariaLabel: 'SQL',
-    placeholder: 'SELECT * FROM orders EMIT CHANGES;',
+    placeholder: 'SELECT * FROM orders LIMIT 10;',
     spellcheck: false,
     autocapitalize: 'off',
     rows: 5,
@@ -184,6 +186,7 @@ function queryView(view, { sql }) {
       if (!event.repeat) start();
     },
   });
+  const names = completion(editor);
   const earliest = el('input', { type: 'checkbox' });
   const stop = el('button', { disabled: true, onclick: () => run.stopper.abort() }, 'Stop');
   const output = el('div');
@@ -208,13 +211,16 @@ function queryView(view, { sql }) {
     if (own !== run || !view.isConnected) return;
     if (document.activeElement === stop) editor.focus();
     stop.disabled = true;
-    if (!own.rows.hasHeader) await lists.refresh();
+    if (own.rows.hasHeader) return;
+    names.forget();
+    await lists.refresh();
   }
-  const hint = 'Where EMIT CHANGES and new persistent queries begin';
+  const hint = 'Where EMIT CHANGES begins';
   fill(
     view,
     heading('Query'),
     editor,
+    names.bar,
     el(
       'div.bar.controls',
       el('button.primary', { onclick: start }, 'Run'),

@@ -103,6 +103,18 @@ class Rows {
     this.kept.push({ number: ++this.total, cells, isDeleted, length });
     this.characters += length;
   }
+
+  /** Null is an empty field, and a number is bare. The byte-order mark tells a spreadsheet that it is UTF-8. */
+  csvLines() {
+    const field = (cell = 'null') => (cell === 'null' ? '' : /^-?\d/.test(cell) ? cell : csvCell(cellText(cell)));
+    const hasDeletions = this.kept.some(row => row.isDeleted);
+    const titles = [...this.columns.map(c => c.name), ...(hasDeletions ? ['deleted'] : [])];
+    const lines = this.kept.map(({ cells, isDeleted }) => [
+      ...this.columns.map((_, index) => field(cells[index])),
+      ...(hasDeletions ? [isDeleted] : []),
+    ]);
+    return ['\ufeff', ...[titles.map(csvCell), ...lines].map(line => line.join(',') + '\r\n')];
+  }
 }
 
 /** @param {Column} column @param {string} cell */

@@ -1,8 +1,17 @@
 // Topics, their partitions, and settings.
 
+/** In single quotes, a name is the topic even if a stream has it too. @param {string} topic */
+const queryLinks = topic => [
+  button('Select…', () => go(address('query', { sql: `SELECT * FROM '${topic}' LIMIT 100;` }))),
+  button('Declare…', () => go(address('query', { sql: `DESCRIBE '${topic}';` }))),
+];
+
+/** By their default names: the registry's topic, and those of SQL's and the connectors' catalogs. @param {ListedTopic} topic */
+const isOfGateway = ({ name, under, writers }) => !under && !writers && /^_(schemas$|apus-(sql|connect)[-_])/.test(name);
+
 /** @param {string} topic @param {string} current @param {...Content} tools */
 const topicHeading = (topic, current, ...tools) => [
-  heading(topic, tools),
+  heading(topic, hasGateway && queryLinks(topic), tools),
   tabs(['messages', 'partitions', 'groups', 'settings'], current, { topic }),
 ];
 
@@ -86,11 +95,14 @@ function topicsView(view) {
       'Written.number.wide': t => rate(written(t.name)),
       'Size.number': t => size(totals.get(t.name)?.size),
     },
-    { complete, isFolded: t => t.under !== undefined && !unfolded.has(t.under) },
+    { complete, isFolded: t => (isOfGateway(t) ? !showsGateway.checked : !!t.under && !unfolded.has(t.under)) },
   );
-  fill(view, heading('Topics', action('New topic', createTopic)), list.parts);
+  const showsGateway = el('input', { type: 'checkbox', onchange: () => list.update().catch(report) });
+  const choice = el('label', { hidden: true }, showsGateway, ' Show the gateway’s topics');
+  fill(view, heading('Topics', action('New topic', createTopic)), list.parts, choice);
   repeat(view, async () => {
     all = (await metadata()).topics;
+    choice.hidden = !all.some(isOfGateway);
     await list.update(arranged(all));
   });
   if (hasGateway) watchQueries(view, () => all && list.update(arranged(all)));
