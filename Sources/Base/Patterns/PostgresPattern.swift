@@ -43,6 +43,9 @@ package struct PostgresPattern: Sendable {
         return try run.match(from: start, charge: charge)
     }
 
+    /// For asking many texts whether they have a match; nil if the pattern does not suit one.
+    package func makeTable() -> PatternTable? { PatternTable(program) }
+
     /// The first quantifier decides, and alternatives want the longest. nil if it has neither.
     private static func prefersShortest(_ syntax: PatternSyntax) -> Bool? {
         switch syntax {

@@ -72,6 +72,8 @@ final class CallerSchemas: SQLSchemas {
         try all.decode(bytes, header: header, format: format)
     }
 
+    func avroLayout(ofSchema id: Int32) -> AvroLayout? { all.avroLayout(ofSchema: id) }
+
     func fields(ofSubject subject: String, format: SQLFormat, isKey: Bool) async throws
         -> [SQLField]?
     {

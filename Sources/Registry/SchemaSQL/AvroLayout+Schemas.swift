@@ -17,8 +17,10 @@ extension AvroLayout {
             let parts = inner.compactMap { shape(of: $0, depth: depth + 1) }
             return parts.count == inner.count ? Shape(type, parts: parts) : nil
         }
-        guard case .record(let shapes)? = shape(of: avro.root, depth: 0) else { return nil }
-        self.init(fields: zip(avro[avro.root].parts.fields, shapes).map { ($0.name, $1) })
+        guard case .record(let shapes, let names)? = shape(of: avro.root, depth: 0) else {
+            return nil
+        }
+        self.init(fields: Array(zip(names, shapes)))
     }
 }
 
@@ -38,9 +40,9 @@ extension AvroLayout.Shape {
         case (.fixed, _): self = .fixed(type.parts.size)
         case (.enumeration, _): self = .enumeration(type.parts.symbols.map { Bytes($0) })
         case (.union, _): self = .union(parts)
-        case (.record, _): self = .record(parts)
-        case (.array, _): self = .blocks(parts[0])
-        case (.map, _): self = .blocks(.record([.string, parts[0]]))
+        case (.record, _): self = .record(parts, names: type.parts.fields.map(\.name))
+        case (.array, _): self = .blocks(parts[0], isMap: false)
+        case (.map, _): self = .blocks(.record([.string, parts[0]], names: []), isMap: true)
         }
     }
 }

@@ -36,6 +36,10 @@ package struct RegistrySchemas: SQLSchemas {
         throw Self.mismatch(schema, format)
     }
 
+    package func avroLayout(ofSchema id: Int32) -> AvroLayout? {
+        (try? registry.cachedSchema(.id(id))?.get()).flatMap(AvroLayout.init)
+    }
+
     /// A key or a value as `apus sql` shows it without a declaration; nil if it cannot be decoded.
     package func undeclared(_ bytes: Bytes) async -> SQLValue? {
         guard let frame = SchemaFrame(bytes, header: nil),
@@ -132,7 +136,7 @@ package struct RegistrySchemas: SQLSchemas {
             throw mismatch(schema, format)
         }
         var columns = ProtobufColumns(types: protobuf.types)
-        columns.keepsUnsigned = format.keepsUnsigned
+        columns.keepsUnsigned = format.isStrict
         return try columns.structure(of: message(of: protobuf, format), walk)
     }
 

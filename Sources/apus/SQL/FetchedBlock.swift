@@ -34,7 +34,7 @@ struct FetchedBlock: SQLRecordBlock {
                 try records.lend(from: offsets.lowerBound) {
                     offset, timestamp, key, value, encoded in
                     guard offset < end else { return }
-                    let namesSchema = !isDeclared && !encoded.isEmpty && Self.namesSchema(encoded)
+                    let namesSchema = !encoded.isEmpty && Self.namesSchema(encoded)
                     if namesSchema || isDeclared && !encoded.isEmpty {
                         headers.append((places.count, Self.part(encoded)))
                     }

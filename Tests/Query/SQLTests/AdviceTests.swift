@@ -12,7 +12,8 @@ import Testing
         let json = "WITH (KAFKA_TOPIC = 'j', VALUE_FORMAT = 'JSON'"
         let advice: KeyValuePairs = [
             "SELECT id FROM j ORDER BY id LIMIT 1": "use CAST",
-            "CREATE STREAM a (at TIMESTAMP) \(json)); SELECT * FROM a": "declare it as STRING",
+            "\(Shop.ksqlDB) CREATE STREAM a (at TIMESTAMP) \(json)); SELECT * FROM a":
+                "declare it as STRING",
             "CREATE STREAM b (us BIGINT) \(json), TIMESTAMP = 'us'); SELECT * FROM b":
                 "after the year 9999",
             "CREATE STREAM d (k INT KEY, id INT) \(json)); SELECT * FROM d": "KEY_FORMAT = 'JSON'",

@@ -55,6 +55,9 @@ struct ColumnBatchTests {
         -> [SQLRecord]
     {
         let odd = dialect == .ksqlDB ? odd : ["null"]
+        let times =
+            dialect == .ksqlDB
+            ? ["1709280000000", "1709280000000", "-500"] + times.prefix(1) : times
         return (0..<count).map { offset in
             var members: [String] = []
             for (name, usual) in [
@@ -105,7 +108,8 @@ struct ColumnBatchTests {
         case 2:
             dice.pick([
                 "b", "b = TRUE", "s \(not)LIKE 'a%'", "s LIKE '_'", #"s LIKE '\b'"#, "(i > 1) = b",
-                "(d < 2) IS FALSE", "LOWER(s) = 'éa'", "s ILIKE '%A'", "o->>'x' = '1'",
+                "(d < 2) IS FALSE", "LOWER(s) = 'éa'", "s ILIKE '%A'", "s ~ '^a.*s$|^b'",
+                "s !~* '(T|x)+ O|É'", "s ~ 'b*$'", "o->>'x' = '1'",
                 "w \(sign) '2024-03-01 08:00'",
                 "w::timestamptz \(sign) TIMESTAMP '2024-03-01 08:00'",
             ])
@@ -194,12 +198,12 @@ struct ColumnBatchTests {
 
     @Test(
         "on a stream, they give the rows and the warnings of the row evaluator",
-        arguments: ["STRING", "INT"])
-    func stream(keyType: String) async throws {
+        arguments: [("STRING", "d DOUBLE, w STRING"), ("INT", "d DECIMAL(3, 2), w TIMESTAMP")])
+    func stream(keyType: String, columns: String) async throws {
         let shop = try Shop()
         try await shop.log.execute(
             sql:
-                "CREATE STREAM t (k \(keyType) KEY, i INT, d DOUBLE, s STRING, w STRING, b BOOLEAN, o STRUCT<x BIGINT>) "
+                "CREATE STREAM t (k \(keyType) KEY, i INT, \(columns), s STRING, b BOOLEAN, o STRUCT<x BIGINT>) "
                 + "WITH (KAFKA_TOPIC = 't', VALUE_FORMAT = 'JSON', PARTITIONS = 1)")
         await compare(
             on: "t", key: "k",

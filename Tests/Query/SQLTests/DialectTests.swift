@@ -78,6 +78,24 @@ import Testing
         }
     }
 
+    @Test("a declared time may be text, and is stored in milliseconds")
+    func declaredTimes() async throws {
+        try await shop.write(
+            "spans",
+            [
+                #"a {"day":"2024-03-02","began":"2024-03-02T10:00:00.0001Z","ended":"2024-03-02 12:00:00.0002+02"}"#
+            ])
+        try await shop.log.run(
+            sql: """
+                CREATE STREAM s (day DATE, began TIMESTAMP, ended TIMESTAMP) WITH (KAFKA_TOPIC = 'spans', VALUE_FORMAT = 'JSON');
+                CREATE STREAM later AS SELECT day, ended FROM s WHERE ended > began
+                """, until: .end)
+        for source in ["s WHERE ended > began", "later"] {
+            let rows = try await shop.log.query("SELECT day, ended FROM \(source)").rows
+            #expect(rows.map(\.values) == [[.date(19784), .timestamp(1_709_373_600_000)]])
+        }
+    }
+
     @Test("a list is not cut")
     func longList() async throws {
         let text = "SELECT ARRAY_LENGTH(COLLECT_LIST(n)) FROM generate_series(1, 1500) AS s(n)"

@@ -24,7 +24,7 @@ package struct LogRecordBlock: SQLRecordBlock {
                     partition: record.partition, offset: record.offset, timestamp: record.timestamp,
                     key: unsafe SQLRecordPlace.Part(record.lentKey),
                     value: unsafe SQLRecordPlace.Part(record.lentValue),
-                    needsDecoding: !isDeclared && Self.namesSchema(record)))
+                    needsDecoding: Self.namesSchema(record)))
         }
     }
 

@@ -14,9 +14,9 @@ package final class AvroLayout: Sendable {
         case opaque(Shape)
         case bytes
         case fixed(Int)
-        case record([Shape])
+        case record([Shape], names: [String])
         /// An array, or a map whose elements are records of a key and a value.
-        case blocks(Shape)
+        case blocks(Shape, isMap: Bool)
     }
 
     fileprivate let fields: [(name: String, shape: Shape)]
@@ -29,16 +29,26 @@ package final class AvroLayout: Sendable {
 /// otherwise, or refuse.
 struct AvroScanner {
     private let layout: AvroLayout
+    private let isDeclared: Bool
     /// For each field, the column that gets it; -1 for none.
     private var targets: [Int]
     /// The columns that no field fills.
     private var missing: [Int] = []
 
-    /// nil if a name could mean several fields, or several names mean one.
-    init?(_ layout: AvroLayout, _ names: [Name]) {
+    /// nil if a name could mean several fields, or several names mean one. For declared columns it is also nil if the
+    /// schema needs an alias, a default or a conversion.
+    init?(_ layout: AvroLayout, for program: ColumnProgram) {
         self.layout = layout
+        isDeclared = program.isDeclaredAvro
         targets = layout.fields.map { _ in -1 }
-        for (column, name) in names.enumerated() {
+        for (column, declared) in program.declaredFields.enumerated() {
+            guard let field = declared.index(amongAvro: layout.fields.map(\.name)),
+                targets[field] < 0,
+                layout.fields[field].shape.fits(declared.type)
+            else { return nil }
+            targets[field] = column
+        }
+        for (column, name) in program.memberNames.enumerated() {
             let found = layout.fields.indices.filter { name.resembles(layout.fields[$0].name) }
             guard let field = found.first else {
                 missing.append(column)
@@ -55,11 +65,42 @@ struct AvroScanner {
         for field in targets.indices {
             guard let cell = cursor.read(layout.fields[field].shape) else { return false }
             guard targets[field] >= 0 else { continue }
-            if cell.isUndecided { return false }
+            if cell.isUndecided, !isDeclared { return false }
             columns[targets[field]][row] = cell
         }
         for column in missing { columns[column][row] = ColumnCell(.missing) }
         return cursor.remaining == 0
+    }
+}
+
+extension SQLField {
+    /// nil unless exactly one of the names matches.
+    fileprivate func index(amongAvro names: [String]) -> Int? {
+        let found = names.indices.filter { [names[$0], names[$0].uppercased()].contains(avroName) }
+        return found.count == 1 ? found[0] : nil
+    }
+}
+
+extension AvroLayout.Shape {
+    /// Whether each value of it is read as this type, as it is.
+    fileprivate func fits(_ type: SQLType) -> Bool {
+        switch (self, type) {
+        case (.boolean, .boolean), (.int, .int), (.int, .bigint), (.long, .bigint),
+            (.double, .double),
+            (.string, .string), (.date, .date), (.timestamp, .timestamp):
+            return true
+        case (.union(let branches), _):
+            let others = branches.filter { if case .null = $0 { false } else { true } }
+            return others.count == 1 && others[0].fits(type)
+        case (.blocks(let element, isMap: false), .array(let inner)): return element.fits(inner)
+        case (.blocks(.record(let parts, _), isMap: true), .map(let inner)):
+            return parts[1].fits(inner)
+        case (.record(let shapes, let names), .structure(let fields)):
+            return fields.allSatisfy { field in
+                field.index(amongAvro: names).map { shapes[$0].fits(field.type) } ?? false
+            }
+        default: return false
+        }
     }
 }
 
@@ -114,10 +155,10 @@ struct AvroScanner {
             guard let count = long() else { return nil }
             return take(count) == nil ? nil : .undecided
         case .fixed(let count): return take(Int64(count)) == nil ? nil : .undecided
-        case .record(let fields):
+        case .record(let fields, _):
             elementsLeft -= fields.count
             return elementsLeft >= 0 && fields.allSatisfy { read($0) != nil } ? .undecided : nil
-        case .blocks(let element): return skipBlocks(of: element) ? .undecided : nil
+        case .blocks(let element, _): return skipBlocks(of: element) ? .undecided : nil
         case .null, .int, .long, .double, .string: return read(shape)
         }
     }

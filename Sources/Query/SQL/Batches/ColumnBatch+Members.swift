@@ -38,7 +38,9 @@ extension ColumnBatch {
 
     /// Reads the values whose Avro schemas are known. Returns for each row whether it has one; empty if no row can.
     private func readAvro(deferring isDeferred: inout [Bool]) -> [Bool] {
-        guard !avroLayouts.isEmpty, program.layouts.isEmpty else { return [] }
+        guard program.isDeclaredAvro || !avroLayouts.isEmpty && program.layouts.isEmpty else {
+            return []
+        }
         let places = places
         let columns = (0..<program.members.count).map(column)
         var isAvro = [Bool](repeating: false, count: places.count)
@@ -48,11 +50,14 @@ extension ColumnBatch {
             // The value lies in a record of the block, and each read is within its length.
             guard let value = unsafe places[row].value.memory,
                 unsafe value.count >= 5 && value[0] == 0
-            else { continue }
+            else {
+                isDeferred[row] = program.isDeclaredAvro
+                continue
+            }
             let id = unsafe value.loadUnaligned(fromByteOffset: 1, as: Int32.self).bigEndian
             if last?.id != id {
                 let scanner =
-                    scanners[id] ?? avroLayouts[id].flatMap { AvroScanner($0, program.memberNames) }
+                    scanners[id] ?? avroLayouts[id].flatMap { AvroScanner($0, for: program) }
                 scanners[id] = .some(scanner)
                 last = (id, scanner)
             }
@@ -68,6 +73,9 @@ extension ColumnBatch {
         let cells = column(index)
         let type = program.layout(ofMember: index)?.type
         let fitting = type.map(Self.fittingKind)
+        let readsTimes =
+            program.rules.isStrict && !program.isDeclaredAvro
+            && (type == .date || type == .timestamp)
         let integers = type == .int ? Int64(Int32.min)...Int64(Int32.max) : .min ... .max
         var wasFound = false
         var hasRaw = false
@@ -78,10 +86,27 @@ extension ColumnBatch {
                 continue
             }
             wasFound = true
+            // The cell lies in a record of the block.
+            if cell.kind == .raw, case .decimal(let precision, let scale)? = type,
+                let number = unsafe ColumnCell(
+                    decimal: cell.memory, precision: precision, scale: scale)
+            {
+                cells[row] = number
+                continue
+            }
             if cell.kind == .raw { hasRaw = true }
-            guard let fitting, cell.kind != .raw, !cell.isNull else { continue }
+            // `AvroScanner` leaves a nested value undecided only if its schema fits the declared type.
+            guard let fitting, cell.kind != .raw, !cell.isNull, !cell.isUndecided else { continue }
             if cell.isInteger, fitting == .double {
                 cells[row] = ColumnCell(double: Double(cell.integer))
+            } else if cell.isInteger, fitting == .date, Int32(exactly: cell.integer) != nil {
+                cells[row] = ColumnCell(days: cell.integer)
+            } else if cell.isInteger, fitting == .timestamp, cell.integer.magnitude < 1 << 54 {
+                cells[row] = ColumnCell(Instant(milliseconds: cell.integer))
+            } else if readsTimes, cell.isText, let time = unsafe Instant(text: cell.memory),
+                fitting == .timestamp || time.days != nil
+            {
+                cells[row] = fitting == .date ? ColumnCell(days: time.days ?? 0) : ColumnCell(time)
             } else if cell.kind != fitting || cell.isInteger && !integers.contains(cell.integer) {
                 isDeferred[row] = true
             }
@@ -97,6 +122,8 @@ extension ColumnBatch {
         case .int, .bigint: .integer
         case .double: .double
         case .boolean: .boolean
+        case .date: .date
+        case .timestamp: .timestamp
         default: .null
         }
     }

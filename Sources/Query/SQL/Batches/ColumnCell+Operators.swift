@@ -1,3 +1,4 @@
+internal import ApusPatterns
 internal import ApusPrimitives
 internal import CApusJSONMembers
 
@@ -160,6 +161,11 @@ extension ColumnCell {
                 return .undecided
             }
             return ColumnCell(Instant(milliseconds: start))
+        case .search(let table):
+            guard isText, count <= 4096 else { return .undecided }
+            // The text is only read, during the call.
+            let bytes = unsafe memory.assumingMemoryBound(to: UInt8.self)
+            return table.hasMatch(in: unsafe bytes.span).map(ColumnCell.init(flag:)) ?? .undecided
         case .double:
             return isInteger ? ColumnCell(double: Double(integer)) : isDouble ? self : .undecided
         case .bigint: return isInteger ? self : .undecided

@@ -4,7 +4,7 @@ internal import CApusJSONMembers
 /// One value in a column. It owns nothing: its text lies in a record or in the `ColumnBatch`, which keeps both alive.
 ///
 /// Beyond the kinds that the scanner gives, it may be:
-/// - `decimal`: a constant with a point, as the double that equals it.
+/// - `decimal`: the double that equals it. `count` is 1 more than the scale of a declared column, and 0 for a constant.
 /// - `date`, `timestamp`: `bits` has the milliseconds since 1970, and `count` the nanoseconds beyond them.
 /// - `built`: the index of a value in the batch's `BuiltValues`.
 /// - `undecided`: only the row evaluator knows the value. This includes each failure and each cause for a warning.
@@ -113,14 +113,54 @@ struct BuiltValues {
         case .date: .date(cell.integer / millisecondsInDay)
         case .timestamp: cell.instant.value
         case .built: values[Int(cell.bits)]
-        case .missing, .raw, .decimal, .undecided: nil
+        case .decimal: cell.declaredDecimal.map(SQLValue.decimal)
+        case .missing, .raw, .undecided: nil
         }
     }
 }
 
 extension ColumnCell {
     /// Whether it stands for exactly one `SQLValue`.
-    @inline(__always) var hasValue: Bool { !isUndecided && kind != .decimal }
+    @inline(__always) var hasValue: Bool { !isUndecided && (kind != .decimal || count > 0) }
+
+    private static let powers: [Int64] = (0...mostDecimalDigits).map {
+        (0..<$0).reduce(1) { power, _ in power * 10 }
+    }
+    /// A double tells all decimals of so many digits apart.
+    private static var mostDecimalDigits: Int { 15 }
+
+    /// Reads a number of JSON such as `-12.50`. nil for other text, and unless it surely fits the type.
+    init?(decimal text: UnsafeRawBufferPointer, precision: Int, scale: Int) {
+        var digits: Int64 = 0
+        var places: Int?
+        // Each read is within the text.
+        guard (1...Self.mostDecimalDigits).contains(text.count),
+            scale <= Self.mostDecimalDigits
+        else { return nil }
+        let isNegative = unsafe text[0] == UInt8(ascii: "-")
+        for index in (isNegative ? 1 : 0)..<text.count {
+            let byte = unsafe text[index]
+            if byte == UInt8(ascii: ".") {
+                places = 0
+                continue
+            }
+            guard byte &- 0x30 < 10 else { return nil }
+            digits = digits &* 10 &+ Int64(byte &- 0x30)
+            places? += 1
+        }
+        let wholeDigits = min(precision, Self.mostDecimalDigits) - scale + (places ?? 0)
+        guard places ?? 0 <= scale, wholeDigits >= 0, digits < Self.powers[wholeDigits] else {
+            return nil
+        }
+        let number = Double(isNegative ? -digits : digits) / Double(Self.powers[places ?? 0])
+        self.init(.decimal, number.bitPattern, count: scale + 1)
+    }
+
+    fileprivate var declaredDecimal: SQLDecimal? {
+        guard count > 0, case let scale = Int(count) - 1 else { return nil }
+        return SQLDecimal(
+            unscaled: Int128(Int64((double * Double(Self.powers[scale])).rounded())), scale: scale)
+    }
 }
 
 /// The cells of one column of a batch. It is a view, which is used only while its batch is alive.

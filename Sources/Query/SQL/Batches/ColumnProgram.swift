@@ -48,6 +48,8 @@ struct ColumnProgram: Sendable {
     private(set) var members = ScannedMembers()
     /// For a declared source, the type of each member. It is empty for a topic.
     private(set) var layouts: [TypeLayout] = []
+    private(set) var declaredFields: [SQLField] = []
+    private(set) var isDeclaredAvro = false
     /// A step computes only the rows for which the row evaluator would, and its other cells mean nothing.
     private(set) var steps: [(step: Step, selection: Int)] = []
     /// Selection `i` is at index `i - 1`.
@@ -128,11 +130,13 @@ struct ColumnProgram: Sendable {
         }
     }
 
-    /// A record must fit all its columns, so all are read. Returns false unless the values are plain JSON.
+    /// A record must fit all its columns, so all are read. Returns false unless the values are plain JSON or Avro.
     private mutating func addInputs(_ fields: [Field], of source: DeclaredSource) -> Bool {
         let keys = source.columns.indices.filter { source.columns[$0].role == .key }
         let values = source.columns.indices.filter { source.columns[$0].role == .value }
-        guard source.valueFormat.kind == .json, keys.isEmpty || source.keyFormat.kind == .kafka,
+        isDeclaredAvro = source.valueFormat.kind == .avro
+        guard source.valueFormat.kind == .json || isDeclaredAvro,
+            keys.isEmpty || source.keyFormat.kind == .kafka,
             keys.count + values.count == source.columns.count, !values.isEmpty,
             source.window == nil,
             source.timeColumn == nil
@@ -140,9 +144,11 @@ struct ColumnProgram: Sendable {
         members.needsASCIINames = true
         for index in values {
             let field = source.columns[index].field
-            let isPlain = [.string, .int, .bigint, .double, .boolean].contains(field.type)
+            let isPlain = [.string, .int, .bigint, .double, .boolean, .date, .timestamp].contains(
+                field.type)
             addInput(fields[index], column: members.count)
-            layouts.append(TypeLayout(field.type, isAvro: false))
+            layouts.append(TypeLayout(field.type, isAvro: false, isStrict: rules.isStrict))
+            declaredFields.append(field)
             // A member matches exactly, or else in upper case.
             let hasLowerCase = field.name.utf8.contains { $0 &- 0x61 < 26 }
             members.add(field.name, ignoresCase: !hasLowerCase, staysRaw: !isPlain)

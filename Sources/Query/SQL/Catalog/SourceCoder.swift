@@ -27,7 +27,7 @@ package final class SourceCoder: Sendable {
 
     /// - Parameter rules: those of the query that reads it, if one does.
     init(_ source: DeclaredSource, at place: TextPlace, rules: Rules? = nil) throws(SQLError) {
-        let keepsUnsigned = rules?.isStrict ?? false
+        let isStrict = rules?.isStrict ?? false
         let keys = source.columns.filter { $0.role == .key }.map(\.field)
         let values = source.columns.filter { $0.role == .value }.map(\.field)
         (self.source, width, keyCount, valueCount) = (
@@ -39,10 +39,10 @@ package final class SourceCoder: Sendable {
         timeIndex = source.columns.firstIndex { $0.name.exact == source.timeColumn?.exact }
         do throws(Failure) {
             key = try ColumnCoder(
-                source.keyFormat.keepingUnsigned(keepsUnsigned), fields: keys, isKey: true,
+                source.keyFormat.reading(strictly: isStrict), fields: keys, isKey: true,
                 hints: source.keyHints)
             value = try ColumnCoder(
-                source.valueFormat.keepingUnsigned(keepsUnsigned), fields: values, isKey: false,
+                source.valueFormat.reading(strictly: isStrict), fields: values, isKey: false,
                 hints: source.valueHints)
             timePattern = try source.timePattern.map { text throws(Failure) in
                 try TimePattern(written: text)

@@ -201,13 +201,13 @@ extension Decider {
             let subject = source.subject(isKey: role == .key)
             guard let fields = subjects[subject] else {
                 // A declaration that exists keeps the type that it has given to a `uint64`.
-                let keepsUnsigned =
+                let isStrict =
                     old.map {
                         $0.columns.contains { $0.type.hasPart(.decimal(precision: 20, scale: 0)) }
                     }
                     ?? (dialect == .postgres)
                 throw SubjectNeeded(
-                    subject: subject, format: format.keepingUnsigned(keepsUnsigned),
+                    subject: subject, format: format.reading(strictly: isStrict),
                     isKey: role == .key)
             }
             if fields.isEmpty, role == .value {
@@ -315,11 +315,5 @@ extension Decider {
             isCompacted: source.isTable,
             retention: retention ?? (source.isTable ? -1 : nil), model: model,
             lacksRetention: window != nil && retention == nil)
-    }
-}
-
-extension SQLType {
-    fileprivate func hasPart(_ part: SQLType) -> Bool {
-        self == part || innerTypes?.contains { $0.hasPart(part) } == true
     }
 }

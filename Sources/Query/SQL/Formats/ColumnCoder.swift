@@ -20,7 +20,7 @@ struct ColumnCoder: Sendable {
         isUnwrapped = isKey && fields.count == 1 && format.unwrapsKeys
         layout = TypeLayout(
             isUnwrapped ? fields[0].type : .structure(fields), isAvro: format.kind == .avro,
-            keepsUnsigned: format.keepsUnsigned, hints: hints)
+            isStrict: format.isStrict, hints: hints)
         jsonPrefixes = isUnwrapped ? nil : JSONColumns.prefixes(of: fields)
         try check()
     }

@@ -80,7 +80,10 @@ struct JSONColumns {
         let result: SQLValue?
         switch (found, layout.type) {
         case (.null, _), (.string, .string), (.double, .double), (.boolean, .boolean): return found
-        case (.string(let content), _): result = ScalarText.value(content, as: layout.type)
+        case (.string(let content), _):
+            result =
+                ScalarText.value(content, as: layout.type)
+                ?? (layout.isStrict ? Instant(text: content)?.value(as: layout.type) : nil)
         case (_, .string), (_, .decimal):
             result = text.slice(range).text.flatMap { ScalarText.value($0, as: layout.type) }
         case (_, .double): result = found.double.map(SQLValue.double)

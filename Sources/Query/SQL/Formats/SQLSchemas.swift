@@ -12,6 +12,9 @@ package protocol SQLSchemas: Sendable {
     ///   error is about the bytes.
     func decode(_ bytes: Bytes, header: Bytes?, format: SQLFormat) throws -> WrittenValue
 
+    /// For batches of columns. nil unless the schema with this id is cached, and is an Avro record.
+    func avroLayout(ofSchema id: Int32) -> AvroLayout?
+
     /// The columns of the subject's latest version; nil if the subject does not exist.
     func fields(ofSubject: String, format: SQLFormat, isKey: Bool) async throws -> [SQLField]?
 

@@ -57,7 +57,7 @@ extension TypeLayout {
         case (.binary(let bytes), .string): return Bytes(bytes).text.map(SQLValue.string)
         case (.uuid(_, let text), .string): return .string(text)
         // As in ksqlDB, it keeps its bits.
-        case (.unsigned(let number), .bigint) where !keepsUnsigned:
+        case (.unsigned(let number), .bigint) where !isStrict:
             return .integer(Int64(bitPattern: number))
         case (.unsigned(let number), _) where type != .bytes:
             return ScalarText.value(String(number), as: type)

@@ -13,7 +13,7 @@ final class TypeLayout: Sendable {
     let cost: Int
     let isAvro: Bool
     /// As in `SQLFormat`.
-    let keepsUnsigned: Bool
+    let isStrict: Bool
     let hints: HintTables?
 
     private let names: [[UInt8]]
@@ -22,11 +22,11 @@ final class TypeLayout: Sendable {
     private let slots: [Int]
 
     init(
-        _ type: SQLType, isAvro: Bool, keepsUnsigned: Bool = false,
+        _ type: SQLType, isAvro: Bool, isStrict: Bool = false,
         hints: SchemaHints = SchemaHints()
     ) {
         self.type = type
-        self.keepsUnsigned = keepsUnsigned
+        self.isStrict = isStrict
         self.isAvro = isAvro
         let parts: [SQLType]
         switch type {
@@ -35,7 +35,7 @@ final class TypeLayout: Sendable {
         default: (fields, parts) = ([], [])
         }
         children = parts.enumerated().map {
-            TypeLayout($1, isAvro: isAvro, keepsUnsigned: keepsUnsigned, hints: hints[part: $0])
+            TypeLayout($1, isAvro: isAvro, isStrict: isStrict, hints: hints[part: $0])
         }
         self.hints = HintTables(hints, for: type, fieldCount: fields.count)
         cost = fields.reduce(0) { $0 + 1 + $1.nameSize }

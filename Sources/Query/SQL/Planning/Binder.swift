@@ -412,9 +412,7 @@ final class Binder {
             if let index { try budget.mention(items[index].value, at: term.place) } else {
                 try check(term, in: .rows)
             }
-        if written.groupingSets == nil,
-            groups.contains(where: { $0.expression.matches(group.expression) })
-        {
+        if isStreaming, groups.contains(where: { $0.expression.matches(group.expression) }) {
             throw SQLError("GROUP BY has this twice", at: term.place)
         }
         groups.append(group)

@@ -1,3 +1,5 @@
+internal import ApusPatterns
+
 /// The part of an expression that loops over columns can compute. Only the row evaluator can compute the rest.
 indirect enum ColumnExpression: Sendable {
     case undecided
@@ -89,8 +91,8 @@ indirect enum ColumnExpression: Sendable {
     }
 
     private static func combining(_ parts: [Self], in node: Expression, isExact: Bool) -> Self? {
-        if let function = ColumnFunction(node), let operand = parts.last {
-            return .function(function, operand)
+        if let function = ColumnFunction(node), !parts.isEmpty {
+            return .function(function, node.kind == .call("DATE_TRUNC") ? parts[1] : parts[0])
         }
         switch node.kind {
         case .literal(let value): return .constant(value)
@@ -148,8 +150,9 @@ indirect enum ColumnExpression: Sendable {
 enum ColumnFunction: Sendable {
     case timestamp, date, double, bigint, text, length
     case truncation(TimeField)
+    case search(PatternTable)
 
-    /// nil for another node. Its last operand is the value.
+    /// nil for another node. Its other operands are constants.
     init?(_ node: Expression) {
         switch node.kind {
         case _ where node.castsToTimestamp, .convert(.string, .timestamp),
@@ -162,6 +165,13 @@ enum ColumnFunction: Sendable {
         case .cast(.bigint), .coercion(.type(.bigint)): self = .bigint
         case .cast(.string), .coercion(.type(.string)): self = .text
         case .call("LEN"), .call("LENGTH"), .call("CHAR_LENGTH"): self = .length
+        case .call("REGEXP_LIKE"):
+            let texts = node.operands.dropFirst().compactMap(\.literal?.string)
+            guard let text = texts.first, texts.count == node.operands.count - 1,
+                let table = try? PostgresPattern(text, flags: texts.dropFirst().joined())
+                    .makeTable()
+            else { return nil }
+            self = .search(table)
         case .call("DATE_TRUNC"):
             guard let name = node.operands[0].literal?.string,
                 let unit = try? TimeField(named: name)

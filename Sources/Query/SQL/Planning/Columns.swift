@@ -61,6 +61,8 @@ final class Columns {
     let names: [String]
     /// `*` stands for the sources at these indexes.
     let shownSources: [Int]
+    /// Whether a declared column has a timestamp, which text in JSON can make finer than milliseconds.
+    let hasDeclaredTimes: Bool
     private let written: [Select.Source]
     private let functions: [RowFunction?]
     /// The columns of USING, which several sources have.
@@ -77,6 +79,7 @@ final class Columns {
 
     init(_ sources: [Select.Source], declared: [DeclaredSource] = []) throws(SQLError) {
         written = sources
+        hasDeclaredTimes = declared.contains { $0.columns.contains { $0.type.hasPart(.timestamp) } }
         names = sources.map(\.name)
         shownSources = sources.indices.filter { !sources[$0].isHidden }
         functions = sources.map(\.function)

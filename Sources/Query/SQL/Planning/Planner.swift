@@ -63,13 +63,15 @@ final class Planner {
         }
         columns.sharedNames = select.joins.flatMap(\.sharedColumns)
         plan = Plan(place: select.place, rules: surroundings.rules)
-        plan.hasInnerValues = select.allExpressions.contains { expression in
-            expression.mayMakeFineTime
-                || expression.first {
-                    [.arithmetic(.subtract), .coercion(.interval)].contains($0.kind)
-                }
-                    != nil
-        }
+        plan.hasInnerValues =
+            columns.hasDeclaredTimes
+            || select.allExpressions.contains { expression in
+                expression.mayMakeFineTime
+                    || expression.first {
+                        [.arithmetic(.subtract), .coercion(.interval)].contains($0.kind)
+                    }
+                        != nil
+            }
         (plan.isDistinct, plan.follows) = (select.isDistinct, select.emitPlace != nil)
         plan.aliases = items.compactMap(\.alias)
         plan.limit = select.limit ?? .max
@@ -95,7 +97,7 @@ final class Planner {
             work: work ?? plan.resultWork)
         var evaluate = try compiler.compile(expression, asCondition: asCondition)
         // A job stores its values, in state and in topics.
-        if isStreaming, !asCondition, expression.mayMakeFineTime {
+        if isStreaming, !asCondition, expression.mayMakeFineTime || columns.hasDeclaredTimes {
             evaluate = { [evaluate] row throws(Failure) in try evaluate(row).inMilliseconds }
         }
         return Clause(

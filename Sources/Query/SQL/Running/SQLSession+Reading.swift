@@ -6,6 +6,8 @@ extension SQLSession {
     /// No batches of other blocks are filled beside those of a larger one, which bounds the memory that they keep.
     private static let largestSharedBlock = 8 << 20
 
+    private static let mostLayouts = 32
+
     private var handOverWeight: Int { min(Self.handOverBytes, memory.limit / 4) }
 
     /// Gives the pipeline the records of one source, and hands on the rows that they make.
@@ -36,6 +38,7 @@ extension SQLSession {
         var spare: [ColumnBatch] = []
         // A short query needs no second thread.
         var isFirst = true
+        var layouts: [Int32: AvroLayout] = [:]
         nonisolated(nonsending) func takeFilled(leaving count: Int) async throws {
             while filling.count > count, !pipeline.results.isComplete {
                 let batch = await filling.removeFirst().value
@@ -50,7 +53,10 @@ extension SQLSession {
             if isAlone || block.count == 0 { try await takeFilled(leaving: 0) }
             for range in block.batchRanges where !pipeline.results.isComplete {
                 let batch = spare.popLast() ?? ColumnBatch(program)
-                batch.avroLayouts = topics.avroLayouts
+                if program.isDeclaredAvro {
+                    addLayout(of: block.record(at: range.lowerBound), to: &layouts)
+                }
+                batch.avroLayouts = program.isDeclaredAvro ? layouts : topics.avroLayouts
                 if exchange(&isFirst, with: false) || isAlone {
                     batch.fill(range, of: block)
                     try await feed(batch, of: source, &pipeline, receive)
@@ -75,6 +81,14 @@ extension SQLSession {
         // The records before an error of the source count, and may be all that the query needs.
         try await takeFilled(leaving: 0)
         if let failure, !pipeline.results.isComplete { throw failure }
+    }
+
+    /// The row evaluator gets the records of other schemas, and so fetches those.
+    private func addLayout(of record: SQLRecord, to layouts: inout [Int32: AvroLayout]) {
+        guard let value = record.value, value.count >= 5, layouts.count < Self.mostLayouts,
+            case let id = value.load(at: 1, as: Int32.self), layouts[id] == nil
+        else { return }
+        layouts[id] = schemas?.avroLayout(ofSchema: id)
     }
 
     private nonisolated(nonsending) func feed(

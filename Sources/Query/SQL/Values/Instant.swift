@@ -20,6 +20,18 @@ struct Instant: Hashable {
         return .object([SQLMember(Self.memberName, .array(parts))])
     }
 
+    /// nil unless the type is a timestamp, or is a date and this is a midnight.
+    func value(as type: SQLType) -> SQLValue? {
+        if type == .timestamp { return value }
+        return type == .date ? days.map(SQLValue.date) : nil
+    }
+
+    /// nil unless it is a midnight.
+    @inline(__always) var days: Int64? {
+        nanoseconds == 0 && milliseconds % millisecondsInDay == 0
+            ? milliseconds / millisecondsInDay : nil
+    }
+
     /// Below, at or above 0.
     @inline(__always) func order(_ other: Instant) -> Int {
         if milliseconds == other.milliseconds { return Int(nanoseconds - other.nanoseconds) }

@@ -18,14 +18,15 @@ package struct SQLFormat: Sendable, Hashable {
     var delimiter = UInt8(ascii: ",")
     /// The full name of the Avro record or the Protobuf message.
     package var schemaName: String?
-    /// Whether a `uint64` keeps its value where ksqlDB would make it negative. It is a reader's choice, and not stored.
-    package var keepsUnsigned = false
+    /// Whether it is read in PostgreSQL's dialect: a `uint64` keeps its value, and a time in JSON may be ISO 8601 text. It is
+    /// not stored.
+    package var isStrict = false
 
     package init(_ kind: Kind) { self.kind = kind }
 
-    func keepingUnsigned(_ isKept: Bool) -> SQLFormat {
+    func reading(strictly isStrict: Bool) -> SQLFormat {
         var format = self
-        format.keepsUnsigned = isKept
+        format.isStrict = isStrict
         return format
     }
 }

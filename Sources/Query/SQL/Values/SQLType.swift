@@ -35,6 +35,11 @@ package enum SQLType: Sendable, Hashable, CustomStringConvertible {
 
     private var levels: Int { innerTypes?.reduce(1) { max($0, 1 + $1.levels) } ?? 0 }
 
+    /// Whether it is this type, or has it at any depth.
+    func hasPart(_ part: SQLType) -> Bool {
+        self == part || innerTypes?.contains { $0.hasPart(part) } == true
+    }
+
     /// Equal maps may have their entries in different orders, so they cannot be keys.
     var hasMap: Bool {
         switch self {
