@@ -1,7 +1,7 @@
 internal import ApusPrimitives
 internal import ApusSQL
 
-/// The columns that the rows of a query on topics have had so far. Each has the type of its first value that is not null.
+/// The columns that the rows of a query on topics have had so far. Each has a type that holds all its values so far.
 struct GrowingColumns {
     private static let mostColumns = 1000
 
@@ -26,8 +26,8 @@ struct GrowingColumns {
         var values = [SQLValue](repeating: .null, count: names.count)
         for (place, value) in zip(last.places, row.values) {
             values[place] = value
-            if types[place] == nil, !value.isNull {
-                types[place] = SQLType(example: value) ?? .string
+            if types[place] != .string {
+                types[place] = SQLType.holding(types[place], SQLType(example: value))
             }
         }
         return SQLRow(columns: names, values: values)

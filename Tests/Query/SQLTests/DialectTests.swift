@@ -71,6 +71,22 @@ import Testing
             ("ROWKEY FROM spans WHERE ended::timestamp > began::timestamp", ["a"]),
             ("ROWKEY FROM spans WHERE began >= '2024-3-2' ORDER BY began DESC", ["b", "a"]),
             ("COUNT(DISTINCT ended) FROM spans", ["1"]),
+            (
+                "ROWKEY FROM spans WHERE ended - began > INTERVAL '0' AND began + (ended - began) = ended",
+                ["a"]
+            ),
+            (
+                "ROWKEY FROM spans WHERE began AT TIME ZONE 'UTC' > '2024-03-02 10:00:00.0001'",
+                ["b"]
+            ),
+            (
+                "TO_CHAR(began, 'US'), EXTRACT(EPOCH FROM began - ended) FROM spans LIMIT 1",
+                ["000100,-0.000100"]
+            ),
+            (
+                "(SELECT COUNT(*) FROM spans b WHERE b.began < a.t) FROM (SELECT began::timestamptz AS t FROM spans) a",
+                ["0", "1"]
+            ),
             ("COUNT(*) FROM spans GROUP BY ended", ["2"]),
             ("b.ROWKEY FROM spans a JOIN spans b ON a.began = b.ended", ["a", "b"]),
         ] {

@@ -69,7 +69,7 @@ import Testing
             ("SELECT a FROM t--dlq WHERE a = 1", "-- begins a comment"),
             ("SELECT DISTINCT a FROM t ORDER BY b", "with DISTINCT, ORDER BY takes only"),
             (
-                "SELECT b.id FROM a JOIN b ON a.id = b.id GROUP BY id",
+                "SELECT b.id FROM a JOIN b ON a.id = b.id GROUP BY a.id",
                 "id may differ within a group"
             ),
             ("SELECT FORMAT_TIMESTAMP(0, 'yyyy', '../zoneinfo/UTC')", "names no time zone"),

@@ -28,6 +28,14 @@ import Testing
             ),
             ("COUNT(*) FROM sales JOIN buyers ON sold_to = buyer", "600"),
             (
+                "t.name, COUNT(*) FROM towns t JOIN buyers ON town = lives_in GROUP BY name ORDER BY 2 DESC LIMIT 1",
+                "t0,7"
+            ),
+            (
+                "COUNT(*) FROM towns WHERE EXISTS (SELECT 1 FROM buyers WHERE lives_in = town HAVING COUNT(*) > town + 4)",
+                "2"
+            ),
+            (
                 "COUNT(*) FROM buyers WHERE NOT EXISTS (SELECT * FROM sales WHERE sold_to = buyer)",
                 "5"
             ),
@@ -51,6 +59,41 @@ import Testing
         ])
     func unqualified(text: String, row: String) async throws {
         #expect(try await shop.ask("SELECT " + text) == [row])
+    }
+
+    @Test(
+        "a subquery's join keeps the names of its columns, unless it has one twice",
+        arguments: ["'", ""])
+    func stars(quote: String) async throws {
+        try await shop.log.execute(
+            sql: """
+                CREATE STREAM towns (town INT, name STRING) WITH (KAFKA_TOPIC = 'towns', VALUE_FORMAT = 'JSON');
+                CREATE STREAM buyers (buyer INT, lives_in INT) WITH (KAFKA_TOPIC = 'buyers', VALUE_FORMAT = 'JSON')
+                """)
+        let (towns, buyers) = ("\(quote)towns\(quote)", "\(quote)buyers\(quote)")
+        let joined = "FROM \(towns) t JOIN \(buyers) b ON town = lives_in WHERE buyer < 2"
+        for (text, rows) in [
+            (
+                "WITH j AS (SELECT t.* \(joined)) SELECT name FROM \(towns) WHERE town NOT IN (SELECT town FROM j)",
+                ["t2", "t3"]
+            ),
+            ("SELECT name, buyer FROM (SELECT * \(joined)) j", ["t0,0", "t1,1"]),
+            (
+                "SELECT MAX(town), MIN(b_name) FROM (SELECT * FROM \(towns) a JOIN \(towns) b USING (town)) j",
+                ["3,t0"]
+            ),
+            ("SELECT MAX(town) FROM (SELECT a.town FROM \(towns) a, \(towns) b) j", ["3"]),
+        ] {
+            #expect(try await shop.ask(text) == rows, "\(text)")
+        }
+        let twice = await shop.refusal("SELECT name FROM (SELECT * FROM \(towns) a, \(towns) b) j")
+        #expect(twice.lowercased().contains("a_name"))
+    }
+
+    @Test("an alias does not hide a column in silence")
+    func alias() async {
+        let text = "SELECT buyer AS lives_in, COUNT(*) FROM buyers GROUP BY lives_in"
+        #expect(await shop.refusal(text).contains("choose another alias"))
     }
 
     @Test("a name that two sources have is refused")

@@ -45,6 +45,13 @@ import Testing
         #expect(try await results() == ["x,8", "b,8", "1,8"])
     }
 
+    @Test("a corrected load is not taken for a restore, although it ends with the same record")
+    func reloaded() async throws {
+        try await store.deleteTopic("c")
+        try await shop.write("c", ["z x,16", "b x,8", "c y,4"])
+        #expect(try await results() == ["x,24", "y,4", "b,8", "c,4", "z,16", "1,28"])
+    }
+
     @Test(
         "a table that has missed a tombstone is computed again, and one that has missed nothing is not"
     )

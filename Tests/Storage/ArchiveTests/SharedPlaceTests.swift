@@ -55,7 +55,8 @@ struct SharedPlaceTests {
         try ArchiveLedger(phase: .restoring, identity: .zero, writer: 1)
             .write(in: "/new", scene.world.files)
         let others = ["/new/letter.txt", "/new/papers/one", "/new/invoices-2024/upload.tmp"]
-        for path in others + ["/new/t-0/00000000000000000000.log"] { try put(path) }
+        let begun = ["/new/t-0/partition.metadata", "/new/t-0/00000000000000000000.log"]
+        for path in others + begun { try put(path) }
         try LogStore.restore(from: scene.settings(), to: "/new", world: scene.world)
         #expect(others.allSatisfy(has))
         #expect(try scene.open("/new", nil).topics().map(\.name) == ["t"])

@@ -139,7 +139,8 @@ public struct StreamJob: Sendable {
     var turnUnit: Int64?
     /// Whether it has a state for its positions even if it declares none, so that they outlast its group's offsets.
     package var storesPositions = false
-    /// Whether its results stand for the present rows of its inputs. It then refuses an input that was created again.
+    /// Whether its results stand for the present rows of its inputs. It then refuses an input that was created
+    /// again, or whose tombstones it may have missed.
     package var mirrorsTables = false
     /// Its caches are so many times smaller than usual.
     package var memoryDivisor = 1

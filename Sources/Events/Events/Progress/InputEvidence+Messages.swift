@@ -48,7 +48,7 @@ extension InputEvidence.Refusal {
             EventLogError(
                 .offsetOutOfRange,
                 "\(places.first?.topic ?? "") has been created again; start again with log.reset(job)",
-                refusal: .replacedTable)
+                refusal: .staleRows)
         case .deleted: EventLogError(deletedUnreadIn: places, by: stage, of: job)
         case .diverged:
             Self.lostPlace(

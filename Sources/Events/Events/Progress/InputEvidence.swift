@@ -76,12 +76,17 @@ struct InputEvidence {
     var verdict: Verdict {
         if let truncation, !isOfStep, !isStateRestored { return verdict(truncatedAt: truncation) }
         if isStateEmpty, !isStateRestored { return verdictWithoutState }
+        // Only a topic that was restored together with the state has the rows of the one before it.
+        if isMirrored, !isSameTopic, stored?.next ?? 0 > 0,
+            !isStateRestored || located?.next ?? 0 == 0
+        {
+            return .refuse(.replaced)
+        }
         guard let located else {
             if let offset = resetOffset { return resume(fresh, at: offset) }
             if isOfStep { return resume(fresh, at: end) }
             return .refuse(!isSameTopic && lastRecord == .contradicted ? .ambiguous : .diverged)
         }
-        if isMirrored, located.next == 0, stored?.next ?? 0 > 0 { return .refuse(.replaced) }
         let next = max(located.next, firstWanted)
         if located.next == 0, missesDeleted { return resume(located, at: start, .missesDeleted) }
         guard let offset = committed?.offset, offset > next else {

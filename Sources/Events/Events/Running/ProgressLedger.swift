@@ -68,10 +68,23 @@ final class ProgressLedger {
         try await findTruncations(feed)
         let mayRepeat = evidence.values.contains(where: \.isStateRestored)
         let warnings = try stage.job.inputs.flatMap { try judge($0.topic, isOfStep: $0.isOfStep) }
+        try await requireAllTombstones()
         for (warning, message) in warnings + (await checkOutputs(isStateRestored: mayRepeat)) {
             run.warn(warning, message)
         }
         return resumed.mapValues(\.next)
+    }
+
+    private nonisolated(nonsending) func requireAllTombstones() async throws {
+        for (place, progress) in resumed.sorted(by: { $0.key < $1.key }) {
+            let isStale = try await evidence[place]?.mayHaveMissedTombstones(
+                at: place, from: progress.next, state: Place(logs.topic, place.partition), backend)
+            guard isStale == true else { continue }
+            throw EventLogError(
+                .offsetOutOfRange,
+                "it was away for longer than \(place.topic) keeps its tombstones; start again with log.reset(job)",
+                refusal: .staleRows)
+        }
     }
 
     /// An empty partition cannot say whether its topic was restored or created again, but the first

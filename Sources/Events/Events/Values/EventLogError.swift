@@ -65,7 +65,7 @@ public struct EventLogError: Error, CustomStringConvertible {
         /// A call of `log.reset(job)` has not finished. Call it again.
         public static let unfinishedReset = Refusal(description: "unfinishedReset")
         /// Only a job with `mirrorsTables` gets it.
-        package static let replacedTable = Refusal(description: "replacedTable")
+        package static let staleRows = Refusal(description: "staleRows")
     }
 
     /// The sort of the error.

@@ -54,7 +54,9 @@ extension QueryStatus {
             .first
         self.init(
             job: query.job, state: running.isEmpty ? .stopped : worst?.state ?? .starting,
-            reason: worst?.reason,
+            reason: worst?.reason
+                ?? (query.rebuild == .clearing
+                    ? "it is deleting its rows, to compute them again" : nil),
             instances: running.count)
         for one in all {
             lateRecords &+= one.lateRecords

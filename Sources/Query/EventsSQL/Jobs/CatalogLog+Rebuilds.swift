@@ -11,22 +11,13 @@ internal import LogCore
 extension CatalogLog {
     private static let pollMilliseconds: Int64 = 200
 
-    /// Why the query has to be computed again before its job runs; nil if it need not.
-    func missedDeletions(of query: PersistentQuery, as job: StreamJob) async throws -> String? {
-        guard job.mirrorsTables else { return nil }
-        for topic in query.sources.map(\.topic)
-        where try await log.mayHaveMissedTombstones(job, in: topic) {
-            return "it was stopped for longer than \(topic) keeps its tombstones"
-        }
-        return nil
-    }
-
     /// Why this error of its job means that the query has to be computed again; nil if it does not.
-    func replacement(of query: PersistentQuery, shownBy error: any Error) -> String? {
-        guard query.mirrorsTables, let error = error as? EventLogError,
-            [.replacedTable, .changedPartitions].contains(error.refusal)
-        else { return nil }
-        return String(error.message.prefix { $0 != ";" })
+    func reasonToRebuild(_ query: PersistentQuery, after error: any Error) -> String? {
+        guard query.mirrorsTables, let error = error as? EventLogError else { return nil }
+        if error.refusal == .changedPartitions {
+            return "a table has another number of partitions now"
+        }
+        return error.refusal == .staleRows ? String(error.message.prefix { $0 != ";" }) : nil
     }
 
     /// Does nothing if the query has ended or changed meanwhile.

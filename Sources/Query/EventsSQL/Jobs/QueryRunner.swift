@@ -171,23 +171,17 @@ package final class QueryRunner: Sendable {
             try await catalogLog.restart(query, as: .cleared)
             return .restarted
         }
-        if let reason = try await catalogLog.missedDeletions(of: query, as: job) {
-            return try await rebuild(query, because: reason)
-        }
         update(query) { $0.job = job }
         do { try await catalogLog.log(for: query).run(job, until: stop) } catch {
-            guard let reason = catalogLog.replacement(of: query, shownBy: error) else {
+            guard let reason = catalogLog.reasonToRebuild(query, after: error) else {
                 throw error
             }
-            return try await rebuild(query, because: reason)
+            warn(
+                "the query \(query.id) deletes its rows and computes them again, because \(reason)")
+            try await catalogLog.restart(query, as: .clearing)
+            return .restarted
         }
         return .stopped
-    }
-
-    private func rebuild(_ query: PersistentQuery, because reason: String) async throws -> Ending {
-        warn("the query \(query.id) deletes its rows and computes them again, because \(reason)")
-        try await catalogLog.restart(query, as: .clearing)
-        return .restarted
     }
 
     private func attempt(_ query: PersistentQuery, until stop: StopPoint) async throws -> Ending {

@@ -121,7 +121,7 @@ extension SQLConnection {
         if let query { try options.requireRegistry(for: query.sources + [query.sink]) }
         if decision.isNewQuery, let query {
             decision.entry?.query?.starts = try await starts(of: query, &warnings)
-            if session.settings.startsNewQueriesAtEarliest {
+            if session.settings.startsNewQueriesAtEarliest, !query.mirrorsTables {
                 warnings += try await warningsOfNewerTables(in: query)
             }
         }

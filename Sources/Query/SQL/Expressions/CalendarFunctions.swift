@@ -47,15 +47,29 @@ extension Function {
         }
     }
 
+    /// The fields that count microseconds, and in which place after the point.
+    private static let microsecondPlaces: [TimeField: Int] = [
+        .microsecond: 0, .millisecond: 3, .second: 6, .epoch: 6,
+    ]
+
     private static func withField(
         gives result: SQLType,
         _ body: @escaping @Sendable (TimeField, SQLValue) throws(Failure) -> SQLValue
     ) -> Function {
         Function(2...2, takingTime(after: [.string], gives: result)) {
-            literals, _ throws(Failure) in
+            literals, surroundings throws(Failure) in
             let fields = LastResult(TimeField.init(named:))
             if let name = literals[0], !name.isNull { _ = try body(fields.value(for: name), 0) }
-            return { values throws(Failure) in try body(fields.value(for: values[0]), values[1]) }
+            let isFine = surroundings.rules.isStrict && !surroundings.storesResults
+            return { values throws(Failure) in
+                let field = try fields.value(for: values[0])
+                let coarse = try body(field, values[1])
+                let finer = isFine ? Interval(values[1])?.nanoseconds ?? values[1].finerPart : 0
+                guard finer >= 1000, let scale = microsecondPlaces[field],
+                    let rest = SQLDecimal(unscaled: Int128(finer / 1000), scale: scale)
+                else { return coarse }
+                return try Expression.Arithmetic.add.apply(coarse, .decimal(rest))
+            }
         }
     }
 

@@ -4,6 +4,8 @@ internal import ApusPrimitives
 /// What functions need from outside.
 struct Surroundings {
     var rules: Rules
+    /// Whether each result must have exactly its declared type.
+    var storesResults = false
     /// For time zones.
     let files: any FileSystem
     /// Milliseconds since 1970.

@@ -59,7 +59,8 @@ extension Function {
             let template = try times.value(for: values[1])
             if let span = Interval(values[0]) { return .string(try template.format(span)) }
             if case .time(let time) = values[0] { return .string(try template.format(time)) }
-            return .string(try template.format(values[0].instant()))
+            return .string(
+                try template.format(values[0].instant(), nanoseconds: values[0].finerPart))
         }
     }
 

@@ -48,7 +48,9 @@ extension Expression.Arithmetic {
                 if case .date = value { true } else { value.string?.utf8.count == 10 }
             }
             if isDate(left), isDate(right) { return .integer(days) }
-            return try Interval(days: days, milliseconds: rest).value
+            return try Interval(
+                days: days, milliseconds: rest, nanoseconds: left.finerPart - right.finerPart
+            ).value
         }
     }
 
@@ -57,7 +59,8 @@ extension Expression.Arithmetic {
             return .time((start &+ span.milliseconds).floorDivided(by: millisecondsInDay).remainder)
         }
         let moved = try SQLValue.timestamp(span.added(to: time.instant())).instant()
-        return Instant(milliseconds: moved, nanoseconds: Instant(time)?.nanoseconds ?? 0).value
+        let (carried, rest) = (time.finerPart + span.nanoseconds).floorDivided(by: 1_000_000)
+        return Instant(milliseconds: moved + carried, nanoseconds: rest).value
     }
 
     /// The type of the result for declared columns; nil unless the operands are such times or intervals.

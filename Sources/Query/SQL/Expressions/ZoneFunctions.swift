@@ -42,7 +42,7 @@ extension Function {
                 time = isLocal ? zone.instant(at: time) : zone.localTime(at: time)
                 isLocal.toggle()
             }
-            return .timestamp(time)
+            return Instant(milliseconds: time, nanoseconds: values[0].finerPart).value
         }
     }
 

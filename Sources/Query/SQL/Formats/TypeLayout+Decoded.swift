@@ -61,6 +61,9 @@ extension TypeLayout {
             return .integer(Int64(bitPattern: number))
         case (.unsigned(let number), _) where type != .bytes:
             return ScalarText.value(String(number), as: type)
+        case (.fineTime(let number, let units), .timestamp) where isStrict:
+            let (whole, rest) = number.floorDivided(by: units)
+            return Instant(milliseconds: whole, nanoseconds: rest * (1_000_000 / units)).value
         case (.fineTime(let number, let units), .time),
             (.fineTime(let number, let units), .timestamp):
             return ScalarText.value(number.floorDivided(by: units).quotient, as: type)

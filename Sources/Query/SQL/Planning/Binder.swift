@@ -469,9 +469,17 @@ final class Binder {
             : values + (sources.count > 1 ? rest : []) + keys
         let hasPrefix = written.sources.count { !$0.isHidden } > 1
         for index in order {
-            let name = (hasPrefix ? aliases[source] + "_" : "") + names[source][index]
-            let value = try budget.mention(column(index, of: source, at: place), at: place)
-            items.append(Item(value: value, name: name))
+            let own = Name(names[source][index], isQuoted: true)
+            let keepsName = !hasPrefix || written.repeatedNames?.contains(own.text) == false
+            var value = try column(index, of: source, at: place)
+            if keepsName, case let found = places(of: own, in: sources.indices),
+                isShared(own, found)
+            {
+                if items.contains(where: { $0.name.exact == own.text }) { continue }
+                value = try check(merged(own, found, at: place), in: .items)
+            }
+            let name = (keepsName ? "" : aliases[source] + "_") + own.text.text
+            items.append(Item(value: try budget.mention(value, at: place), name: name))
         }
     }
 
@@ -486,7 +494,10 @@ final class Binder {
                 ).first
             else { return name.declared }
             let all = places(of: name, in: sources.indices)
-            let isOwn = all.count == 1 || qualifier == nil && isShared(name, all)
+            let isOnlyItem =
+                written.repeatedNames != nil
+                && written.expressions.count { $0.ownName.map(name.resembles) == true } == 1
+            let isOwn = all.count == 1 || isOnlyItem || qualifier == nil && isShared(name, all)
             return (isOwn ? "" : aliases[source] + "_")
                 + names[source][index]
         case .member(let name): (stem, isMember) = (name.declared, true)

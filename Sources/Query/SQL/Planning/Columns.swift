@@ -48,6 +48,8 @@ final class Columns {
         let name: Name
         let source: Int
         let slot: Int
+        /// Whether the name was taken for an alias, and not for a column of another source.
+        let isAlias: Bool
     }
 
     fileprivate static let builtIn: KeyValuePairs<String, Field.Kind> = [
@@ -139,7 +141,7 @@ final class Columns {
     }
 
     /// The query fails if a record of this topic or subquery has the name.
-    func presumeAbsent(_ name: Name, in source: Int) throws(SQLError) {
+    func presumeAbsent(_ name: Name, in source: Int, isAlias: Bool = false) throws(SQLError) {
         if functions[source] != nil
             || absences.contains(where: { ($0.name, $0.source) == (name, source) })
         {
@@ -150,7 +152,12 @@ final class Columns {
         absences.append(
             Absence(
                 name: name, source: source,
-                slot: try slot(of: .member(name), in: source, at: written[source].place)))
+                slot: try slot(of: .member(name), in: source, at: written[source].place),
+                isAlias: isAlias))
+    }
+
+    func presumeAlias(_ name: Name) throws(SQLError) {
+        for source in openSources { try presumeAbsent(name, in: source, isAlias: true) }
     }
 
     /// False for ROWTIME and the like.
@@ -212,6 +219,11 @@ final class Columns {
         if let name = column.bareName, case let found = functionColumns(name), found.count > 1 {
             let choices = found.map { "\(names[$0.source]).\(name.text)" }.joined(separator: " or ")
             throw SQLError("several sources have \(name.text); write \(choices)", at: column.place)
+        }
+        if let name = kind.name {
+            for source in source.map({ [$0] }) ?? openSources {
+                try written[source].query?.select.requireUnrepeated(name, at: column.place)
+            }
         }
         let slots = try (source.map { [$0] } ?? openSources).map {
             source throws(SQLError) in

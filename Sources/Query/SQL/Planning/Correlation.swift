@@ -13,15 +13,14 @@ struct Correlation {
     /// All mentions of a query of WITH must still share it afterwards.
     private var named: [Subquery: Subquery] = [:]
 
-    private let facts: (Select.Source) -> SourceFacts
+    private var known: KnownSources
     /// The names of subqueries that no source is known to have.
     private var unknownNames: [Name] = []
 
-    /// - Parameter facts: is asked about each stored source.
-    static func resolve(_ select: Select, knowing facts: @escaping (Select.Source) -> SourceFacts)
+    static func resolve(_ select: Select, knowing known: KnownSources)
         throws(SQLError) -> Select
     {
-        var correlation = Correlation(facts: facts)
+        var correlation = Correlation(known: known)
         return try correlation.resolveSubqueries(of: select, within: [])
     }
 
@@ -31,7 +30,6 @@ struct Correlation {
     {
         var select = written
         let earlierCount = unknownNames.count
-        var known = KnownSources(ofStored: facts)
         for (index, var source) in written.sources.enumerated() {
             let found = known.facts(of: source)
             source.knownNames = found.names
@@ -93,6 +91,7 @@ struct Correlation {
         -> (Subquery, [Expression])
     {
         var select = try resolveSubqueries(of: query.select, within: outer)
+        select.repeatedNames = known.repeatedNames(in: query.select)
         if outer.isEmpty { return (Subquery(select), []) }
         select.source?.outerName = outer.first?.name
         var presumed: [Name] = []
@@ -149,7 +148,7 @@ struct Correlation {
             if !isOfFunction {
                 // Every topic has ROWTIME and the like, and a source that nobody has looked at may have any name.
                 guard Columns.isMember(first),
-                    seen.allSatisfy({ $0.function != nil || $0.knownNames != nil })
+                    seen.allSatisfy({ $0.function != nil || $0.knownNames?.isEmpty == false })
                 else { return false }
                 guard outer.contains(where: { $0.isKnownToHave(first) }) else {
                     if !unknown.contains(first) { unknown.append(first) }

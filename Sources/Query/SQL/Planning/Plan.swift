@@ -65,10 +65,16 @@ struct Plan {
 
     enum Output {
         case column(String, Clause)
-        /// The members of the struct in a slot.
-        case all(slot: Int, prefix: String)
+        /// The members of the struct in a slot. Those that are repeated get the prefix; nil stands for all.
+        case all(slot: Int, prefix: String, repeated: Set<ExactString>?)
     }
 
+    /// The columns that a correlated subquery reads of the present outer row. Its groups can read them too.
+    final class OuterRow {
+        var values: [SQLValue] = []
+    }
+
+    let outerRow = OuterRow()
     let place: TextPlace
     let rules: Rules
     let partFailures = PartFailures()

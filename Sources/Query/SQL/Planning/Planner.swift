@@ -193,7 +193,16 @@ final class Planner {
         expression.bareName?.index(in: items.lazy.map { $0.alias ?? "" })
     }
 
-    /// The same, unless a column of that name is known to exist, which is then what is meant.
+    /// As `item(standingFor:)`. In PostgreSQL a column comes before an alias, so the query fails if a record has one.
+    private func item(replacing expression: Expression) throws(SQLError) -> Int? {
+        guard let index = item(standingFor: expression), let name = expression.bareName else {
+            return nil
+        }
+        if plan.rules.isUntyped, !plan.follows { try columns.presumeAlias(name) }
+        return index
+    }
+
+    /// As `item(calledBy:)`, unless a column of that name is known to exist, which is then what is meant.
     private func item(standingFor expression: Expression) -> Int? {
         guard case .member? = columns.target(of: expression)?.kind else { return nil }
         return item(calledBy: expression).flatMap { index in
@@ -267,7 +276,7 @@ final class Planner {
         }
         try planOutputs()
         try planOrderings { [self] node throws(SQLError) in
-            if let index = item(standingFor: node) { return itemClauses[index].evaluate }
+            if let index = try item(replacing: node) { return itemClauses[index].evaluate }
             return try ofWindowedRow(node)
         }
     }
@@ -311,10 +320,15 @@ final class Planner {
         if let sets { plan.groupingSets = (grouping, sets) } else { plan.grouping = grouping }
     }
 
+    private func item(forGroup term: Expression) throws(SQLError) -> Int? {
+        if let index = try item(numberedBy: term) { return index }
+        return try item(replacing: term)
+    }
+
     private func planKeys() throws(SQLError) {
         var grouped: Set<Int> = []
         for group in select.groups {
-            let index = try item(numberedBy: group) ?? item(standingFor: group)
+            let index = try item(forGroup: group)
             if let index, !grouped.insert(index).inserted { continue }
             groups.append(index.map { items[$0].expression } ?? group)
         }
@@ -328,7 +342,7 @@ final class Planner {
         }
         var keys: [Int] = []
         for group in select.groups {
-            let index = try item(numberedBy: group) ?? item(standingFor: group)
+            let index = try item(forGroup: group)
             let term = index.map { items[$0].expression } ?? group
             let known = groups.firstIndex { columns.areSame($0, term, ignoringCase: true) }
             keys.append(known ?? groups.count)
@@ -378,6 +392,11 @@ final class Planner {
             return try ofRows(Expression(node.kind, at: node.place)).evaluate
         }
         guard let name = node.columnName else { return nil }
+        if select.source?.function?.isOuterRow == true,
+            case (0, .declared(let index), nil)? = columns.target(of: node)
+        {
+            return { [outer = plan.outerRow] _ in outer.values[index] }
+        }
         if knowsAliases, let index = item(calledBy: node) { return itemClauses[index].evaluate }
         if knowsAliases, plan.aliases.contains(exactly: name) {
             throw SQLError(
@@ -437,7 +456,9 @@ final class Planner {
             for source in sources {
                 let prefix = columns.shownSources.count > 1 ? columns.names[source] + "_" : ""
                 plan.outputs.append(
-                    .all(slot: try columns.slot(of: .all, in: source, at: place), prefix: prefix))
+                    .all(
+                        slot: try columns.slot(of: .all, in: source, at: place), prefix: prefix,
+                        repeated: select.repeatedNames))
             }
         }
     }

@@ -14,7 +14,28 @@ struct KnownSources {
     /// A query of WITH can be mentioned at each level of another.
     private var known: [Subquery: SourceFacts] = [:]
 
-    init(ofStored: @escaping (Select.Source) -> SourceFacts) { self.ofStored = ofStored }
+    private let dialect: SQLDialect
+
+    init(_ dialect: SQLDialect, ofStored: @escaping (Select.Source) -> SourceFacts) {
+        self.dialect = dialect
+        self.ofStored = ofStored
+    }
+
+    /// For `Select.repeatedNames` of a subquery. In PostgreSQL's dialect its columns keep their names where they can.
+    mutating func repeatedNames(in select: Select) -> Set<ExactString>? {
+        guard dialect == .postgres else { return nil }
+        var seen: Set<ExactString> = []
+        var repeated: Set<ExactString> = []
+        for source in select.sources where !source.isHidden && select.hasStar(for: source) {
+            for name in facts(of: source).names ?? [] where !seen.insert(name.exact).inserted {
+                let isShared = select.joins.contains {
+                    $0.sharedColumns.contains { $0.resembles(name) }
+                }
+                if !isShared { repeated.insert(name.exact) }
+            }
+        }
+        return repeated
+    }
 
     mutating func facts(of source: Select.Source) -> SourceFacts {
         if let function = source.function {
@@ -34,6 +55,7 @@ struct KnownSources {
         let select = query.select
         let shown = select.sources.filter { !$0.isHidden }
         let inner = shown.map { self.facts(of: $0) }
+        let repeated = repeatedNames(in: select)
         var names: [String]? = []
         for item in select.items {
             switch item {
@@ -46,10 +68,14 @@ struct KnownSources {
                     if facts.names == nil { names = nil }
                     // Each level of joins could otherwise multiply the names.
                     if names?.count ?? 0 > 2000 { break }
-                    names? += (facts.names ?? []).map { prefix + $0 }
+                    names? += (facts.names ?? []).map {
+                        repeated?.contains($0.exact) ?? true ? prefix + $0 : $0
+                    }
                 }
             }
         }
+        // These are its own too, although naming one is an error.
+        names? += (repeated ?? []).map(\.text)
         let given = select.columnNames.map(\.text.text)
         let isOneRow = select.isGrouped && select.groups.isEmpty && select.window == nil
         let size = isOneRow ? 1 : inner.compactMap(\.size).max()
@@ -72,6 +98,28 @@ extension Expression {
 }
 
 extension Select {
+    fileprivate func hasStar(for source: Source) -> Bool {
+        items.contains { item in
+            guard case .all(let qualifier, _) = item else { return false }
+            return qualifier?.resembles(source.name) ?? true
+        }
+    }
+
+    /// Throws if the `*` of this subquery has several columns of the name, and no other item has it.
+    func requireUnrepeated(_ name: Name, at place: TextPlace) throws(SQLError) {
+        guard Columns.isMember(name),
+            repeatedNames?.contains(where: { name.resembles($0.text) }) == true
+        else { return }
+        for case .expression(let value, let alias) in items
+        where name.resembles(alias?.text.text ?? value.ownName ?? "") {
+            return
+        }
+        let choices = sources.filter { $0.isKnownToHave(name) }.map { "\($0.name)_\(name.text)" }
+        throw SQLError(
+            "the subquery has several columns \(name.text); write \(choices.joined(separator: " or "))",
+            at: place)
+    }
+
     /// Whether a name without a qualifier could be a column of several sources, here or in a subquery.
     var needsNames: Bool {
         let all = [self] + allSubqueries.map(\.select)
@@ -86,6 +134,9 @@ extension Select {
             }
         }
         return all.contains { $0.sources.count { $0.function == nil } > 1 && hasBareName($0) }
+            || all.dropFirst().contains {
+                $0.sources.count > 1 && $0.sources.contains(where: $0.hasStar)
+            }
             || mayCorrelate && all.dropFirst().contains(where: hasBareName)
     }
 

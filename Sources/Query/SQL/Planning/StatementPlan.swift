@@ -20,7 +20,8 @@ struct StatementPlan {
         _ written: Select, in catalog: SQLCatalog, _ surroundings: Surroundings,
         topics: @escaping (Select.Source) -> SourceFacts = { _ in SourceFacts() }
     ) throws(SQLError) {
-        let select = try catalog.resolving(written, topics: topics)
+        let select = try catalog.resolving(
+            written, in: surroundings.rules.isStrict ? .postgres : .ksqlDB, topics: topics)
         let bound = try BoundStatement(select, in: catalog, surroundings.rules)
         let queries = select.allSubqueries
         let mentions = ([select] + queries.map(\.select)).flatMap(\.mentionedSubqueries)
@@ -68,13 +69,15 @@ struct StatementPlan {
 extension SQLCatalog {
     /// The query with what is known of its sources, and with its correlated subqueries rewritten.
     func resolving(
-        _ select: Select, topics: @escaping (Select.Source) -> SourceFacts = { _ in SourceFacts() }
+        _ select: Select, in dialect: SQLDialect,
+        topics: @escaping (Select.Source) -> SourceFacts = { _ in SourceFacts() }
     ) throws(SQLError) -> Select {
-        try Correlation.resolve(select) { written in
+        let known = KnownSources(dialect) { written in
             var facts = topics(written)
             if let declared = source(written) { facts.names = declared.rowFields.map(\.name) }
             return facts
         }
+        return try Correlation.resolve(select, knowing: known)
     }
 }
 

@@ -32,7 +32,7 @@ final class CorrelatedQuery {
         let key = outer.map { value -> SQLValue in
             switch value {
             case .double, .decimal, .array, .object:
-                .array([.string(value.typeName), .string(value.json)])
+                .array([.string(value.typeName), .string(value.json), value])
             default: value
             }
         }
@@ -64,6 +64,7 @@ extension Pipeline {
         results = ResultRows(evaluation)
         if let grouping = plan.grouping { groups = try Groups(grouping, evaluation) }
         try beginHeldRows()
+        plan.outerRow.values = values
         try add(generated: values, of: 0)
         for group in try endInput() {
             try step()

@@ -55,7 +55,7 @@ extension SQLType {
         case .double, .decimal: self = .double
         case .date: self = .date
         case .time: self = .time
-        case .timestamp: self = .timestamp
+        case _ where Instant(example) != nil: self = .timestamp
         case .array(let elements) where levels > 0:
             let types = elements.prefix(20).map { SQLType(example: $0, levels: levels - 1) }
             guard let element = types.reduce(nil, Self.holding) else { return nil }
@@ -74,7 +74,7 @@ extension SQLType {
     private static let mostDraftedMembers = 50
 
     /// A type as which JSON of both can be read. Anything reads as a STRING.
-    fileprivate static func holding(_ first: SQLType?, _ second: SQLType?) -> SQLType? {
+    package static func holding(_ first: SQLType?, _ second: SQLType?) -> SQLType? {
         guard let first, let second, first != second else { return first ?? second }
         switch (first, second) {
         case (.bigint, .double), (.double, .bigint): return .double

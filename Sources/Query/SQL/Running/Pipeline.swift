@@ -162,6 +162,11 @@ struct Pipeline {
                 subqueryReaders[source]?.hasFound(absence.slot)
                     ?? readers[source].hasFound(absence.slot)
             else { continue }
+            if absence.isAlias {
+                throw SQLError(
+                    "\(absence.name.text) is both an alias and a column of the records; choose another alias",
+                    at: plan.sources[source].written.place)
+            }
             throw .presumedWrongly(absence.name, in: plan.sources[source].written)
         }
     }

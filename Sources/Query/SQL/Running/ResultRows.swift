@@ -127,11 +127,13 @@ struct ResultRows {
                 if !hasFixedColumns { columns.append(name) }
                 let isNull = !hasValue && evaluation.plan.needsValue[values.count]
                 values.append(isNull ? .null : try evaluation.value(clause, source))
-            case .all(let slot, let prefix):
+            case .all(let slot, let prefix, let repeated):
                 guard case .object(let members) = source[slot] else { continue }
                 let earlier = columns.exactSet
                 for member in members {
-                    let name = prefix + member.name
+                    let name =
+                        repeated?.contains(member.name.exact) ?? true
+                        ? prefix + member.name : member.name
                     // A column that the query names takes the member's place.
                     if earlier.contains(name) || names.contains(exactly: name) { continue }
                     columns.append(name)

@@ -55,8 +55,8 @@ package struct SQLSession {
         guard case .select(let select) = statement.kind, try streamPlan(of: statement) == nil else {
             return
         }
-        // Only the records tell which names of a subquery are those of the query around it.
-        if readsTopics(select), select.mayCorrelate, select.needsNames { return }
+        // Only the records tell which source a name belongs to.
+        if readsTopics(select), select.emitPlace == nil, select.needsNames { return }
         _ = try plan(select)
     }
 
@@ -99,7 +99,9 @@ package struct SQLSession {
 
     /// nil if the query reads topics.
     func bind(_ select: Select) throws(SQLError) -> Binder? {
-        try BoundStatement(catalog.resolving(select), in: catalog, Rules(settings.dialect))?.main
+        try BoundStatement(
+            catalog.resolving(select, in: settings.dialect), in: catalog, Rules(settings.dialect))?
+            .main
     }
 
     // MARK: Running

@@ -262,6 +262,8 @@ package final class ExpressionFailures: Sendable {
 
 extension Surroundings {
     init(_ rules: Rules, _ world: World) {
-        self.init(rules: rules, files: world.files) { world.clock.wall().rawValue }
+        self.init(rules: rules, storesResults: true, files: world.files) {
+            world.clock.wall().rawValue
+        }
     }
 }

@@ -121,6 +121,8 @@ struct Select: Sendable {
     var testAsAlias: TextPlace?
     /// Names that its subqueries take for their own, because no source was known to have them.
     var namesOfSubqueries: [Name] = []
+    /// In a join, the columns of `*` that get their source's name before their own. nil for all of them, as in a result.
+    var repeatedNames: Set<ExactString>?
 
     /// Those of its own FROM and JOIN. `storedSources` has all that it reads.
     var sources: [Source] { (source.map { [$0] } ?? []) + joins.map(\.source) }

@@ -54,7 +54,8 @@ struct TimeTemplate {
 
     // MARK: Writing
 
-    func format(_ instant: Int64) throws(Failure) -> String {
+    /// - Parameter nanoseconds: those beyond the milliseconds.
+    func format(_ instant: Int64, nanoseconds: Int64 = 0) throws(Failure) -> String {
         let (days, time) = instant.floorDivided(by: millisecondsInDay)
         func number(_ field: TimeField) -> Int64 { field.number(inInstant: instant) }
         let month = TimePattern.months[Int(number(.month)) - 1]
@@ -78,7 +79,7 @@ struct TimeTemplate {
             case "W": ((number(.day) + 6) / 7, 1)
             case "Q": (number(.quarter), 1)
             case "OF", "TZH", "TZM": (0, 2)
-            default: Self.number(field, ofClock: time)
+            default: Self.number(field, ofClock: time, nanoseconds)
             }
         }
     }
@@ -93,12 +94,14 @@ struct TimeTemplate {
             case "YY": (span.months / 12 % 100, 2)
             case "MM": (span.months % 12, 2)
             case "DD": (span.days, 2)
-            default: Self.number(field, ofClock: span.milliseconds)
+            default: Self.number(field, ofClock: span.milliseconds, span.nanoseconds)
             }
         }
     }
 
-    private static func number(_ field: String, ofClock time: Int64) -> (Int64, Int)? {
+    private static func number(_ field: String, ofClock time: Int64, _ nanoseconds: Int64) -> (
+        Int64, Int
+    )? {
         switch field {
         case "HH24": (time / 3_600_000, 2)
         case "HH12", "HH": ((time / 3_600_000 + 11) % 12 + 1, 2)
@@ -106,7 +109,7 @@ struct TimeTemplate {
         case "SS": (time / 1000 % 60, 2)
         case "SSSS", "SSSSS": (time / 1000, 1)
         case "MS": (time % 1000, 3)
-        case "US": (time % 1000 * 1000, 6)
+        case "US": (time % 1000 * 1000 + nanoseconds / 1000, 6)
         default: nil
         }
     }

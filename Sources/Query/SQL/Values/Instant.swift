@@ -59,6 +59,13 @@ extension Instant {
         self.init(milliseconds: time.milliseconds, nanoseconds: time.nanoseconds)
     }
 
+    /// Milliseconds, and maybe a point and six digits for the nanoseconds beyond them.
+    init?(marked digits: Substring) {
+        let parts = digits.split(separator: ".").map { Int64($0) }
+        guard let milliseconds = parts.first ?? nil else { return nil }
+        self.init(milliseconds: milliseconds, nanoseconds: (parts.dropFirst().first ?? nil) ?? 0)
+    }
+
     /// A quick test that spares most text the parser. The memory is only read, within its length.
     @inline(__always) static func mayBe(_ text: UnsafeRawBufferPointer) -> Bool {
         unsafe text.count >= 8 && text[4] == 0x2d && text[0] &- 0x30 < 10
@@ -88,6 +95,11 @@ extension SQLValue {
         return Instant(self) == nil ? try SQLType.timestamp.cast(self) : self
     }
 
+    /// What a time has beyond the milliseconds that `instant` gives, in nanoseconds.
+    var finerPart: Int64 {
+        (string.flatMap(Instant.init(text:)) ?? Instant(self))?.nanoseconds ?? 0
+    }
+
     /// The same, with whole milliseconds in each timestamp.
     var inMilliseconds: SQLValue {
         switch self {
@@ -113,6 +125,12 @@ extension Expression {
     var mayMakeFineTime: Bool {
         let maker = first { node in
             if case .convert(_, let type) = node.kind { return type == .timestamp || type.isNested }
+            if case .typedCall(Self.atTimeZone, _) = node.kind { return true }
+            if [.call(Self.atTimeZone), .arithmetic(.add), .arithmetic(.subtract)].contains(
+                node.kind)
+            {
+                return true
+            }
             return node.castsToTimestamp || node.literal.flatMap(Instant.init)?.nanoseconds ?? 0 > 0
         }
         return maker != nil

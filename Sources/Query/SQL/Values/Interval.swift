@@ -16,14 +16,20 @@ struct Interval {
     let months: Int64
     let days: Int64
     let milliseconds: Int64
+    /// Beyond the milliseconds, so from 0 to below a million. Only a difference of times has any.
+    let nanoseconds: Int64
 
     /// Throws if a part is longer than about a million years.
-    init(months: Int64 = 0, days: Int64 = 0, milliseconds: Int64 = 0) throws(Failure) {
+    init(months: Int64 = 0, days: Int64 = 0, milliseconds: Int64 = 0, nanoseconds: Int64 = 0)
+        throws(Failure)
+    {
         guard months.magnitude < 1 << 24, days.magnitude < 1 << 29, milliseconds.magnitude < 1 << 55
         else { throw .overflow }
         self.months = months
         self.days = days
-        self.milliseconds = milliseconds
+        let (carried, rest) = nanoseconds.floorDivided(by: 1_000_000)
+        self.milliseconds = milliseconds + carried
+        self.nanoseconds = rest
     }
 
     /// nil unless the value is an interval.
@@ -31,13 +37,16 @@ struct Interval {
         guard case .object(let members) = value, members.count == 1,
             members[0].name.exact == Self.memberName.exact,
             case .array(let parts) = members[0].value,
-            case let numbers = parts.compactMap(\.integer), numbers.count == 3
+            case let numbers = parts.compactMap(\.integer), (3...4).contains(numbers.count)
         else { return nil }
-        try? self.init(months: numbers[0], days: numbers[1], milliseconds: numbers[2])
+        try? self.init(
+            months: numbers[0], days: numbers[1], milliseconds: numbers[2],
+            nanoseconds: numbers.count == 4 ? numbers[3] : 0)
     }
 
     var value: SQLValue {
-        let parts = [months, days, milliseconds].map(SQLValue.integer)
+        let parts = ([months, days, milliseconds] + (nanoseconds == 0 ? [] : [nanoseconds])).map(
+            SQLValue.integer)
         return .object([SQLMember(Self.memberName, .array(parts))])
     }
 
@@ -47,7 +56,8 @@ struct Interval {
     func adding(_ other: Interval) throws(Failure) -> Interval {
         try Interval(
             months: months + other.months, days: days + other.days,
-            milliseconds: milliseconds + other.milliseconds)
+            milliseconds: milliseconds + other.milliseconds,
+            nanoseconds: nanoseconds + other.nanoseconds)
     }
 
     /// A fraction of a month goes into the days, and a fraction of a day into the time.
@@ -59,9 +69,12 @@ struct Interval {
         let newMonths = scale(Double(months))
         let newDays = scale(Double(days)) + newMonths.truncatingRemainder(dividingBy: 1) * 30
         let spilt = newDays.truncatingRemainder(dividingBy: 1) * Double(millisecondsInDay)
+        let time = scale(Double(milliseconds)) + spilt
+        let finer =
+            nanoseconds == 0 ? 0 : (time - time.rounded()) * 1e6 + scale(Double(nanoseconds))
         return try Interval(
-            months: whole(newMonths), days: whole(newDays),
-            milliseconds: whole((scale(Double(milliseconds)) + spilt).rounded()))
+            months: whole(newMonths), days: whole(newDays), milliseconds: whole(time.rounded()),
+            nanoseconds: whole(finer.rounded()))
     }
 
     // MARK: Text

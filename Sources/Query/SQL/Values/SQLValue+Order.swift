@@ -66,7 +66,8 @@ extension SQLValue: Hashable {
         case (.array(let left), .array(let right)): return Self.order(lists: left, right)
         case (.object(let left), .object(let right)):
             if let first = Interval(self), let second = Interval(other) {
-                return Self.order(first.length, second.length)
+                let order = Self.order(first.length, second.length)
+                return order == 0 ? Self.order(first.nanoseconds, second.nanoseconds) : order
             }
             if family == 6 || other.family == 6 { fallthrough }
             return Self.order(lists: Self.flattened(left), Self.flattened(right))

@@ -126,7 +126,7 @@ extension SQLValue {
             case .decimal: SQLDecimal(digits).map(SQLValue.decimal)
             case .date: Int64(digits).map(SQLValue.date)
             case .time: Int64(digits).map(SQLValue.time)
-            case .timestamp: Int64(digits).map(SQLValue.timestamp)
+            case .timestamp: Instant(marked: digits)?.value
             }
         guard let value else { return nil }
         self = value

@@ -148,7 +148,9 @@ struct AvroToJSON: ~Copyable {
         case (.integer(let number), .time(let digits)?):
             return JSONNumberMark.time.number(milliseconds(number, digits: digits))
         case (.integer(let number), .timestamp(let digits, _)?):
-            return JSONNumberMark.timestamp.number(milliseconds(number, digits: digits))
+            let perMillisecond: Int64 = digits == 3 ? 1 : digits == 6 ? 1000 : 1_000_000
+            let (whole, rest) = Int64(number).floorDivided(by: perMillisecond)
+            return .instant(milliseconds: whole, nanoseconds: rest * (1_000_000 / perMillisecond))
         default: return nil
         }
     }
@@ -177,5 +179,13 @@ struct AvroToJSON: ~Copyable {
             return .string(isPadded ? "\0" + text : text)
         case .null, .array, .map, .record, .union: return .null
         }
+    }
+}
+
+extension JSONValue {
+    /// A marked timestamp for a query. The nanoseconds beyond the milliseconds follow a point, if there are any.
+    static func instant(milliseconds: Int64, nanoseconds: Int64) -> JSONValue {
+        let fraction = nanoseconds > 0 ? "." + String(1_000_000 + nanoseconds).dropFirst() : ""
+        return JSONNumberMark.timestamp.number("\(milliseconds)\(fraction)")
     }
 }

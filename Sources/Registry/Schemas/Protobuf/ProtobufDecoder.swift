@@ -241,7 +241,9 @@ struct ProtobufDecoder: ~Copyable {
             let seconds = Int64(bitPattern: contents[1].last?.bits ?? 0)
             let nanoseconds = Int64(Int32(truncatingIfNeeded: contents[2].last?.bits ?? 0))
             output.write(
-                JSONNumberMark.timestamp.number(seconds &* 1000 &+ nanoseconds / 1_000_000))
+                .instant(
+                    milliseconds: seconds &* 1000 &+ nanoseconds / 1_000_000,
+                    nanoseconds: nanoseconds % 1_000_000))
         }
         return true
     }
