@@ -286,7 +286,8 @@ struct BackupTests {
     @Test("nothing is overwritten that is not this store's backup")
     func refusals() throws {
         try fill(store.createTopic("t"), 0..<2)
-        for path in ["", scene.path, scene.path + "//./inner-1"] {
+        #expect(refusal("").contains("the path is empty"))
+        for path in [scene.path, scene.path + "//./inner-1"] {
             #expect(refusal(path).contains("outside the store"))
         }
         #expect(refusal(scene.directory.path).contains("neither empty nor a backup"))

@@ -103,7 +103,7 @@ struct EmbeddedCatalogTests {
         #expect(try open().topic("made").settings == .compacted)
     }
 
-    @Test("a line about a topic that somebody else has recreated no longer counts")
+    @Test("a line about a topic that a broker has recreated no longer counts")
     func otherID() throws {
         try open().createTopic("again", settings: .compacted)
         try changeCatalog { catalog in
@@ -112,6 +112,9 @@ struct EmbeddedCatalogTests {
                 state: .live, name: "again", id: TopicID(high: 1, low: 2), partitions: 5,
                 settings: line.settings)
         }
+        #expect(storeError { _ = try open() }?.description.contains("another topic") == true)
+        try PosixFileSystem().open(path + "/meta.properties", .replace).write(
+            Bytes("version=1\nnode.id=1\ncluster.id=4f0Yg8mRTvGv8vS8g7x0Lw\n"), at: 0)
         let topic = try open().topic("again")
         #expect(topic.partitionCount == 1 && topic.settings == TopicSettings())
     }

@@ -40,7 +40,8 @@ struct PersistentSQLTests {
             """)
         let select = "SELECT n % 4 AS r, SUM(n), COUNT(*) FROM o"
         let definition =
-            "CREATE TABLE t WITH (KAFKA_TOPIC = '\(rig.name("t"))') AS \(select) GROUP BY n % 4"
+            "SET 'auto.offset.reset' = 'latest'; "
+            + "CREATE TABLE t WITH (KAFKA_TOPIC = '\(rig.name("t"))') AS \(select) GROUP BY n % 4"
         try await withThrowingTaskGroup(of: Void.self) { group in
             for _ in 0..<2 {
                 group.addTask { [options] in

@@ -178,6 +178,7 @@ struct PostgresExpressionTests {
             "price::int FROM $v": "11|10|-3|4", "MAX(seen) FROM $v": "2024-02-01T13:00:00Z",
             "doc->tags || ARRAY['z'] FROM $v WHERE id = 1": #"["x","y","z"]"#,
             "id FROM $v WHERE seen::date = '2024-01-31'": "1",
+            "LEFT(seen, 10) + 1 FROM $v WHERE id = 1": "2024-02-01",
         ]
         for (text, rows) in onTopics {
             #expect(await outcomes("SELECT \(text)")[0] == rows, "\(text)")

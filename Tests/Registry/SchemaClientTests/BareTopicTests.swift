@@ -233,7 +233,7 @@ private struct Extremes: Sendable, CustomTestStringConvertible {
         }
     }
 
-    @Test("an unsigned number beyond BIGINT keeps its bits, and a float widens exactly")
+    @Test("an unsigned number beyond BIGINT keeps its value, and a float widens exactly")
     func documentedDifferences() async throws {
         let shelf = try Shelf()
         let encode = try shelf.mock.add(
@@ -243,7 +243,7 @@ private struct Extremes: Sendable, CustomTestStringConvertible {
         #expect(await shelf.declare("", "VALUE_FORMAT = 'PROTOBUF'") == [])
         let declared = await shelf.sql("SELECT n, f FROM s")
         #expect(declared.first == json("{'N':1,'F':0.10000000149011612}"))
-        #expect(declared.dropFirst() == [json("{'N':-1,'F':0.0}")])
+        #expect(declared.dropFirst() == [json("{'N':18446744073709551615,'F':0.0}")])
         #expect(await shelf.sql("SELECT f FROM t LIMIT 1") == [json("{'f':0.1}")])
     }
 

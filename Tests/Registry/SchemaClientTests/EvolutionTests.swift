@@ -203,7 +203,8 @@ private let secondBill = record(
         try await site.evolve(record("R", "v \(row[0])"), "{'v':\(row[1])}")
         try await site.evolve(record("R", "v \(row[2])"))
         try await site.declare()
-        let found = try await site.rows().joined()
+        let found: String
+        do { found = try await site.rows().joined() } catch { found = "\(error)" }
         #expect(row[3].contains(" ") ? found.contains(row[3]) : found == row[3], "\(found)")
     }
 

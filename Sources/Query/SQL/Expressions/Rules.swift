@@ -93,6 +93,11 @@ struct Rules: Sendable {
     func apply(_ sign: Expression.Arithmetic, _ left: SQLValue, _ right: SQLValue) throws(Failure)
         -> SQLValue
     {
+        if isUntyped, case .string(let text) = left, case .integer = right, text.utf8.count == 10,
+            let days = Instant(text: text)?.days
+        {
+            return try sign.apply(.date(days), right)
+        }
         guard isStrict, sign == .divide || sign == .remainder, let dividend = left.double,
             let divisor = right.double
         else { return try sign.apply(left, right) }
