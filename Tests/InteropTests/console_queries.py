@@ -140,7 +140,7 @@ def a_query_runs_streams_and_stops(stage: Any, page: Any) -> None:
 
         run(page, "SELECT status FROM orders EMIT CHANGES;")
         page.sees("Waiting for records")
-        stage.produce("orders", ["not JSON", '{"status": "just now"}'])
+        stage.produce("orders", ['{"status": "just now"}'])
         page.sees("just now", "1 row · running")
         page.choose("Stop")
         page.sees("1 row · stopped")
@@ -151,6 +151,7 @@ def a_query_runs_streams_and_stops(stage: Any, page: Any) -> None:
         require_queries(gateway, 0)
 
         page.type("q")
+        stage.produce("orders", ["not JSON"])
         run(page, "SELECT COUNT(*) AS n FROM orders;")
         page.sees("does not fit the stream ORDERS", "failed after")
         run(page, "SELECT COUNT(status) AS n FROM 'orders';")
@@ -231,8 +232,9 @@ def a_plain_topic_is_asked_and_declared(stage: Any, page: Any) -> None:
         page.sees("2 rows · done")
         assert texts(page, ".rows th")[-3:] == ["payer", "cents", "cardKind"]
         stage.look("query-topic")
-        page.value("saveFile = (name, lines) => (document.saved = lines.join(''))")
+        page.value("void (URL.createObjectURL = file => (file.text().then(text => (document.saved = text)), 'data:,'))")
         page.choose("Save as CSV")
+        page.wait("!!document.saved")
         saved = page.value("document.saved").splitlines()
         assert saved[1].endswith('"\'=1+1",-5,') and saved[2].endswith(',2.5,"{""a b"":[1]}"'), saved
 
