@@ -155,6 +155,18 @@ def make(seed: int) -> tuple[str, str, bool, bool]:
         maker.may_fail)
 
 
+def expected(database: duckdb.DuckDBPyConnection, script: str) -> list[list[object]]:
+    """DuckDB's optimiser fails on a few correlated subqueries. It then runs them with only its joins ordered."""
+    try:
+        rows = database.execute(script).fetchall()
+    except duckdb.InternalException:
+        others = "SELECT string_agg(name) FROM duckdb_optimizers() WHERE name NOT IN ('filter_pushdown', 'join_order')"
+        database.execute(f"SET disabled_optimizers = '{database.execute(others).fetchone()[0]}'")
+        rows = database.execute(script).fetchall()
+        database.execute("RESET disabled_optimizers")
+    return [list(map(as_in_json, row)) for row in rows]
+
+
 def run(round_: int, seeds: list[int], folder: Path) -> tuple[int, int]:
     """Returns how many queries differ, and how many have rows."""
     database = load(round_, folder)
@@ -165,7 +177,7 @@ def run(round_: int, seeds: list[int], folder: Path) -> tuple[int, int]:
         for flag in (False, True) for in_columns in (False, True)}
     failed = filled = 0
     for seed, (text, translated, is_ordered, may_fail) in zip(seeds, queries, strict=True):
-        theirs = [list(map(as_in_json, row)) for row in database.execute(translated).fetchall()]
+        theirs = expected(database, translated)
         ways = {"columns": next(given[may_fail, True]), "rows": next(given[may_fail, False])}
         if not is_ordered:
             for rows in (theirs, *ways.values()):

@@ -46,6 +46,12 @@ def for_duckdb(value: dict) -> dict:
         "seen_ms": seen and round(datetime.fromisoformat(seen).timestamp() * 1000)}
 
 
+def milliseconds(chance: random.Random) -> int:
+    """Never a number that looks like seconds, which a query would refuse."""
+    number = chance.randint(-10**12, 4 * 10**12)
+    return -number if 10**9 <= number < 4 * 10**9 else number
+
+
 def iso_time(chance: random.Random) -> str:
     zone = timezone(timedelta(minutes=chance.choice([0, 0, 120, -330])))
     moment = datetime.fromtimestamp(START // 1000 + chance.randint(0, 10**7), zone)
@@ -64,7 +70,7 @@ def orders(chance: random.Random) -> list[tuple[str | None, dict | str | None, i
             "customer": chance.choice(NAMES), "qty": chance.randint(-9, 30), "price": chance.randint(-40, 400) / 4,
             "paid": chance.random() < 0.5, "tags": chance.sample(NAMES, chance.randint(0, 3)),
             "address": {"city": chance.choice(CITIES), "zip": chance.randint(1, 5)},
-            "placed": chance.randint(-10**12, 4 * 10**12), "seen": iso_time(chance),
+            "placed": milliseconds(chance), "seen": iso_time(chance),
             "amount": chance.choice([chance.randint(-3, 12), chance.randint(-12, 48) / 4]),
             "misc": chance.choice([chance.randint(0, 9), chance.randint(0, 9), chance.choice(NAMES), "7", True])}
         value = {"id": number}

@@ -51,7 +51,8 @@ enum SQLDefinitionTargets {
             row = try plan.row(joining: PackedValues.pack(row), nil, in: join)
         }
         guard plan.isGrouped else {
-            return try plan.results(of: row, hasKey: has.hasKey, hasValue: has.hasValue, write)
+            return try plan.results(
+                of: row, hasKey: has.hasKey, hasValue: has.hasValue, setAside: { throw $0 }, write)
         }
         guard let (key, arguments) = try plan.grouped(row) else { return }
         var state = try plan.state(nil)
