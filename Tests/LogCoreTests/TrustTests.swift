@@ -42,6 +42,16 @@ import Testing
         try directory.close()
     }
 
+    @Test("records stay trusted if the system refuses to say whether they are cached")
+    func refusedProbe() throws {
+        let (directory, log) = try filled()
+        let probe = FileProbe(modified: scene.now, isCached: nil)
+        scene.clock.advance(by: 5000)
+        let slice = try log.read(from: .zero, maxBytes: 1000)
+        #expect(try log.noteProbe(probe, for: slice) == slice.count)
+        try directory.close()
+    }
+
     @Test("on a file system without a page cache, records can be sent right after their check")
     func neverCached() throws {
         let (directory, log) = try filled()

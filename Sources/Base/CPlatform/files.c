@@ -86,25 +86,25 @@ long apus_write_at(int descriptor, const void *from, size_t count, long position
 
 int apus_truncate(int descriptor, long size) { return RETRIED(ftruncate(descriptor, size)); }
 
-static _Bool is_mapping_cached(char *start, long bytes, long page) {
+static int is_mapping_cached(char *start, long bytes, long page) {
     enum { PAGES_AT_ONCE = 1024 };
     unsigned char flags[PAGES_AT_ONCE];
     for (long done = 0; done < bytes; done += PAGES_AT_ONCE * page) {
         long count = bytes - done < PAGES_AT_ONCE * page ? bytes - done : PAGES_AT_ONCE * page;
-        if (mincore(start + done, (size_t)count, (void *)flags) != 0) return 0;
+        if (mincore(start + done, (size_t)count, (void *)flags) != 0) return -errno;
         for (long index = 0; index < (count + page - 1) / page; index++)
             if (!(flags[index] & 1)) return 0;
     }
     return 1;
 }
 
-_Bool apus_is_cached(int descriptor, long position, long count) {
+int apus_is_cached(int descriptor, long position, long count) {
     long page = getpagesize(), first = position - position % page, bytes = position + count - first;
     if (bytes > 0 && apus_counts_as_cached(descriptor, first, bytes, (bytes + page - 1) / page)) return 1;
     // The mapping is only asked about, and never accessed.
     void *start = mmap(NULL, (size_t)bytes, PROT_NONE, MAP_SHARED, descriptor, first);
     if (start == MAP_FAILED) return 0;
-    _Bool is_cached = is_mapping_cached(start, bytes, page);
+    int is_cached = is_mapping_cached(start, bytes, page);
     munmap(start, (size_t)bytes);
     return is_cached;
 }

@@ -80,8 +80,8 @@ int64_t apus_wall_milliseconds(void) {
 _Static_assert(CLOCKS_PER_SEC == 1000000, "clock counts microseconds");
 int64_t apus_processor_microseconds(void) { return (int64_t)clock(); }
 
-void apus_sleep(int64_t milliseconds) {
-    struct timespec wanted = {.tv_sec = milliseconds / 1000, .tv_nsec = milliseconds % 1000 * 1000000}, rest;
+void apus_sleep(int64_t seconds, long nanoseconds) {
+    struct timespec wanted = {.tv_sec = seconds, .tv_nsec = nanoseconds}, rest;
     while (nanosleep(&wanted, &rest) != 0 && errno == EINTR) wanted = rest;
 }
 

@@ -11,7 +11,7 @@ import Testing
         try file.finishWriteBack(0..<1 << 30)
         // The system calls take an empty range for the rest of the file.
         file.dropPages(0..<0)
-        #expect(file.isCached(WrittenFile.whole))
+        #expect(file.isCached(WrittenFile.whole) == true)
         file.dropPages(0..<1 << 30)
         let found = try PosixFileSystem().readAll(written.path, limit: WrittenFile.whole.count)
         #expect(found == WrittenFile.content)
@@ -47,9 +47,9 @@ import Testing
             let before = try #require(written.pages())
             written.reader.dropPages(WrittenFile.whole)
             #expect(try #require(written.pages()).cached < before.cached)
-            #expect(!written.reader.isCached(WrittenFile.whole))
+            #expect(written.reader.isCached(WrittenFile.whole) == false)
             _ = try PosixFileSystem().readAll(written.path, limit: WrittenFile.whole.count)
-            #expect(written.reader.isCached(WrittenFile.whole))
+            #expect(written.reader.isCached(WrittenFile.whole) == true)
         }
     }
 }

@@ -113,7 +113,7 @@ extension FaultyFile: CachedFile {
         try faults.pageCache?.writeBack(range, of: path)
     }
     func dropPages(_ range: Range<Int>) { faults.pageCache?.drop(range, of: path) }
-    func isCached(_ range: Range<Int>) -> Bool {
+    func isCached(_ range: Range<Int>) -> Bool? {
         range.lowerBound >= faults.pageCache?.state.withLock { $0.cachedFrom } ?? 0
     }
     var roomForOldPages: Int { faults.pageCache?.state.withLock { $0.roomForOldPages } ?? .max }

@@ -54,8 +54,8 @@ int apus_truncate(int descriptor, long size);
 void apus_reserve(int descriptor, long position, long count);
 void apus_release_reserved(int descriptor);
 
-// Whether all these bytes are in the page cache. It does not wait for a disk.
-_Bool apus_is_cached(int descriptor, long position, long count);
+// 1 if all these bytes are in the page cache, 0 if not, and negative if the system refuses to say. It does not wait for a disk.
+int apus_is_cached(int descriptor, long position, long count);
 
 // Starts writing the changed pages to the disk, and waits for them if told to. That is not a sync. Where the system
 // cannot do it, it returns 0.

@@ -50,7 +50,7 @@ int64_t apus_monotonic_nanoseconds(void);
 int64_t apus_wall_milliseconds(void);
 // The processor time of all threads of this process.
 int64_t apus_processor_microseconds(void);
-void apus_sleep(int64_t milliseconds);
+void apus_sleep(int64_t seconds, long nanoseconds);
 // Writes the time in UTC, as 2026-01-31T23:59:59Z. Returns its length.
 long apus_time_stamp(char *text, size_t size);
 

@@ -20,6 +20,12 @@ public final class BackgroundThreads: BackgroundWork {
         lanes[lane.rawValue].submit(job)
     }
 
+    public func width(of lane: BackgroundLane) -> Int { lanes[lane.rawValue].width }
+
+    public func widen(_ lane: BackgroundLane, to threadCount: Int) {
+        lanes[lane.rawValue].widen(to: threadCount)
+    }
+
     /// As many at a time as there are processors; the jobs of `submit` do not count.
     public func concurrently(_ count: Int, _ body: @Sendable (Int) -> Void) {
         if count == 1 { return body(0) }
@@ -47,11 +53,12 @@ private final class Lane: Sendable {
     private struct State {
         var jobs = Queue<@Sendable () -> Void>()
         var threads = 0
+        var width: Int
         /// Jobs that run.
         var running = 0
         var finished = 0
     }
-    private let state = Mutex(State())
+    private let state: Mutex<State>
     private let work = DispatchSemaphore(value: 0)
     private let lane: BackgroundLane
     private let limit: Int
@@ -59,7 +66,12 @@ private final class Lane: Sendable {
     init(_ lane: BackgroundLane, limit: Int) {
         self.lane = lane
         self.limit = limit
+        state = Mutex(State(width: lane.threadCount))
     }
+
+    var width: Int { state.withLock { $0.width } }
+
+    func widen(to threadCount: Int) { state.withLock { $0.width = max($0.width, threadCount) } }
 
     var finishedCount: Int { state.withLock { $0.finished } }
 
@@ -67,7 +79,7 @@ private final class Lane: Sendable {
         let isTaken = state.withLock { state in
             guard state.jobs.count + state.running < limit else { return false }
             let idle = state.threads - state.running
-            if state.jobs.count >= idle, state.threads < lane.threadCount {
+            if state.jobs.count >= idle, state.threads < state.width {
                 // Under the lock, which is held so long a few times in the life of a lane.
                 if startThread() {
                     state.threads += 1

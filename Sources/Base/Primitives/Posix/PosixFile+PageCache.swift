@@ -24,8 +24,9 @@ extension PosixFile: CachedFile {
         apus_drop_pages(openDescriptor, range.lowerBound, range.count)
     }
 
-    func isCached(_ range: Range<Int>) -> Bool {
-        apus_is_cached(openDescriptor, range.lowerBound, range.count)
+    func isCached(_ range: Range<Int>) -> Bool? {
+        let result = apus_is_cached(openDescriptor, range.lowerBound, range.count)
+        return result < 0 ? nil : result > 0
     }
 
     /// A sixteenth of the memory. There is no limit while an eighth is free, because reading evicts nothing then.

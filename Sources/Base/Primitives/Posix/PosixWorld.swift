@@ -10,8 +10,12 @@ public struct PosixClock: Clock {
     public func wall() -> Timestamp { Timestamp(apus_wall_milliseconds()) }
 
     public func pause(milliseconds: Int64) {
-        if milliseconds > 0 { apus_sleep(milliseconds) }
+        if milliseconds > 0 {
+            apus_sleep(milliseconds / 1000, Int(milliseconds % 1000) * 1_000_000)
+        }
     }
+
+    public func linger(nanoseconds: Int) { apus_sleep(0, nanoseconds) }
 }
 
 public struct PosixRandom: RandomSource {

@@ -11,8 +11,9 @@ package protocol CachedFile: File {
     func finishWriteBack(_ range: Range<Int>) throws(FileError)
     /// Frees the pages of the range that are written back and not in use.
     func dropPages(_ range: Range<Int>)
-    /// Whether the whole range is in the cache. It does not wait for the disk.
-    func isCached(_ range: Range<Int>) -> Bool
+    /// Whether the whole range is in the cache; nil if the system refuses to say, as a sandbox may. It does not wait
+    /// for the disk.
+    func isCached(_ range: Range<Int>) -> Bool?
     /// How many bytes of old data the cache should hold at the moment; `Int.max` for no limit.
     var roomForOldPages: Int { get }
 }

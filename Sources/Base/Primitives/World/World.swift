@@ -49,11 +49,14 @@ public protocol Clock: Sendable {
     /// Lets about so much time pass: blocks the calling thread, or moves a virtual clock. Never on
     /// an event loop.
     func pause(milliseconds: Int64)
+    /// Blocks for less than a second, so that other threads can get ahead. A virtual clock returns at once.
+    func linger(nanoseconds: Int)
 }
 
 extension Clock {
     /// For clocks that only others move: returns at once.
     public func pause(milliseconds: Int64) {}
+    public func linger(nanoseconds: Int) {}
 }
 
 /// Random bits. May be asked from any thread.
@@ -96,7 +99,7 @@ public enum BackgroundLane: Int, CaseIterable, Sendable {
     /// Writing growing segments back to the disk, ahead of any sync, and emptying journals. No acknowledgement waits for it.
     case writeBack
 
-    /// Threads that the lane may have. A job that finds them all at work waits.
+    /// Threads that the lane may have, unless it is widened. A job that finds them all at work waits.
     public var threadCount: Int {
         switch self {
         case .quorum, .publication: 1
@@ -140,9 +143,16 @@ public protocol BackgroundWork: Sendable {
     /// Runs `body` once for each number below `count`, several at a time where there are several
     /// processors, and returns when all are done. Blocks.
     func concurrently(_ count: Int, _ body: @Sendable (Int) -> Void)
+    /// How many threads the lane may have.
+    func width(of lane: BackgroundLane) -> Int
+    /// Lets the lane have at least so many threads.
+    func widen(_ lane: BackgroundLane, to threadCount: Int)
 }
 
 extension BackgroundWork {
+    public func width(of lane: BackgroundLane) -> Int { lane.threadCount }
+    public func widen(_: BackgroundLane, to _: Int) {}
+
     /// One after another in this thread, so that a run can be repeated.
     public func concurrently(_ count: Int, _ body: @Sendable (Int) -> Void) {
         for number in 0..<count { body(number) }

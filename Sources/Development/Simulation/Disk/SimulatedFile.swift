@@ -152,7 +152,7 @@ extension SimulatedFile: CachedFile {
         }
     }
 
-    func isCached(_: Range<Int>) -> Bool { false }
+    func isCached(_: Range<Int>) -> Bool? { false }
     var roomForOldPages: Int { 1000 }
 }
 

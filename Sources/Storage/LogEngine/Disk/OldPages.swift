@@ -79,13 +79,13 @@ final class OldPages: Sendable {
     private func uncachedEnd(from range: Range<Int>, of file: any CachedFile) -> Int? {
         guard let size = try? file.size(), range.upperBound <= size else { return nil }
         let ahead = min(range.upperBound + sizes.step, size)
-        if !file.isCached(ahead - 1..<ahead) { return ahead }
+        if file.isCached(ahead - 1..<ahead) == false { return ahead }
         let path = file.path
         let known = state.withLock { state in
             state.open[path]?.first { $0.continues(at: range.lowerBound) }?.uncachedEnd
         }
         if let known, known >= range.upperBound { return known }
-        return file.isCached(range) ? nil : range.upperBound
+        return file.isCached(range) == false ? range.upperBound : nil
     }
 
     private func add(_ scan: Scan, _ state: inout State) {

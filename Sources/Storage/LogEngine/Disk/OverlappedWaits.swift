@@ -16,7 +16,6 @@ final class OverlappedWaits: Sendable {
     /// Background jobs that were submitted and have not ended.
     private let helpers = Atomic(0)
 
-    private static let helperLimit = BackgroundLane.syncing.threadCount
     /// Fewer steps are not worth waking a thread.
     private static let leastSteps = 4
 
@@ -36,17 +35,18 @@ final class OverlappedWaits: Sendable {
         }
         let queue = StepQueue(count: count, step)
         if count >= Self.leastSteps {
-            for _ in 0..<min(count - 1, Self.helperLimit) {
-                guard addHelper(to: queue) else { break }
+            let limit = background.width(of: .syncing)
+            for _ in 0..<min(count - 1, limit) {
+                guard addHelper(to: queue, limit: limit) else { break }
             }
         }
         background.concurrently(onAllProcessors ? count : 1) { _ in queue.work() }
         try queue.finish()
     }
 
-    private func addHelper(to queue: StepQueue) -> Bool {
+    private func addHelper(to queue: StepQueue, limit: Int) -> Bool {
         let isAdded =
-            helpers.add(1, ordering: .relaxed).newValue <= Self.helperLimit
+            helpers.add(1, ordering: .relaxed).newValue <= limit
             && background.submit(to: lane) { [self] in
                 queue.work()
                 helpers.subtract(1, ordering: .relaxed)

@@ -109,7 +109,7 @@ struct TrustedRanges: Sendable {
         if probe.modified > modified.later(by: Self.writeDelay) {
             modified = probe.modified
             entries = []
-        } else if !probe.isCached {
+        } else if probe.isCached == false {
             // The whole segment: read-ahead may bring back other evicted pages before they are probed.
             entries.removeAll { !Self.isWithin(Self.grace, of: $0.since, now) }
             // Appends after a recent check stay: a reader at the end of a busy log needs both.
@@ -154,10 +154,10 @@ struct TrustedRanges: Sendable {
 /// What the operating system says about a part of a segment's file.
 package struct FileProbe: Sendable {
     let modified: Timestamp
-    /// All of the part is in the page cache.
-    let isCached: Bool
+    /// All of the part is in the page cache. If that is unknown, only their age ends the trust in its bytes.
+    let isCached: Bool?
 
-    package init(modified: Timestamp, isCached: Bool) {
+    package init(modified: Timestamp, isCached: Bool?) {
         self.modified = modified
         self.isCached = isCached
     }
