@@ -80,7 +80,19 @@ struct JournalTests {
         #expect(try JournalScene.ends(state) == [6, 6, 6])
     }
 
-    @Test("a single log has no journal, and a clean stop leaves none")
+    @Test(
+        "a single log that is synced often gets a journal, so that its segment's size is not synced"
+    )
+    func loneLog() throws {
+        let scene = try JournalScene(logs: 1)
+        for _ in 0..<70 { try scene.commit() }
+        let synced = scene.afterPowerCut.size(JournalScene.segment)
+        try scene.commit()
+        #expect(scene.afterPowerCut.size(JournalScene.segment) == synced)
+        #expect(try JournalScene.ends(scene.afterPowerCut) == [75])
+    }
+
+    @Test("a single log has no journal at first, and a clean stop leaves none")
     func absent() throws {
         #expect(try JournalScene(logs: 1).disk.attributes("/logs/apus-journal") == nil)
         let scene = try JournalScene()

@@ -13,6 +13,8 @@ package struct PageCacheSizes: Sendable {
         piece = self.step / 8
     }
 
+    /// During a burst that nobody syncs, write-back waits until so many bytes have gathered.
+    var burst: Int { 64 * step }
     /// The end of its log that a follower keeps, for the readers that come if it becomes the leader.
     var tail: Int { 4 * step }
     /// The largest unit in which the kernel caches a file. It frees only whole units.

@@ -43,13 +43,13 @@ struct CommitRound {
 
     /// Collects the files to sync, log by log, until about `descriptors` are open. The rest waits for
     /// the next round.
-    mutating func plan(descriptors: Int) {
+    mutating func plan(descriptors: Int, alwaysDefersEpochs: Bool) {
         var held = 0
         for index in parts.indices where held < descriptors {
             do throws(LogError) {
                 parts[index].plan = try parts[index].log.planFlush(
                     parts[index].depth, descriptors: descriptors - held,
-                    defersEpochs: parts.count >= Self.leastLogsToDeferEpochs)
+                    defersEpochs: alwaysDefersEpochs || parts.count >= Self.leastLogsToDeferEpochs)
                 parts[index].isGathered = true
                 held += parts[index].plan?.syncCount ?? 0
                 // A plan has a tail only if it has no epochs to write.

@@ -38,6 +38,9 @@ struct CommitRounds: Sendable {
 
     private var phase = Phase.idle
     private var waiting: [CommitWaiter] = []
+    var pace = CommitPace()
+
+    var waitingCount: Int { waiting.count }
 
     /// For a thread that may block on a sync. Returns the waiters of the round that it has to run, or nil if another
     /// thread leads.

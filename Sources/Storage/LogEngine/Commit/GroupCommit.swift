@@ -16,7 +16,8 @@ internal import Synchronization
 /// A waiting thread runs the round itself unless another one is running it (`CommitRounds`). So a
 /// program with one thread never sleeps here. A completion must not wait for a sync.
 ///
-/// An event loop's requests of one turn share a round, and one job brings the loop all its results of a round.
+/// An event loop's requests of one turn share a round, and one job brings the loop all its results of a round. On a slow
+/// disk, a background round first waits briefly for the writers of the last one (`CommitPace`).
 ///
 /// A sync of the whole file system waits for the dirty pages of other programs. So a round uses it only while the
 /// directory is opened or closed, when nobody waits for an acknowledgement.
@@ -30,6 +31,8 @@ final class GroupCommit: Sendable {
     private let fileByFile: SharedSyncs
     private let isServing = Atomic(false)
     private let pool: FilePool
+    /// A broker's rounds leave new leader epochs to housekeeping, also those of one log.
+    private let alwaysDefersEpochs: Bool
     private let rounds = Guarded(CommitRounds(), rank: .branch)
     /// Takes every request for the metadata log, because a log must not be in two rounds at once.
     /// nil in that instance itself.
@@ -52,6 +55,7 @@ final class GroupCommit: Sendable {
         fileByFile = SharedSyncs(world: context.world, volume: nil)
         world = context.world
         pool = context.pool
+        alwaysDefersEpochs = journal != nil && context.repairsLogs
     }
 
     /// A flush of more logs takes several rounds, so that acknowledgements get their turns.
@@ -141,6 +145,7 @@ final class GroupCommit: Sendable {
     private func lead(_ first: [CommitWaiter], _ leader: CommitTicket?) {
         var round = first
         while true {
+            if leader == nil { gather(into: &round) }
             let unresolved = execute(round)
             switch rounds.withLock({ $0.end(unresolved: unresolved, leader: leader) }) {
             case .stop: return
@@ -155,13 +160,30 @@ final class GroupCommit: Sendable {
         }
     }
 
+    private func gather(into round: inout [CommitWaiter]) {
+        let (count, now) = (round.count, world.clock.monotonic())
+        guard let wait = rounds.withLock({ $0.pace.wait(with: count, at: now) }) else { return }
+        for _ in 0..<CommitPace.steps where round.count < wait.waiters {
+            world.clock.linger(nanoseconds: wait.step)
+            round += rounds.withLock { $0.take() }
+        }
+    }
+
     /// Returns the waiters that need another round.
     private func execute(_ waiters: [CommitWaiter]) -> [CommitWaiter] {
         let syncs = isServing.load(ordering: .relaxed) ? fileByFile : syncs
         var round = CommitRound(waiters)
-        round.plan(descriptors: pool.limit / 2)
+        round.plan(descriptors: pool.limit / 2, alwaysDefersEpochs: alwaysDefersEpochs)
         round.writeEpochs(syncs)
-        if let journal { round.writeTails(to: journal) }
+        if let journal {
+            let start = world.clock.monotonic()
+            round.writeTails(to: journal)
+            // Only the journal's sync takes the same time however many share it.
+            let (end, count) = (world.clock.monotonic(), waiters.count)
+            rounds.withLock {
+                $0.pace.noteRound(from: start, to: end, waiters: count + $0.waitingCount)
+            }
+        }
         if round.syncCount > 0 {
             round.synchronize(syncs, isWhole: syncs.hasVolume && pool.takeLostTrack())
         }

@@ -1,7 +1,8 @@
 internal import ApusPrimitives
 internal import Synchronization
 
-/// Makes the appends to many logs of a directory durable with one sync, of a file that holds copies of them.
+/// Makes the appends to many logs of a directory durable with one sync, of a file that holds copies of them. That
+/// file does not grow, so its sync is also cheaper than that of a single segment, whose new size has to be written.
 ///
 /// A synced entry stands in for a sync of its segment. `JournalReplay` writes the entries back before any
 /// log is recovered, so nothing else tells the two apart.
@@ -18,7 +19,7 @@ internal import Synchronization
 /// 4. The halves swap only while the resting one is empty. So older entries end first.
 /// 5. While there are entries, the barrier (`CleanShutdownMarker`) keeps out releases that would ignore them.
 ///
-/// States: *absent*, until a round has tails of two logs; *open*; *closed*, for good.
+/// States: *absent*, until a round has tails of two logs, or one log is synced often; *open*; *closed*, for good.
 /// Inputs: a round's tails, `release`, the job that retires, housekeeping, the directory's close.
 ///
 /// Without room it takes nothing, and the round syncs the segments. Any other failure takes the directory
@@ -35,6 +36,8 @@ final class Journal: Sendable {
         /// Its directory may exist, also after a creation that failed.
         var mayExist = false
         var wasUsedSinceHousekeeping = false
+        /// Rounds with one short tail while it is absent, since the last housekeeping.
+        var loneRoundCount = 0
 
         var isRestingInUse: Bool { resting?.segments.isEmpty == false }
 
@@ -52,6 +55,10 @@ final class Journal: Sendable {
     /// A longer tail is synced in its segment, because writing it twice costs more than that sync.
     private static let longestTail = 256 << 10
     private static let longestFrame = 4 << 20
+    /// The same for the only tail of a round, which saves just the write of the segment's size.
+    private static let longestLoneTail = 32 << 10
+    /// So many such tails pay for creating and removing the files.
+    private static let loneRoundsToCreate = 64
 
     private let context: DirectoryContext
     private let limit: Int
@@ -81,7 +88,8 @@ final class Journal: Sendable {
         var size = JournalFile.frameOverhead
         var chosen: [Int] = []
         chosen.reserveCapacity(tails.count)
-        for (index, (_, tail)) in tails.enumerated() where tail.range.count <= Self.longestTail {
+        let longest = tails.count == 1 ? Self.longestLoneTail : Self.longestTail
+        for (index, (_, tail)) in tails.enumerated() where tail.range.count <= longest {
             let more = JournalFile.entrySize(of: tail.segment, byteCount: tail.range.count)
             if JournalFile.padded(size + more) > room { continue }
             size += more
@@ -92,7 +100,11 @@ final class Journal: Sendable {
             [chosen, size] (state) throws(LogError) -> ([Int], Bool) in
             try context.requireOnline()
             if isClosed.load(ordering: .acquiring) { return ([], false) }
-            if state.active == nil, chosen.count > 1 { try create(&state) }
+            if state.active == nil {
+                state.loneRoundCount += 1
+                let isOften = state.loneRoundCount.isMultiple(of: Self.loneRoundsToCreate)
+                if chosen.count > 1 || isOften { try create(&state) }
+            }
             let fits = try makeRoom(for: JournalFile.padded(size), entries: chosen.count, &state)
             let taken = try fits ? write(chosen, of: tails, &state) : []
             let needsJob = state.isRestingInUse && state.retirerCount == 0

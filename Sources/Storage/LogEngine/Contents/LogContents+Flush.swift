@@ -23,7 +23,7 @@ extension LogContents {
         _ depth: CommitDepth, descriptors: Int, defersEpochs: Bool
     ) throws(LogError) -> FlushPlan? {
         let shortage = try writeAborted()
-        if depth == .everything { try writeIndexesIfRoom() }
+        if depth == .everything { try writeIndexesIfRoom() } else { demand.isSynced = true }
         let hasNewEpochs = epochs.isDirty(logEnd: endOffset)
         // What one commit has left for a flush, the next ones leave too.
         let isRecordsOnly =
@@ -102,7 +102,7 @@ extension LogContents {
             bytes = nil
             if range.count > Self.longestReread { continue }
             let file = try context.reading { () throws(FileError) in
-                try segments[index].opened(files)
+                try segments[index].opened(context.files)
             }
             do throws(FileError) {
                 bytes = try file.readWrittenBatches(in: range)

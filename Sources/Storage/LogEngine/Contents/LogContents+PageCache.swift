@@ -7,6 +7,8 @@ struct PageDemand: Sendable {
 
     /// The last append copied a leader's batches.
     var isCopy = false
+    /// Writers have waited for a sync of the log.
+    var isSynced = false
     /// Records have been read since the active segment last grew by a piece.
     fileprivate var wasRead = false
     /// Pages may be waiting to be freed.
@@ -60,7 +62,8 @@ extension LogContents {
         demand.settledEnd = keepsAll ? activeBase : min(demand.settledEnd ?? activeBase, activeBase)
         if keepsAll {
             let path = segments[activeIndex].path(.log)
-            return cache.writeBehind.add(finished, of: path, unneededEnd: 0, context)
+            return cache.writeBehind.add(
+                finished, of: path, unneededEnd: 0, isSynced: demand.isSynced, context)
         }
         giveUpPages(beforeLast: cache.sizes.tail, finished, cache.writeBehind)
     }
@@ -82,7 +85,7 @@ extension LogContents {
             segments[index].trusted.forget(0..<unneededEnd)
             writeBehind.add(
                 index == activeIndex ? finished : 0..<0, of: segments[index].path(.log),
-                unneededEnd: unneededEnd, context)
+                unneededEnd: unneededEnd, isSynced: demand.isSynced, context)
         }
         if let settledEnd { demand.settledEnd = settledEnd }
     }

@@ -6,7 +6,8 @@ internal import ApusPrimitives
 /// States: *gathering* less than a step; *running*, with one job on the lane `writeBack`; *stopped*.
 /// Inputs: a range of a segment is complete; a segment's first bytes are no longer needed; a log has a reader again;
 /// the stop.
-/// Effects: each round writes back one step, waits for it, and then frees pages. Segments take turns.
+/// Effects: each round writes back one step, waits for it, and then frees pages. Segments take turns. During a burst of logs
+/// that are not synced, rounds wait for a pause or a large backlog, because a busy disk would slow the appends.
 ///
 /// Nothing here counts as a sync, and no append waits for it. If the disk is slower than the appends, the
 /// backlog grows and the kernel's own limits apply. A failed write-back takes the directory offline.
@@ -30,23 +31,32 @@ final class WriteBehind: Sendable {
         var turns = Queue<String>()
         /// The sum of all `unwritten` ranges.
         var backlog = 0
+        /// The last range came from a log that is not synced, and after the last look at this.
+        var isBursting = false
     }
 
     private static let fileLimit = 10_000
     /// Each takes a descriptor during its round.
     private static let filesInRound = 8
 
+    private static let pauseNanoseconds = 50_000_000
+
     private let step: Int
+    private let burst: Int
     private let state = Guarded(State())
 
-    init(_ sizes: PageCacheSizes) { step = sizes.step }
+    init(_ sizes: PageCacheSizes) { (step, burst) = (sizes.step, sizes.burst) }
 
     /// Nothing more will be written to this range of the file.
     ///
     /// - Parameter unneededEnd: replaces an earlier value, so 0 keeps the pages that were not freed yet.
-    func add(_ range: Range<Int>, of path: String, unneededEnd: Int, _ context: DirectoryContext) {
+    func add(
+        _ range: Range<Int>, of path: String, unneededEnd: Int, isSynced: Bool,
+        _ context: DirectoryContext
+    ) {
         let starts = state.withLock { state in
             if state.phase == .stopped { return false }
+            state.isBursting = !isSynced
             if state.work[path] == nil {
                 if state.work.count >= Self.fileLimit { return start(&state) }
                 state.turns.append(path)
@@ -90,7 +100,7 @@ final class WriteBehind: Sendable {
 
     private func submit(_ context: DirectoryContext) {
         let isTaken = context.world.background.submit(to: .writeBack) { [self] in
-            while let round = nextRound() {
+            while let round = nextRound(context.world.clock) {
                 do throws(FileError) {
                     try Self.run(round, context.world.files)
                 } catch {
@@ -104,8 +114,11 @@ final class WriteBehind: Sendable {
     }
 
     /// Takes at most a step out of the backlog. Returns nil, and ends the job, if less than that waits.
-    private func nextRound() -> [(path: String, work: Work)]? {
-        state.withLock { state in
+    private func nextRound(_ clock: any Clock) -> [(path: String, work: Work)]? {
+        while state.withLock({ exchange(&$0.isBursting, with: false) && $0.backlog < burst }) {
+            clock.linger(nanoseconds: Self.pauseNanoseconds)
+        }
+        return state.withLock { state in
             guard state.phase == .running else { return nil }
             guard isDue(state) else {
                 state.phase = .gathering
