@@ -26,6 +26,10 @@ struct SyncedCoordinatorsTests {
         cluster.create(
             Scenario.topic("t", partitions: 1, factor: 3, settings: topic.map { ($0, $1) }))
         cluster.create(Scenario.topic(name, partitions: 1, factor: 3))
+        #expect(cluster.machine.syncInternalTopics(after: ["other"]).records.isEmpty)
+        #expect(
+            cluster.machine.syncInternalTopics(after: ["t"]).records.count
+                == cluster.machine.syncInternalTopics().records.count)
         cluster.commit(cluster.machine.syncInternalTopics())
         let own = cluster.image.configuration(of: ConfigResource(.topic, name))
         for setting in [Self.sync, Self.minimum] { #expect(own[setting] == expected[setting]) }

@@ -290,16 +290,20 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
         if records.contains(where: { state.machine?.callsForUpkeep($0) == true }) {
             state.upkeep?.scheduleCheck()
         }
-        guard records.contains(where: \.mayChangeDurability) else { return decision.response }
-        updateDurability()
+        let topics = Array(records.filter(\.mayChangeDurability).map(\.configuredTopic))
+        if topics.isEmpty { return decision.response }
+        let names = Set(topics.compactMap { $0?.exact }).sorted().map(\.text)
+        updateDurability(of: topics.contains(nil) ? nil : names)
         return state.phase == .active(epoch) ? decision.response : nil
     }
 
     /// Follows a decision at once, so that its response waits for these records too. If the log refuses them, the next
     /// upkeep tries again.
-    func updateDurability() {
-        _ = try? carryOut { machine, _ in machine.implyMinimums() }
-        let lines = try? carryOut { machine, _ in machine.syncInternalTopics() }
+    ///
+    /// - Parameter topics: nil for all.
+    func updateDurability(of topics: [String]? = nil) {
+        _ = try? carryOut { machine, _ in machine.implyMinimums(for: topics) }
+        let lines = try? carryOut { machine, _ in machine.syncInternalTopics(after: topics) }
         for line in lines ?? [] { world.log(.info, line) }
     }
 

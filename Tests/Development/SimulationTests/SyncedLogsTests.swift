@@ -31,6 +31,29 @@ import Testing
         #expect(listed(by: first) == Set(ids[1...]))
     }
 
+    @Test("among many logs, additions and withdrawals are stored at once, and deleted logs soon")
+    func many() throws {
+        let scene = try JournalScene(logs: 300)
+        let synced = SyncedLogs(of: scene.directory, incarnation: first)
+        let ids = scene.logs.map(\.topicPartition)
+        func listed() throws -> Int {
+            try scene.disk.readAll("/logs/apus-synced", limit: .max).array.count { $0 == 10 } - 2
+        }
+        for log in scene.logs[3...] { synced.add(log) }
+        synced.store()
+        synced.withdraw([ids[9]])
+        #expect(try listed() == 296)
+        try scene.directory.deleteLog(ids[10])
+        for log in scene.logs[..<3] {
+            synced.add(log)
+            synced.store()
+            #expect(
+                SyncedLogs(of: scene.directory, incarnation: second).logs(listedBy: first).contains(
+                    log.topicPartition))
+        }
+        #expect(try listed() == 298)
+    }
+
     @Test("a withdrawal on a full disk removes the list until there is room")
     func fullDisk() {
         scene.disk.faults.capacity = 0

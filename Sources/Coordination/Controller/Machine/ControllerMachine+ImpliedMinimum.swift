@@ -9,11 +9,13 @@ internal import ApusWireProtocol
 /// or the cluster. As the cluster's default it would stop every topic with two replicas at each restart.
 extension ControllerMachine {
     /// Gives the minimum to topics, and takes it from others.
-    package func implyMinimums() -> Decision<Void> {
+    ///
+    /// - Parameter names: the only topics whose minimum may be due to change; nil for all.
+    package func implyMinimums(for names: [String]? = nil) -> Decision<Void> {
         let isReplaced = hasUsersMinimum
         let mayGive = !isReplaced && knowsAllBrokers
         var records: [MetadataRecord] = []
-        for topic in image.topicsByName {
+        for topic in names?.compactMap(image.topic) ?? Array(image.topicsByName) {
             let resource = ConfigResource(.topic, topic.name)
             let change: MetadataRecord
             if topic.hasImpliedMinimum {

@@ -14,7 +14,9 @@ extension ControllerMachine {
     ///   `min.insync.replicas` of 2 that this takes.
     ///
     /// Their own settings stay, and nothing is ever taken back.
-    package func syncInternalTopics() -> Decision<[String]> {
+    ///
+    /// - Parameter names: the only topics that may have become a reason since the last call; nil for all.
+    package func syncInternalTopics(after names: [String]? = nil) -> Decision<[String]> {
         #if APUS_SABOTAGE
         if isSabotaged("unsyncedCoordinators") { return Decision([]) }
         #endif
@@ -22,8 +24,11 @@ extension ControllerMachine {
         let internalTopics = settings.internalTopics.map(\.name).sorted().compactMap(image.topic)
         if internalTopics.isEmpty { return Decision([]) }
         let mayBeSynced = schema.isOn(Self.syncSetting, in: image)
-        let synced = image.configuredResources.compactMap { resource -> TopicImage? in
+        let resources =
+            names?.map { ConfigResource(.topic, $0) } ?? Array(image.configuredResources)
+        let synced = resources.compactMap { resource -> TopicImage? in
             guard resource.type == .topic, !TopicName.isInternal(resource.name),
+                !image.configuration(of: resource).isEmpty,
                 mayBeSynced(image.configuration(of: resource))
             else { return nil }
             return image.topic(named: resource.name)
@@ -74,5 +79,14 @@ extension MetadataRecord {
                 || setting.name == MetadataImage.minimumSetting
         default: false
         }
+    }
+
+    /// The topic of a setting that concerns no other topic's defaults: that of a user's topic.
+    var configuredTopic: String? {
+        guard case .config(let setting) = self,
+            setting.resourceType == ConfigResourceType.topic.rawValue,
+            !TopicName.isInternal(setting.resourceName)
+        else { return nil }
+        return setting.resourceName
     }
 }

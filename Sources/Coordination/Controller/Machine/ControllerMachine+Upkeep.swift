@@ -22,6 +22,7 @@ extension ControllerMachine {
         case .brokerRegistrationChange(let change):
             change.fenced == BrokerRegistrationChangeRecord.unfence || change.cordonedLogDirs != nil
         case .topic(let topic): TopicName.isInternal(topic.name)
+        case .config(let setting) where isSettled(after: record, setting): false
         case .config(let setting) where !setting.isImplied:
             [MetadataImage.minimumSetting, "unclean.leader.election.enable", "cordoned.log.dirs"]
                 .contains(setting.name)
@@ -31,6 +32,14 @@ extension ControllerMachine {
         case .featureLevel, .unregisterBroker: true
         default: false
         }
+    }
+
+    /// Whether a setting is that of one topic, which needs no election and no minimum. The upkeep would look at all topics in vain.
+    private func isSettled(after record: MetadataRecord, _ setting: ConfigRecord) -> Bool {
+        guard let topic = record.configuredTopic.flatMap(image.topic(named:)),
+            !setting.name.hasPrefix("cluster.balance.")
+        else { return false }
+        return topic.partitions.allSatisfy { $0.leader != .none } && !mayChangeMinimum(of: topic.id)
     }
 
     /// Lets the first replicas lead again, for about a thousand partitions at a time.

@@ -23,7 +23,9 @@ package final class SyncedLogs: Sendable {
     }
 
     private struct State {
-        var entries: [TopicPartition: Entry] = [:]
+        private(set) var entries: [TopicPartition: Entry] = [:]
+        /// The logs whose entries have changed since their lines were made. Every added log is among them.
+        var changed: Set<TopicPartition> = []
         var additionCount = 0
         /// Withdrawals that have yet to reach the file.
         var withdrawalCount = 0
@@ -33,13 +35,24 @@ package final class SyncedLogs: Sendable {
         var found: [Line] = []
         /// The argument of the last `carryOver`.
         var predecessor: UUID128?
+        /// Stores since the entries were last searched for deleted logs.
+        var storeCount = 0
+
+        @discardableResult mutating func set(_ entry: Entry?, for id: TopicPartition) -> Entry? {
+            let old = exchange(&entries[id], with: entry)
+            if old != entry { changed.insert(id) }
+            return old
+        }
     }
+
+    /// A store searches for deleted logs if that costs no more than so many entries for each store since the last search.
+    private static let searchedEntries = 256
 
     private let directory: LogDirectory
     private let incarnation: UUID128
     private let state = Guarded(State())
-    /// Held while the file is written or removed.
-    private let file = Guarded((), rank: .checkpoint)
+    /// The lines of the listed logs. Held while the file is written or removed.
+    private let file = Guarded(PartitionLines(), rank: .checkpoint)
 
     private var context: DirectoryContext { directory.context }
     private var path: String { directory.path + "/" + DirectoryContext.syncedLogsName }
@@ -105,7 +118,7 @@ package final class SyncedLogs: Sendable {
         withdrawing { state in
             let found = exchange(&state.found, with: [])
             for line in found where line.incarnation == predecessor && whole.contains(line.id) {
-                state.entries[line.id] = Entry(topicID: line.topicID)
+                state.set(Entry(topicID: line.topicID), for: line.id)
             }
             state.isDue = !state.entries.isEmpty
             return found.contains { $0.incarnation == incarnation && state.entries[$0.id] == nil }
@@ -137,7 +150,7 @@ package final class SyncedLogs: Sendable {
         state.withLock { state in
             if state.entries[id]?.topicID == topicID { return }
             state.additionCount += 1
-            state.entries[id] = Entry(topicID: topicID, addition: state.additionCount)
+            state.set(Entry(topicID: topicID, addition: state.additionCount), for: id)
             state.isDue = true
         }
     }
@@ -149,7 +162,7 @@ package final class SyncedLogs: Sendable {
         withdrawing { state in
             let count = state.found.count
             state.found.removeAll { withdrawn.contains($0.id) }
-            let removed = ids.compactMap { state.entries.removeValue(forKey: $0) }
+            let removed = ids.compactMap { state.set(nil, for: $0) }
             return state.found.count < count || removed.contains { $0.addition == nil }
         }
     }
@@ -174,16 +187,24 @@ package final class SyncedLogs: Sendable {
     /// Flushes the logs that were added, and writes the file. What fails stays due. Blocks.
     package func store() {
         guard state.withLock({ exchange(&$0.isDue, with: false) }) else { return }
-        let entries = state.withLock { $0.entries }.sorted { $0.key < $1.key }
-        let gone = entries.filter { directory.log($0.key)?.topicID != $0.value.topicID }
-        let added = entries.filter { $0.value.addition != nil }.compactMap { id, entry in
-            directory.log(id).flatMap { $0.topicID == entry.topicID ? ($0, entry) : nil }
+        let entries = state.withLock { state -> [(key: TopicPartition, value: Entry)] in
+            state.storeCount += 1
+            if state.storeCount * Self.searchedEntries < state.entries.count {
+                return state.changed.compactMap { id in state.entries[id].map { (id, $0) } }
+            }
+            state.storeCount = 0
+            return Array(state.entries)
         }
+        let gone = entries.filter { directory.log($0.key)?.topicID != $0.value.topicID }
+        let added = entries.filter { $0.value.addition != nil }.sorted { $0.key < $1.key }
+            .compactMap { id, entry in
+                directory.log(id).flatMap { $0.topicID == entry.topicID ? ($0, entry) : nil }
+            }
         let failed = Set(Log.flush(added.map(\.0)).map(\.log.topicPartition))
         state.withLock { state in
             for (log, entry) in added where !failed.contains(log.topicPartition) {
                 let id = log.topicPartition
-                if state.entries[id] == entry { state.entries[id]?.addition = nil }
+                if state.entries[id] == entry { state.set(Entry(topicID: entry.topicID), for: id) }
             }
         }
         let isWritten = write(without: Dictionary(uniqueKeysWithValues: gone))
@@ -193,25 +214,36 @@ package final class SyncedLogs: Sendable {
     /// - Parameter gone: deleted logs. They are forgotten only once the file no longer names them, so that a
     ///   withdrawal cannot overlook them.
     private func write(without gone: [TopicPartition: Entry]) -> Bool {
-        file.withLock { _ in
-            let (found, entries) = state.withLock { ($0.found, $0.entries) }
-            let listed = entries.filter { $0.value.addition == nil && gone[$0.key] != $0.value }
-                .sorted { $0.key < $1.key }
-                .map { Line(incarnation: incarnation, id: $0.key, topicID: $0.value.topicID) }
-            let lines = (found + listed).map {
-                "\($0.id.topic) \($0.id.partition) \($0.topicID) \($0.incarnation)"
+        file.withLock { lines in
+            let (found, changes) = state.withLock { state in
+                let changes = state.changed.union(gone.keys).map { ($0, state.entries[$0]) }
+                state.changed = state.changed.filter { state.entries[$0]?.addition != nil }
+                return (state.found, changes)
             }
+            lines.apply(
+                changes.map { id, entry in
+                    guard let entry, entry.addition == nil, gone[id] != entry else {
+                        return (id, nil)
+                    }
+                    return (id, "\(entry.topicID) \(incarnation)")
+                })
+            let text = lines.encoded(
+                after: found.map {
+                    "\($0.id.topic) \($0.id.partition) \($0.topicID) \($0.incarnation)"
+                })
             do throws(LogError) {
                 try context.requireOnline()
                 guard directory.isLocked else { return true }
                 try context.writing { () throws(FileError) in
                     try context.files.replaceDurably(
-                        path, with: CheckpointText.encode(lines), directory: directory.path)
+                        path, with: text, directory: directory.path)
                 }
             } catch {
                 return false
             }
-            state.withLock { $0.entries = $0.entries.filter { gone[$0.key] != $0.value } }
+            state.withLock { state in
+                for (id, entry) in gone where state.entries[id] == entry { state.set(nil, for: id) }
+            }
             return true
         }
     }

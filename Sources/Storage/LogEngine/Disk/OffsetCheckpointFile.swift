@@ -8,6 +8,8 @@ final class OffsetCheckpointFile: Sendable {
         var offsets: [TopicPartition: Offset]
         /// The file is damaged, so it has to be written even if `offsets` has not changed.
         var isLost: Bool
+        /// The text of `offsets`; nil until this process has written it.
+        var lines: PartitionLines?
     }
 
     private let kind: OffsetCheckpoint
@@ -47,8 +49,7 @@ final class OffsetCheckpointFile: Sendable {
         try stored.withLock { (stored) throws(LogError) in
             let offsets = gather()
             if offsets == stored.offsets, !stored.isLost { return }
-            try write(offsets, context)
-            stored = Stored(offsets: offsets, isLost: false)
+            stored = Stored(offsets: offsets, isLost: false, lines: try write(offsets, context))
         }
     }
 
@@ -131,8 +132,7 @@ final class OffsetCheckpointFile: Sendable {
     ) throws(LogError) {
         if changes.isEmpty { return }
         let offsets = stored.offsets.merging(changes) { $1 }
-        try write(offsets, context)
-        stored = Stored(offsets: offsets, isLost: false)
+        stored = Stored(offsets: offsets, isLost: false, lines: try write(offsets, context))
     }
 
     /// Removes the entries of partitions whose logs are gone.
@@ -153,7 +153,13 @@ final class OffsetCheckpointFile: Sendable {
         let before = partitions.map { stored.offsets[$0] }
         for partition in partitions { stored.offsets[partition] = offset }
         do throws(LogError) {
-            try write(stored.offsets, context)
+            if var lines = stored.lines {
+                lines.apply(Set(partitions).map { ($0, offset.map { "\($0)" }) })
+                try write(lines, context)
+                stored.lines = lines
+            } else {
+                stored.lines = try write(stored.offsets, context)
+            }
             stored.isLost = false
         } catch {
             for (partition, offset) in zip(partitions, before) {
@@ -165,11 +171,17 @@ final class OffsetCheckpointFile: Sendable {
 
     private func write(
         _ offsets: [TopicPartition: Offset], _ context: DirectoryContext
-    ) throws(LogError) {
-        let sorted = offsets.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
+    ) throws(LogError) -> PartitionLines {
+        var lines = PartitionLines()
+        lines.apply(offsets.map { ($0.key, "\($0.value)") })
+        try write(lines, context)
+        return lines
+    }
+
+    private func write(_ lines: PartitionLines, _ context: DirectoryContext) throws(LogError) {
         try context.writing { () throws(FileError) in
             try context.files.replaceDurably(
-                directory + "/" + kind.rawValue, with: OffsetCheckpoint.encode(sorted),
+                directory + "/" + kind.rawValue, with: lines.encoded(),
                 directory: directory)
         }
     }

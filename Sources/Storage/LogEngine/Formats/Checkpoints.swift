@@ -5,8 +5,10 @@ package enum CheckpointText {
     /// Larger files are not read.
     package static let sizeLimit = 64 << 20
 
+    static func head(count: Int) -> String { "0\n\(count)\n" }
+
     package static func encode(_ lines: [String]) -> Bytes {
-        var text = "0\n\(lines.count)\n"
+        var text = head(count: lines.count)
         for line in lines { text += line + "\n" }
         return Bytes(text)
     }
