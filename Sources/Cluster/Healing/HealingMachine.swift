@@ -52,10 +52,10 @@ package struct HealingMachine: Sendable {
             signs[follower]?.ticksSinceAny = -1
             verdict.work.link.hasSlowFollower = true
         case .echoWanted: verdict.work.link.isAsked = true
-        case .leaderTick(let leader, let hasResponded):
-            verdict.leaderSilence[leader] =
-                (hasResponded ? 0 : verdict.leaderSilence[leader] ?? 0) + 1
-        case .leaderFound(let leader): verdict.leaderSilence[leader] = nil
+        case .leaderTick(let leader, let fetcher, let hasResponded):
+            let before = hasResponded ? 0 : verdict.silence(of: leader, toward: fetcher)
+            verdict.leaderSilence[leader, default: [:]][fetcher] = before + 1
+        case .leaderFound(let leader, let fetcher): verdict.leaderSilence[leader]?[fetcher] = nil
         }
     }
 

@@ -30,9 +30,9 @@ package enum HealingObservation: Sendable {
     /// A peer wants to compare its echo with this broker's.
     case echoWanted
     /// Once a second for each leader that is followed or doubted: whether it has responded since.
-    case leaderTick(BrokerID, hasResponded: Bool)
+    case leaderTick(BrokerID, fetcher: Int, hasResponded: Bool)
     /// A doubted leader has responded, or was fenced.
-    case leaderFound(BrokerID)
+    case leaderFound(BrokerID, fetcher: Int)
 }
 
 package struct DirectoryFacts: Sendable {

@@ -7,8 +7,8 @@ package struct HealingVerdict: Sendable {
     package internal(set) var work = Fitness()
     package internal(set) var contact: ControllerContact
     package internal(set) var followers: FollowerHistory
-    /// For each leader, the ticks since it responded.
-    var leaderSilence: [BrokerID: Int] = [:]
+    /// For each leader and each of its fetchers, the ticks since it responded.
+    var leaderSilence: [BrokerID: [Int: Int]] = [:]
 
     // MARK: Self-fencing
 
@@ -35,12 +35,16 @@ package struct HealingVerdict: Sendable {
     // MARK: Other brokers
 
     /// Whether a leader is to be probed, also when it no longer leads anything.
-    package func doubts(_ leader: BrokerID) -> Bool {
-        leaderSilence[leader] ?? 0 >= HealingLimits.doubtTicks
+    package func doubts(_ leader: BrokerID, fetcher: Int) -> Bool {
+        silence(of: leader, toward: fetcher) >= HealingLimits.doubtTicks
+    }
+
+    func silence(of leader: BrokerID, toward fetcher: Int) -> Int {
+        leaderSilence[leader]?[fetcher] ?? 0
     }
 
     package func isUnreachable(_ leader: BrokerID) -> Bool {
-        leaderSilence[leader] ?? 0 >= HealingLimits.unreachableTicks
+        leaderSilence[leader]?.values.contains { $0 >= HealingLimits.unreachableTicks } == true
     }
 
     /// The brokers that the health check is told this one cannot reach, in order.

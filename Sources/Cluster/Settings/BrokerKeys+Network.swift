@@ -54,8 +54,11 @@ extension ConfigurationKey {
             also limits the decompressed size of a request's batches.
             """),
         .init(
-            "socket.listen.backlog.size", .int, default: "50", limit: .atLeast(1), .medium,
-            "Connections that may wait to be accepted."),
+            "socket.listen.backlog.size", .int, default: "2147483647", limit: .atLeast(1), .medium,
+            """
+            Connections that may wait to be accepted. The kernel's own limit applies too, which is \
+            net.core.somaxconn on Linux.
+            """),
         .init(
             "connections.max.idle.ms", .long, default: "600000", .medium,
             "Milliseconds after which an idle connection is closed; negative for never."),

@@ -4,10 +4,17 @@ internal import ApusPrimitives
 extension ConfigurationKey {
     static let replicaKeys: [ConfigurationKey] = [
         .init(
+            "num.replica.fetchers", .int, default: nil, limit: .atLeast(1), .high,
+            update: .clusterWide, effect: .onlyFromFile,
+            """
+            The number of connections over which this broker copies from each leader, up to 64. By \
+            default it has one for every two event loops, and at most eight.
+            """),
+        .init(
             "replica.stream.window.bytes", .int, default: "33554432", limit: .atLeast(0), .medium,
             """
-            The most bytes that a leader has on their way to one follower, and the most of one \
-            partition that the follower has not confirmed yet. The smaller value of the two \
+            The most bytes that a leader has on their way to one fetcher of a follower, and the \
+            most of one partition that the follower has not confirmed yet. The smaller value of the two \
             brokers counts. With 0, this broker replicates by Kafka's fetches alone. Apus only.
             """),
         .init(
@@ -62,6 +69,8 @@ package struct ReplicaConfiguration: Equatable, Sendable {
 
     /// Whether consumers are sent to a replica in their rack.
     package let selectsByRack: Bool
+    /// For each leader; nil follows the number of event loops.
+    package let fetcherCount: Int?
     /// 0 turns streaming off.
     package let streamWindowBytes: Int
     /// nil: closed segments are not read again.
@@ -76,6 +85,7 @@ package struct ReplicaConfiguration: Equatable, Sendable {
 
     init(_ values: ConfigurationValues) {
         selectsByRack = values.optionalText("replica.selector.class") == Self.rackAware
+        fetcherCount = values.optionalInt64("num.replica.fetchers").map { Int(min($0, 64)) }
         streamWindowBytes = values.int("replica.stream.window.bytes")
         let interval = values.int64("log.check.interval.ms")
         checkInterval = interval < 0 ? nil : interval

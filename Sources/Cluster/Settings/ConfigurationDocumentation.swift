@@ -12,8 +12,9 @@ package enum ConfigurationDocumentation {
             "",
             "Names, types, ranges and defaults are those of Kafka 4.x, with a few "
                 + "exceptions. `node.id`, `process.roles`, `listeners` and `log.dir` have "
-                + "defaults, so that a first start needs no file. `num.network.threads` follows "
-                + "the number of processors, and socket buffer sizes are left to the kernel. "
+                + "defaults, so that a first start needs no file. `num.network.threads` and "
+                + "`num.replica.fetchers` follow the number of processors, and socket buffer sizes "
+                + "and the listen backlog are left to the kernel. "
                 + "`metadata.max.idle.interval.ms` and `metadata.log.segment.bytes` also differ. "
                 + "Settings that Kafka does not have are marked \"\(ConfigurationKey.apusMark)\".",
             "`brokerd` reads settings from a Kafka properties file and from `--override "

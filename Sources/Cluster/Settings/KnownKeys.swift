@@ -68,7 +68,7 @@ package enum KnownKeys {
 
     private static let changeable: Set<String> = [
         "follower.fetch.last.tiered.offset.enable", "group.coordinator.cached.buffer.max.bytes",
-        "num.io.threads", "num.replica.fetchers", "metric.reporters", "principal.builder.class",
+        "num.io.threads", "metric.reporters", "principal.builder.class",
         "remote.fetch.max.wait.ms", "remote.list.offsets.request.timeout.ms",
         "remote.log.index.file.cache.total.size.bytes", "remote.log.reader.threads",
         "share.coordinator.cached.buffer.max.bytes", "ssl.engine.factory.class",
@@ -132,7 +132,7 @@ package enum KnownKeys {
         "log.message.downconversion.enable", "log.message.format.version",
         "log.message.timestamp.difference.max.ms", "metric.reporters", "metrics.num.samples",
         "metrics.recording.level", "metrics.sample.window.ms", "num.io.threads",
-        "num.replica.alter.log.dirs.threads", "num.replica.fetchers",
+        "num.replica.alter.log.dirs.threads",
         "offsets.commit.required.acks", "offsets.commit.timeout.ms",
         "producer.purgatory.purge.interval.requests", "queued.max.requests", "quota.window.num",
         "quota.window.size.seconds", "remote.fetch.max.wait.ms",

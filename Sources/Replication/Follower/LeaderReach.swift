@@ -20,38 +20,55 @@ final class LeaderReach {
     private let probes: PeerDirectory
     private let log: any LogSink
     private let timer: Alarm
+    private(set) var place: FetcherPlace
+    /// To the fetcher or to a probe, since the last tick.
     private var hasResponded = true
+    private var hasServedFetcher = true
     private var isDoubted = false
     private var isProbing = false
 
     init(
-        of leader: BrokerID, view: CurrentView, probes: PeerDirectory, in scope: Scope,
+        of leader: BrokerID, from place: FetcherPlace, view: CurrentView, probes: PeerDirectory,
+        in scope: Scope,
         log: any LogSink
     ) {
         (self.leader, self.view, self.probes, self.log) = (leader, view, probes, log)
+        self.place = place
         timer = Alarm(in: scope)
     }
 
     /// Watches for as long as `isFollowed`, or the broker is doubted.
     ///
     /// - Parameters:
+    ///   - isWaiting: whether the fetcher expects a response.
     ///   - idleFetch: the empty Fetch, if one is due.
     ///   - recovered: called when a probe finds an unreachable broker again.
     func watch(
-        while isFollowed: @escaping () -> Bool, idleFetch: @escaping () -> FetchRequest?,
+        while isFollowed: @escaping () -> Bool, isWaiting: @escaping () -> Bool,
+        idleFetch: @escaping () -> FetchRequest?,
         recovered: @escaping () -> Void
     ) {
         if timer.isSet { return }
         timer.set(after: HealingLimits.tickMilliseconds) { [self] in
             guard isFollowed() || isDoubted else { return noteResponse() }
+            place.note(isStalled: !exchange(&hasServedFetcher, with: false) && isWaiting())
             tick(idleFetch, recovered)
-            watch(while: isFollowed, idleFetch: idleFetch, recovered: recovered)
+            watch(
+                while: isFollowed, isWaiting: isWaiting, idleFetch: idleFetch, recovered: recovered)
         }
     }
 
+    /// The fetcher has received a response.
     @inline(__always) func noteResponse() {
+        hasServedFetcher = true
+        place.note(isStalled: false)
+        noteReached()
+    }
+
+    @inline(__always) private func noteReached() {
         hasResponded = true
-        if exchange(&isDoubted, with: false) { view.liveness.observe(.leaderFound(leader)) }
+        guard exchange(&isDoubted, with: false) else { return }
+        view.liveness.observe(.leaderFound(leader, fetcher: place.number))
     }
 
     func stop() { probes.close() }
@@ -59,8 +76,9 @@ final class LeaderReach {
     private func tick(_ idleFetch: () -> FetchRequest?, _ recovered: @escaping () -> Void) {
         guard view.now.image.broker(leader)?.isFenced == false else { return noteResponse() }
         let (old, new) = view.liveness.observe(
-            .leaderTick(leader, hasResponded: exchange(&hasResponded, with: false)))
-        isDoubted = new.doubts(leader)
+            .leaderTick(
+                leader, fetcher: place.number, hasResponded: exchange(&hasResponded, with: false)))
+        isDoubted = new.doubts(leader, fetcher: place.number)
         if new.isUnreachable(leader), !old.isUnreachable(leader) {
             log(.warn, "cannot reach broker \(leader), although it is not fenced")
         }
@@ -78,7 +96,7 @@ final class LeaderReach {
             isProbing = false
             guard case .success = result, timer.isSet else { return }
             let wasUnreachable = view.liveness.verdict.isUnreachable(leader)
-            noteResponse()
+            noteReached()
             if wasUnreachable { recovered() }
         }
     }

@@ -16,8 +16,8 @@ extension ReplicaFetcher {
         fileprivate var queue: ArraySlice<Followed> = []
     }
 
-    /// Together they get as much as one plain fetch.
-    private static let turnCount = 10
+    /// The turns of a leader's fetchers together get about as much as one plain fetch.
+    private var turnCount: Int { max(10 / reach.place.team.size, 1) }
     private static let turnMilliseconds: Int64 = 1000
     /// Between two checks of the turns, because the fetcher is not told when a partition joins the in-sync set.
     private static let turnCheckMilliseconds: Int64 = 20
@@ -77,7 +77,7 @@ extension ReplicaFetcher {
     /// Whether a stream may be told of the partition. Otherwise it is queued.
     func takeTurn(_ one: Followed) -> Bool {
         if !needsTurn(one) || waiting.turns.contains(where: { $0 === one }) { return true }
-        if waiting.turns.count < Self.turnCount {
+        if waiting.turns.count < turnCount {
             one.turnEnd = now.adding(milliseconds: Self.turnMilliseconds)
             waiting.turns.append(one)
             return true
@@ -106,7 +106,7 @@ extension ReplicaFetcher {
     private func passTurns() {
         let isStreaming = session.isStreaming
         waiting.turns = waiting.turns.filter { isStreaming && now < $0.turnEnd && needsTurn($0) }
-        while waiting.turns.count < Self.turnCount, let one = waiting.queue.popFirst() {
+        while waiting.turns.count < turnCount, let one = waiting.queue.popFirst() {
             if one.scope.isOpen, one.phase == .queued { release(one) }
         }
         if waiting.queue.isEmpty {

@@ -7,7 +7,7 @@ internal import ApusPrimitives
 internal import ApusSettings
 internal import ApusWireProtocol
 
-/// Copies the partitions that one other broker leads. One loop owns it, and appends what arrives without a copy.
+/// Copies some of the partitions that one other broker leads. One loop owns it, and appends what arrives without a copy.
 ///
 /// It offers the leader a stream (`ReplicaFetcher+Stream.swift`). Without one, the next two paragraphs apply.
 ///
@@ -123,7 +123,8 @@ final class ReplicaFetcher {
     var isReceiving: Bool { peers.link(to: leader)?.isReceiving == true }
 
     init(
-        from leader: BrokerID, to own: FetchingFollower, view: CurrentView, network: PeerNetwork,
+        from leader: BrokerID, to own: FetchingFollower, at place: FetcherPlace = FetcherPlace(),
+        view: CurrentView, network: PeerNetwork,
         loop: any EventLoop, world: World
     ) {
         self.leader = leader
@@ -137,7 +138,8 @@ final class ReplicaFetcher {
         }
         peers = directory()
         scope = Scope(on: loop)
-        reach = LeaderReach(of: leader, view: view, probes: directory(), in: scope, log: world.log)
+        reach = LeaderReach(
+            of: leader, from: place, view: view, probes: directory(), in: scope, log: world.log)
         nextFetch = Alarm(in: scope)
         linkCheck = Alarm(in: scope)
         startCheck = Alarm(in: scope)
@@ -159,6 +161,8 @@ final class ReplicaFetcher {
         if new.isEmpty { return }
         reach.watch { [self] in
             !followed.isEmpty
+        } isWaiting: { [self] in
+            session.isStreaming || requestsInFlight > 0
         } idleFetch: { [self] in
             idleFetch()
         } recovered: { [self] in
@@ -208,7 +212,7 @@ final class ReplicaFetcher {
             position(of: $0, isStreaming: isStreaming)
         }
         guard let number = next?.number, var request = next?.request else { return nil }
-        request.setSender(own)
+        sign(&request)
         (request.minBytes, request.maxBytes) = (1, Self.maxBytes)
         // The first response has the session's id, so the leader must not hold it.
         request.maxWaitMs = request.sessionEpoch == 0 ? 0 : Self.maxWait
@@ -217,6 +221,13 @@ final class ReplicaFetcher {
                 clamping: view.now.settings.replicas.streamWindowBytes)
         }
         return (number, request)
+    }
+
+    private func sign(_ request: inout FetchRequest) {
+        request.replicaId = own.id.rawValue
+        request.replicaState.replicaId = own.id.rawValue
+        request.replicaState.replicaEpoch = own.brokerEpoch.rawValue
+        if reach.place.isAnotherStalled { request.hasStalledFetcher = true }
     }
 
     private func fetch() {
@@ -250,7 +261,7 @@ final class ReplicaFetcher {
     private func idleFetch() -> FetchRequest? {
         if followed.isEmpty { return nil }
         var request = FetchRequest()
-        request.setSender(own)
+        sign(&request)
         request.sessionEpoch = -1
         request.isReceiving = peers.link(to: leader)?.hasReceivedPart(within: 1500) == true
         if request.isReceiving { return request }
@@ -578,13 +589,5 @@ final class ReplicaFetcher {
     func fetchSoon(at time: MonotonicTime) {
         if let due = nextFetch.deadline, due <= time { return }
         nextFetch.set(at: time) { [self] in fetchSoon() }
-    }
-}
-
-extension FetchRequest {
-    fileprivate mutating func setSender(_ follower: FetchingFollower) {
-        replicaId = follower.id.rawValue
-        (replicaState.replicaId, replicaState.replicaEpoch) =
-            (follower.id.rawValue, follower.brokerEpoch.rawValue)
     }
 }

@@ -71,7 +71,8 @@ struct HealingScenario {
             if state != "stops" {
                 machine.step(state == "fetches" ? .fetch(by: id) : .receiving(id))
             }
-            machine.step(.leaderTick(id, hasResponded: states["leader"]?[id] != "stops"))
+            machine.step(
+                .leaderTick(id, fetcher: 0, hasResponded: states["leader"]?[id] != "stops"))
         }
         machine.step(
             .followerTick(expected: isLeading ? Set(Self.others) : [], inSync: Set(inSync)))

@@ -41,7 +41,7 @@ final class WatchedCluster {
         }
         // With dedicated controllers, a leader has a follower of each kind.
         let scene = try ClusterScene(
-            of: 3, seed: 1, streaming: .allBut(node: 6),
+            of: 3, seed: 1, streaming: StreamingMix(.allBut(node: 6)),
             overrides: [NodeSettings.syncing(false)] + settings + roles,
             sleepsInSyncs: sleepsInSyncs, trace: trace, ownSettings: rackSettings)
         scene.fabric.weather = .calm

@@ -158,6 +158,12 @@ extension FetchRequest {
         get { unknownTaggedFields.apusField != nil }
         set { unknownTaggedFields.apusField = newValue ? .empty : nil }
     }
+
+    /// Another fetcher of the follower waits in vain for this leader, so this request does not show that the follower keeps up.
+    package var hasStalledFetcher: Bool {
+        get { !unknownTaggedFields.isEmpty && unknownTaggedFields[apus: 1] != nil }
+        set { unknownTaggedFields[apus: 1] = newValue ? .empty : nil }
+    }
 }
 
 extension ApiVersionsRequest {

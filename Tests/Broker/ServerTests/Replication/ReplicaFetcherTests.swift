@@ -42,6 +42,8 @@ final class ReplicaFetcherTests {
     private let lone: LonePartition
     private let clock = MovableClock(isFrozen: true)
     private let leader = Requests()
+    /// Has another fetcher of the same leader.
+    private let team = FetcherPlace.Team(size: 2)
     private let network: EventLoopGroup
     private let fetcher: LoopBound<ReplicaFetcher>
 
@@ -75,6 +77,7 @@ final class ReplicaFetcherTests {
         fetcher = LoopBound(
             ReplicaFetcher(
                 from: BrokerID(2), to: FetchingFollower(id: BrokerID(1), brokerEpoch: .none),
+                at: FetcherPlace(0, in: team),
                 view: view, network: peers, loop: loop, world: world), on: loop)
     }
 
@@ -130,6 +133,32 @@ final class ReplicaFetcherTests {
         #expect(receipt.request.streamResponses == 1)
         #expect(isStreaming(after: 29_000))
         #expect(!isStreaming(after: 1100))
+    }
+
+    @Test("says in its requests whether another fetcher of that leader is stalled")
+    func besideStalledFetcher() throws {
+        var other = FetcherPlace(1, in: team)
+        other.note(isStalled: true)
+        try follow(in: 6)
+        let first = try leader.next(FetchRequest.self)
+        #expect(first.request.hasStalledFetcher)
+        other.note(isStalled: false)
+        first.call.answer(FetchResponse())
+        #expect(try !leader.next(FetchRequest.self).request.hasStalledFetcher)
+    }
+
+    @Test("counts as stalled from a whole tick without a response until the next one")
+    func stalled() throws {
+        let other = FetcherPlace(1, in: team)
+        try follow(in: 6)
+        let call = try leader.next(FetchRequest.self).call
+        for isStalled in [false, true] {
+            clock.advance(milliseconds: 1001)
+            network.loops[0].settle()
+            #expect(other.isAnotherStalled == isStalled)
+        }
+        call.answer(FetchResponse())
+        try eventually { !other.isAnotherStalled }
     }
 
     @Test("does not tell the next leader of records that it is truncating")
