@@ -74,6 +74,7 @@ package final class CurrentView: Sendable {
     package let liveness = Liveness()
     private let newest: Guarded<(view: ClusterView, number: UInt64)>
     package let clocks = KnownClocks()
+    private let copies = Guarded<[LoopView]>([], rank: .branch)
 
     init(_ view: ClusterView) { newest = Guarded((view, 1)) }
 
@@ -81,13 +82,46 @@ package final class CurrentView: Sendable {
     /// With a number above 0 that no other view has: for remembering what was looked up in it, without keeping it.
     package var numbered: (view: ClusterView, number: UInt64) { newest.withLock { $0 } }
 
+    /// A further place for the newest view, for one event loop.
+    package func makeLoopView() -> LoopView {
+        copies.withLock { copies in
+            let view = LoopView(now)
+            copies.append(view)
+            return view
+        }
+    }
+
     package func publish(_ next: ClusterView) {
-        newest.withLock { $0 = (next, $0.number + 1) }
+        // A partition takes its own lock when it is released for the last time.
+        let before = now
+        defer { withExtendedLifetime(before) {} }
+        copies.withLock { copies in
+            // These first, so that a topic which a response has shown can be written on every loop.
+            for copy in copies { copy.replace(with: next) }
+            newest.withLock { $0 = (next, $0.number + 1) }
+        }
         liveness.acceptedSets.withLock { $0.forget(shownBy: next.image) }
     }
 }
 
+/// One event loop's copy of the newest view. Loops that read their own write to no lock or reference count of another's.
+///
+/// Callable from any thread.
+package final class LoopView: Sendable {
+    private let newest: Guarded<ClusterView>
+
+    fileprivate init(_ view: ClusterView) { newest = Guarded(view.copy) }
+
+    package var now: ClusterView { newest.withLock { $0 } }
+
+    fileprivate func replace(with view: ClusterView) { newest.withLock { $0 = view.copy } }
+}
+
 extension ClusterView {
+    fileprivate var copy: ClusterView {
+        ClusterView(image: image, settings: settings, replicas: replicas)
+    }
+
     /// Whether another broker may lead the partition, given that this one has fenced itself.
     package func mayHaveLost(_ partition: PartitionImage, of topic: TopicID, _ liveness: Liveness)
         -> Bool

@@ -59,3 +59,5 @@ public struct PlacedMap<Key: Hashable, Value> {
         return slots[place].value.take()
     }
 }
+
+extension PlacedMap: Sendable where Key: Sendable, Value: Sendable {}

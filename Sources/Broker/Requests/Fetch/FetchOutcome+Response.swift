@@ -33,23 +33,8 @@ extension FetchOutcome {
     }
 
     private func message(at index: Int, isStreamed: Bool) -> FetchResponse.PartitionData {
-        var (message, data) = (FetchResponse.PartitionData(), data[index])
-        message.partitionIndex = targets[index].partition
-        message.errorCode = data.errorCode
-        message.highWatermark = data.highWatermark.rawValue
-        message.lastStableOffset = data.lastStableOffset.rawValue
-        message.logStartOffset = data.logStartOffset.rawValue
-        message.abortedTransactions = data.aborted?.messages {
-            ($0.producerId, $0.firstOffset) = ($1.producerID.rawValue, $1.firstOffset.rawValue)
-        }
-        message.preferredReadReplica = data.preferredReadReplica.rawValue
-        message.records = data.records.take() ?? .bytes(.empty)
-        message.arrivalTime = data.arrival.rawValue
+        var message = data[index].message(partition: targets[index].partition)
         if isStreamed { message.streamOffset = targets[index].fetchOffset.rawValue }
-        if let end = data.diverging {
-            message.divergingEpoch.epoch = end.epoch.rawValue
-            message.divergingEpoch.endOffset = end.endOffset.rawValue
-        }
         return message
     }
 
@@ -66,29 +51,19 @@ extension FetchOutcome {
         streamRequests: Int64? = nil
     ) -> Int {
         let compact = version >= 12
-        writer.write(correlationID)
-        if compact { writer.write(0 as UInt8) }
-        // No throttling.
-        writer.write(0 as Int32)
-        if version >= 7 {
-            writer.write(ErrorCode.noError.rawValue)
-            writer.write(session)
-        }
         let start = next(from: 0)
         var (first, topicCount, codes) = (start, 0, version >= 7 ? 1 : 0)
         while first < data.count { (first, topicCount) = (topic(from: first).end, topicCount + 1) }
-        writer.write(elementCount: topicCount, compact: compact)
+        Self.writeHead(to: &writer, correlationID, session: session, topics: topicCount, version)
         first = start
         while first < data.count {
             let (count, end) = topic(from: first)
-            if version >= 13 {
-                writer.write(targets[first].topicID)
-            } else {
-                writer.write(string: targets[first].topic, compact: compact)
-            }
-            writer.write(elementCount: count, compact: compact)
+            Self.writeTopic(
+                to: &writer, targets[first].topic, targets[first].topicID, partitions: count,
+                version)
             for index in first..<end where data[index].isInResponse {
-                write(at: index, to: &writer, version: version)
+                data[index].write(
+                    to: &writer, partition: targets[index].partition, version: version)
                 let offset = streamRequests == nil ? nil : targets[index].fetchOffset.rawValue
                 if compact { Self.writeTags(stream: offset, to: &writer) }
             }
@@ -107,24 +82,33 @@ extension FetchOutcome {
         writer.write(value)
     }
 
-    private func write(at index: Int, to writer: inout ByteWriter, version: Int16) {
-        let compact = version >= 12
-        writer.write(targets[index].partition)
-        writer.write(ErrorCode.noError.rawValue)
-        writer.write(data[index].highWatermark.rawValue)
-        writer.write(data[index].lastStableOffset.rawValue)
-        if version >= 5 { writer.write(data[index].logStartOffset.rawValue) }
-        writer.write(elementCount: data[index].aborted?.count, compact: compact)
-        if let aborted = data[index].aborted {
-            for transaction in aborted {
-                writer.write(transaction.producerID.rawValue)
-                writer.write(transaction.firstOffset.rawValue)
-                if compact { writer.write(0 as UInt8) }
-            }
+    /// All that comes before the first topic.
+    static func writeHead(
+        to writer: inout ByteWriter, _ correlationID: Int32, session: Int32, topics: Int,
+        _ version: Int16
+    ) {
+        writer.write(correlationID)
+        if version >= 12 { writer.write(0 as UInt8) }
+        // No throttling.
+        writer.write(0 as Int32)
+        if version >= 7 {
+            writer.write(ErrorCode.noError.rawValue)
+            writer.write(session)
         }
-        if version >= 11 { writer.write(data[index].preferredReadReplica.rawValue) }
-        writer.write(elementCount: data[index].byteCount, compact: compact)
-        if let records = data[index].records { writer.insert(records) }
+        writer.write(elementCount: topics, compact: version >= 12)
+    }
+
+    /// All that comes before a topic's first partition.
+    @inline(__always) static func writeTopic(
+        to writer: inout ByteWriter, _ name: String, _ id: TopicID, partitions: Int,
+        _ version: Int16
+    ) {
+        if version >= 13 {
+            writer.write(id)
+        } else {
+            writer.write(string: name, compact: version >= 12)
+        }
+        writer.write(elementCount: partitions, compact: version >= 12)
     }
 
     /// The first partition of the response from `index` on; `data.count` if there is none.
@@ -143,6 +127,49 @@ extension FetchOutcome {
             (count, end) = (count + 1, next(from: end + 1))
         }
         return (count, end)
+    }
+}
+
+extension FetchOutcome.PartitionData {
+    func message(partition: Int32) -> FetchResponse.PartitionData {
+        var message = FetchResponse.PartitionData()
+        message.partitionIndex = partition
+        message.errorCode = errorCode
+        message.highWatermark = highWatermark.rawValue
+        message.lastStableOffset = lastStableOffset.rawValue
+        message.logStartOffset = logStartOffset.rawValue
+        message.abortedTransactions = aborted?.messages {
+            ($0.producerId, $0.firstOffset) = ($1.producerID.rawValue, $1.firstOffset.rawValue)
+        }
+        message.preferredReadReplica = preferredReadReplica.rawValue
+        message.records = records ?? .bytes(.empty)
+        message.arrivalTime = arrival.rawValue
+        if let end = diverging {
+            message.divergingEpoch.epoch = end.epoch.rawValue
+            message.divergingEpoch.endOffset = end.endOffset.rawValue
+        }
+        return message
+    }
+
+    /// Without its tagged fields, and without an error.
+    @inline(__always) func write(to writer: inout ByteWriter, partition: Int32, version: Int16) {
+        let compact = version >= 12
+        writer.write(partition)
+        writer.write(ErrorCode.noError.rawValue)
+        writer.write(highWatermark.rawValue)
+        writer.write(lastStableOffset.rawValue)
+        if version >= 5 { writer.write(logStartOffset.rawValue) }
+        writer.write(elementCount: aborted?.count, compact: compact)
+        if let aborted {
+            for transaction in aborted {
+                writer.write(transaction.producerID.rawValue)
+                writer.write(transaction.firstOffset.rawValue)
+                if compact { writer.write(0 as UInt8) }
+            }
+        }
+        if version >= 11 { writer.write(preferredReadReplica.rawValue) }
+        writer.write(elementCount: byteCount, compact: compact)
+        if let records { writer.insert(records) }
     }
 }
 
@@ -166,13 +193,24 @@ extension Call<FetchResponse> {
     func prepare(_ outcome: FetchOutcome, session: Int32, streamRequests: Int64? = nil)
         -> FetchAnswer
     {
-        if outcome.isFlat, completion == nil, usage == nil, connection.loop.isCurrent {
-            var writer = ByteWriter(
-                capacity: 512, limit: rules.maximumBytes, memoryLimit: rules.maximumMemory)
-            writer.write(0 as Int32)
-            let codes = outcome.write(
-                to: &writer, correlationID: head.correlationID, session: session, version: version,
+        prepare(isFlat: outcome.isFlat, capacity: 512) {
+            outcome.write(
+                to: &$0, correlationID: head.correlationID, session: session, version: version,
                 streamRequests: streamRequests)
+        } message: {
+            outcome.response(session: session, streamRequests: streamRequests)
+        }
+    }
+
+    /// - Parameter write: writes a flat response after its length, and returns the number of its error codes.
+    @inline(__always) func prepare(
+        isFlat: Bool, capacity: Int, write: (inout ByteWriter) -> Int, message: () -> FetchResponse
+    ) -> FetchAnswer {
+        if isFlat, completion == nil, usage == nil, connection.loop.isCurrent {
+            var writer = ByteWriter(
+                capacity: capacity, limit: rules.maximumBytes, memoryLimit: rules.maximumMemory)
+            writer.write(0 as Int32)
+            let codes = write(&writer)
             if !writer.isOverfull, let length = Int32(exactly: writer.totalCount - 4) {
                 writer.patch(length, at: 0)
                 if writer.count == writer.totalCount {
@@ -181,7 +219,7 @@ extension Call<FetchResponse> {
                 return .pieces(writer.finishPayloads(), codes: codes)
             }
         }
-        return .message(outcome.response(session: session, streamRequests: streamRequests))
+        return .message(message())
     }
 
     /// Sends a response of the stream that this request belongs to. On the connection's loop.

@@ -40,6 +40,8 @@ struct FetchSessionTable: Sendable {
     private var sessions: [Int32: Session] = [:]
     /// Of all sessions.
     private(set) var targetCount = 0
+    /// What the broker's other tables hold, which counts towards the same limits.
+    var elsewhere = (sessions: 0, targets: 0)
     var effects = Effects()
 
     /// How many partitions may be remembered, known to the cluster or not; about 100 bytes each,
@@ -179,11 +181,11 @@ struct FetchSessionTable: Sendable {
 
     /// Whether there is room for another session with `count` targets.
     private func hasRoom(_ count: Int) -> Bool {
-        count <= bounds.ofSession && targetCount + count <= bounds.ofAll
+        count <= bounds.ofSession && targetCount + elsewhere.targets + count <= bounds.ofAll
     }
 
     private mutating func makeRoom(now: MonotonicTime) -> Bool {
-        if sessions.count < limit { return true }
+        if sessions.count + elsewhere.sessions < limit { return true }
         // Ties go to the lower id, so that the choice does not hang on the table's order.
         let oldest = sessions.lazy.map { (lastUsed: $0.value.lastUsed, key: $0.key) }.min {
             ($0.lastUsed, $0.key) < ($1.lastUsed, $1.key)

@@ -95,7 +95,7 @@ final class FollowerSessions: Sendable {
 
     private func begin(_ connection: any Connection) -> FollowerSession? {
         let now = world.clock.monotonic()
-        let id = FetchPlan.newSession(world.random)
+        let id = Int32(truncatingIfNeeded: world.random.next() >> 33) | 1
         let (session, gone) = sessions.withLock {
             sessions -> (FollowerSession?, [FollowerSession])
             in

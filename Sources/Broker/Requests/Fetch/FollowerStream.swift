@@ -87,9 +87,11 @@ final class FollowerStream {
         if isDue || isNews && recheck.request <= now
             || partitions.hasWithheld && recheck.withheld <= now
         {
+            // Reading many takes long, and a returning follower's requests must not have that repeated all the time.
+            let pause = max(Self.recheckMilliseconds, Int64(partitions.postponedCount / 25))
             partitions.openPostponed()
             recheck.withheld = now.adding(milliseconds: Self.recheckMilliseconds)
-            if isNews { recheck.request = recheck.withheld }
+            if isNews { recheck.request = now.adding(milliseconds: pause) }
         }
         if window.isClosed { return }
         let awaitedDrain = window.awaitsDrain

@@ -138,7 +138,7 @@ final class ParkedFetch: PartitionWaiter, Sendable {
             return places
         }
         var sorted = places.sorted()
-        let isFromSession = sorted.first == FetchSessions.place
+        let isFromSession = sorted.first == GuardedSessions.place
         if isFromSession { sorted.removeFirst() }
         check(sorted, opening: isFromSession)
     }
@@ -163,7 +163,7 @@ final class ParkedFetch: PartitionWaiter, Sendable {
     private func openWoken() -> Range<Int> {
         let first = state.sources.count
         guard state.reading.plan.hasQuiet else { return first..<first }
-        let opened = sessions.openWoken(for: state.reading.plan, waiter: self)
+        let opened = state.reading.plan.table?.openWoken(for: state.reading.plan, waiter: self)
         if opened == nil { state.isSuperseded = true }
         for entry in opened ?? [] {
             entry.partition.park(self, at: state.sources.count)
@@ -219,7 +219,7 @@ final class ParkedFetch: PartitionWaiter, Sendable {
             }
             sessions.answer(call, reading, &outcome)
         } else if reading.plan.hasQuiet {
-            sessions.abandon(reading.plan)
+            reading.plan.table?.abandon(reading.plan)
         }
         state.isDone = true
         for source in state.sources { source.partition.unpark(self) }

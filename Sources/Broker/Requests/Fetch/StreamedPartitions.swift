@@ -60,6 +60,7 @@ struct StreamedPartitions {
     init(windowBytes: Int) { self.windowBytes = windowBytes }
 
     var count: Int { entries.count }
+    var postponedCount: Int { postponed.count }
     var hasBacklog: Bool { !backlog.isEmpty }
 
     // MARK: Requests

@@ -34,6 +34,9 @@ internal import ApusWireProtocol
 /// - ACLs and quotas apply as to any request. A connection remembers what it may write to (`ConnectionMemo`).
 final class ProduceHandler: Sendable {
     private let view: CurrentView
+    /// Its own copy, because a broker has a handler for each loop.
+    private let ownView: LoopView
+    private let clocks: KnownClocks
     private let world: World
     /// Bytes that the compressed batches of one request may expand to together: as many as a request
     /// may have.
@@ -43,6 +46,8 @@ final class ProduceHandler: Sendable {
 
     init(view: CurrentView, world: World, contentLimit: Int, verifier: TransactionVerifier) {
         self.view = view
+        ownView = view.makeLoopView()
+        clocks = view.clocks
         self.world = world
         self.contentLimit = contentLimit
         self.verifier = verifier
@@ -69,7 +74,7 @@ final class ProduceHandler: Sendable {
                 // The response may wait for the disk, and many more requests would be read meanwhile.
                 if owed > 0 { connection.mute(forMilliseconds: owed) }
             }
-            let (cluster, delayOnLoop) = (view.now, slot == nil ? delay : nil)
+            let (cluster, delayOnLoop) = (ownView.now, slot == nil ? delay : nil)
             if rules.isGuarded, !memo.allows(request, in: cluster) {
                 return authorize(request, call, in: cluster, &memo, delay: delayOnLoop)
             }
@@ -170,7 +175,7 @@ final class ProduceHandler: Sendable {
             return true
         }
         guard call.connection.loop.now >= memo.defersFrom else { return false }
-        let joined = JoinedProduces(like: request, in: cluster, world, view.clocks, &memo) {
+        let joined = JoinedProduces(like: request, in: cluster, world, clocks, &memo) {
             [self] in conclude($0, $1, delay: 0)
         }
         guard let joined, joined.add(request, call, in: cluster, &budget) else { return false }
@@ -233,7 +238,7 @@ final class ProduceHandler: Sendable {
         _ append: inout ProduceAppend, _ call: Call<ProduceResponse>,
         _ budget: inout ValidationBudget, _ memo: inout ConnectionMemo, delay: Int32? = nil
     ) -> Bool {
-        guard append.run(&budget, in: world, view.clocks, &memo) else { return false }
+        guard append.run(&budget, in: world, clocks, &memo) else { return false }
         conclude(append, call, delay: delay)
         return true
     }
@@ -250,7 +255,7 @@ final class ProduceHandler: Sendable {
         ) { [self] append, _ in
             var (append, memo) = (append, ConnectionMemo())
             var budget = budget(.background)
-            _ = append.run(&budget, in: world, view.clocks, &memo)
+            _ = append.run(&budget, in: world, clocks, &memo)
             conclude(append, call)
             done?()
         }

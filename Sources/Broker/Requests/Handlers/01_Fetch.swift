@@ -12,7 +12,7 @@ internal import ApusWireProtocol
 ///   - when there is an error, unless all that is wrong is that some partitions are unknown,
 ///   - after `maxWaitMs`, when the client sends no more, or when the broker stops.
 /// - Incremental sessions (KIP-227), leader epoch fencing (KIP-320), topics by id from 13
-///   (KIP-516).
+///   (KIP-516). A consumer without a session gets an `ImplicitSession`, which it cannot see.
 /// - Records leave as pieces of segment files. The first partition with data
 ///   gives at least one whole batch, whatever the limits say (KIP-74); later ones give none where
 ///   their first does not fit. After a whole batch may come a part of one.
@@ -52,6 +52,8 @@ struct FetchHandler: RequestHandler {
     /// `fetch.max.bytes`: no answer carries more, the first batch excepted.
     let maxBytes: Int
     var checks: ReadChecks?
+    /// The number of the event loop whose connections it serves.
+    var loopNumber = 0
 
     static func isMetered(_ request: FetchRequest, version _: Int16) -> Bool {
         request.follower == nil
@@ -68,12 +70,20 @@ struct FetchHandler: RequestHandler {
             let loop = call.connection.loop
             // Its session is of the loop.
             if !loop.isCurrent { return loop.execute { [self] in handle(request, call) } }
-            view.liveness.noteFetch(by: follower.id, isReceiving: request.isReceiving)
+            if request.isReceiving || !request.hasStalledFetcher {
+                view.liveness.noteFetch(by: follower.id, isReceiving: request.isReceiving)
+            }
             if followers.take(request, from: follower, call) { return }
         }
         let plan: FetchPlan
         do throws(Refusal) {
-            plan = try sessions.begin(request, world: world)
+            let implicit =
+                request.follower == nil
+                ? sessions.beginImplicit(request, of: call.connection, onLoop: loopNumber) : nil
+            plan =
+                if let implicit { implicit } else {
+                    try sessions.begin(request, onLoop: loopNumber, world: world)
+                }
         } catch {
             return call.answer(.error(error.code))
         }
@@ -133,13 +143,6 @@ struct FetchHandler: RequestHandler {
         loop.enter {
             parked.park(until: loop.now.adding(milliseconds: Int64(max(maxWait, 0))))
         }
-    }
-}
-
-extension FetchPlan {
-    /// What a new session is called.
-    static func newSession(_ random: any RandomSource) -> Int32 {
-        Int32(truncatingIfNeeded: random.next() >> 33) | 1
     }
 }
 

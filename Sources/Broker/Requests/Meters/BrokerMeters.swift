@@ -33,7 +33,4 @@ package final class BrokerMeters: Sendable {
             return UInt64(clamping: last.thousandths)
         }
     }
-
-    /// The number of a loop among those of the network.
-    package func number(of loop: any EventLoop) -> Int { loops.firstIndex { $0 === loop } ?? 0 }
 }

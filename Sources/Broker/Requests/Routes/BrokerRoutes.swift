@@ -8,8 +8,8 @@ internal import ApusWireProtocol
 
 /// What is served on a broker's listeners.
 package enum BrokerRoutes {
-    /// The handlers, whose list is what ApiVersions announces: in one router for all loops, or in
-    /// one for each where requests are counted.
+    /// The handlers, whose list is what ApiVersions announces: in one router for each loop. Each has its own
+    /// rules and handlers of Produce and Fetch, because loops slow each other down by counting references to one object.
     package static func routers(
         _ configuration: BrokerConfiguration, view: CurrentView, controller: ControllerChannel,
         quorum: QuorumDriver, peers: QuorumPeers,
@@ -27,27 +27,30 @@ package enum BrokerRoutes {
         ) { view.now.image.archiveFolder?.restoredProducerIds ?? 0 }
         let topicCreation = coordinators.topicCreation
         let suspect: @Sendable (Partition, Offset) -> Void = { damage.suspect($0, at: $1) }
-        let produce = ProduceHandler(
-            view: view, world: world, contentLimit: contentLimit, verifier: coordinators.verifier)
+        let sessions = FetchSessions(
+            limit: configuration.fetchSessionSlots, loops: loops.count, suspect: suspect)
+        let followers = FollowerSessions(
+            view: view, longPolls: longPolls, world: world, limit: configuration.fetchSessionSlots,
+            maxBytes: configuration.fetchMaxBytes, checks: checks, loops: loops, suspect: suspect)
+        let recordRoutes = loops.indices.map { number in
+            [
+                ProduceHandler(
+                    view: view, world: world, contentLimit: contentLimit,
+                    verifier: coordinators.verifier
+                ).route,
+                Route(
+                    hot: FetchHandler(
+                        view: view, sessions: sessions, followers: followers, longPolls: longPolls,
+                        world: world, maxBytes: configuration.fetchMaxBytes, checks: checks,
+                        loopNumber: number)),
+            ]
+        }
         let report = TroubleReport(
             storage: storage, liveness: view.liveness, groups: coordinators.groups, archive: archive
         ) {
             certificates.ends
         }
         let clientRoutes = [
-            produce.route,
-            Route(
-                hot: FetchHandler(
-                    view: view,
-                    sessions: FetchSessions(
-                        limit: configuration.fetchSessionSlots, suspect: suspect),
-                    followers: FollowerSessions(
-                        view: view, longPolls: longPolls, world: world,
-                        limit: configuration.fetchSessionSlots,
-                        maxBytes: configuration.fetchMaxBytes, checks: checks, loops: loops,
-                        suspect: suspect),
-                    longPolls: longPolls, world: world, maxBytes: configuration.fetchMaxBytes,
-                    checks: checks)),
             Route(
                 hot: ShareFetchHandler(
                     shares: shares, longPolls: longPolls, maxBytes: configuration.fetchMaxBytes)),
@@ -96,17 +99,21 @@ package enum BrokerRoutes {
             + Route.ofSettings(of: configuration, controller, world.log) { view.now.image }
             + groupRoutes(coordinators, shares, view) + archiveRoutes(archive, coordinators, view)
             + transactionRoutes(coordinators, view, producerIDs, topicCreation, world.background)
-        let announced = RequestRouter.announced(routes, and: ApiVersionsHandler.self)
+        let announced = RequestRouter.announced(
+            recordRoutes[0] + routes, and: ApiVersionsHandler.self)
         let versions = Route(
             ApiVersionsHandler(
                 image: { view.now.image },
                 kraftVersion: { quorum.kraftVersion },
                 broker: (world.clock, view.liveness), announced: announced))
-        let byLoop = meters.map { $0.byLoop.map { Optional($0) } } ?? [nil]
-        return byLoop.map { meters in
+        return loops.indices.map { number in
             RequestRouter(
-                routes + [versions], announced: announced, log: world.log, rules: rules,
-                meters: meters, connectionClosed: { shares.connectionClosed($0) })
+                recordRoutes[number] + routes + [versions], announced: announced, log: world.log,
+                rules: rules.copy, meters: meters?.byLoop[number]
+            ) {
+                shares.connectionClosed($0)
+                sessions.connectionClosed($0, onLoop: number)
+            }
         }
     }
 

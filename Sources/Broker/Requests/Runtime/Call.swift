@@ -60,6 +60,13 @@ package final class AnswerRules: Sendable {
         self.peerLog = peerLog
     }
 
+    var copy: AnswerRules {
+        AnswerRules(
+            maximumBytes: maximumBytes, maximumMemory: maximumMemory,
+            maximumElements: maximumElements, background: background, access: access,
+            throttles: throttles, abandoned: abandoned, view: view, peerLog: peerLog)
+    }
+
     /// Whether the broker has fenced itself, and another one may lead a partition of the topic.
     func turnsAwayWriters(of topic: String) -> Bool {
         guard let view, view.liveness.isSelfFenced else { return false }

@@ -132,8 +132,7 @@ final class Route: Sendable {
 /// ApiVersions with a version from the future is answered, so that the client can step down
 /// (KIP-35, KIP-511).
 ///
-/// One router serves all connections of all loops, or of one loop where requests are counted; it
-/// holds no state beside its table.
+/// A router serves the connections of one loop or of several. It holds no state beside its table.
 package final class RequestRouter: ConnectionHandler, Sendable {
     /// Indexed by API key.
     private let routes: [Route?]

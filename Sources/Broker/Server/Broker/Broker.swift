@@ -178,13 +178,15 @@ package final class Broker: Sendable {
             storage: storage, view: partitions.view, publication: publication,
             listDirectory: member.quorum.log.directory)
         keeper = BrokerKeeper(partitions, coordinators, member.channel, peers, world)
+        let contentLimit = min(configuration.maxRequestBytes, memory?.opened ?? .max)
+        Self.widenLanes(of: world, loops: network.loops.count, contentLimit: contentLimit, memory)
         routers = BrokerRoutes.routers(
             configuration, view: partitions.view, controller: member.channel,
             quorum: member.quorum, peers: member.peers, coordinators: coordinators,
             storage: storage, brokerEpoch: epoch, longPolls: longPolls,
             damage: damage, checks: checks, moves: moves, meters: metrics?.meters,
             loops: network.loops, shares: shares, certificates: member.security.certificates,
-            contentLimit: min(configuration.maxRequestBytes, memory?.opened ?? .max),
+            contentLimit: contentLimit,
             rules: Self.answerRules(memory, member.security, partitions.view, throttles, world),
             archive: keeper)
         metrics?.serve(
@@ -193,7 +195,7 @@ package final class Broker: Sendable {
             coordinators: coordinators, shares: shares, archives: partitions.archives)
         let makeHandler = Self.handlers(
             routers, configuration, member.security, partitions.view,
-            metrics, world)
+            network.loops, world)
         for listener in bound { listener.accept(makeHandler) }
         BrokerConsole.open(partitions.view, routers[0], member.security, network, world)
 
@@ -342,15 +344,24 @@ extension Broker {
             view: view, peerLog: RateLimitedLog(world.log))
     }
 
+    /// Recompression and syncs get a thread for each event loop. Those that recompress take no more memory together than
+    /// two would with the longest content that `memory.max` allows.
+    private static func widenLanes(
+        of world: World, loops: Int, contentLimit: Int, _ memory: MemoryShares?
+    ) {
+        let affordable = memory.map { $0.opened / max(contentLimit / 2, 1) } ?? loops
+        world.background.widen(.producing, to: min(loops, affordable))
+        world.background.widen(.syncing, to: loops - 1)
+    }
+
     private static func handlers(
         _ routers: [RequestRouter], _ configuration: BrokerConfiguration,
-        _ security: NodeSecurity, _ view: CurrentView, _ metrics: MetricsService?, _ world: World
+        _ security: NodeSecurity, _ view: CurrentView, _ loops: [any EventLoop], _ world: World
     ) -> HandlerFactory {
         let reachability = AdvertisedAddressCheck(configuration.advertisedListeners, world)
         return { connection in
             reachability.check(connection)
-            let loop = metrics?.meters.number(of: connection.loop) ?? 0
-            let router = routers[min(loop, routers.count - 1)]
+            let router = routers[loops.firstIndex { $0 === connection.loop } ?? 0]
             router.opened(connection)
             return security.handler(of: connection, router, users: view)
         }

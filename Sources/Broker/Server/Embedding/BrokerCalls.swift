@@ -22,7 +22,7 @@ struct LocalBroker: Sendable {
         (controller, archives) = (broker.member.channel, broker.archives)
         routes = broker.network.loops.enumerated().map { number, loop in
             LocalRoute(
-                broker.routers[min(number, broker.routers.count - 1)].unrestricted(),
+                broker.routers[number].unrestricted(),
                 on: loop, listener: view.now.settings.interBrokerListenerName,
                 // Threads inherit their priority, and resuming a task may start one for the program.
                 world: broker.storage.world, lane: .loading)

@@ -28,14 +28,15 @@ package final class EventLoopGroup: Network {
         precondition(count > 0, "a network needs a loop")
         self.world = world
         self.limits = limits
-        frameMemory = FrameMemory(limit: memory.frames, loan: memory.loan)
+        frameMemory = FrameMemory(limit: memory.frames, loops: count, loan: memory.loan)
         peerLog = RateLimitedLog(world.log)
         var loops: [SocketLoop] = []
         var threads: [PosixThread] = []
         do throws(NetworkError) {
             for number in 0..<count {
                 let loop = try SocketLoop(
-                    name: "\(name.prefix(12))-\(number)", world: world, peerLog: peerLog,
+                    name: "\(name.prefix(12))-\(number)", number: number, world: world,
+                    peerLog: peerLog,
                     kept: KeptMemory(memory, loops: count), turnMilliseconds: turnMilliseconds ?? 2)
                 threads.append(try Self.start(loop))
                 loops.append(loop)
@@ -75,7 +76,7 @@ package final class EventLoopGroup: Network {
             limit: world.files.descriptorLimit, isForNodes: options.isForNodes)
         let places =
             options.keepsPlacesForNodes
-            ? NodePlaces(descriptors, frameBytes: frameMemory.limit) : nil
+            ? NodePlaces(descriptors, frameBytes: frameMemory.limit, loops: socketLoops.count) : nil
         let listener = SocketListener(
             name: name, endpoint: Endpoint(host: endpoint.host, port: address.endpoint.port),
             descriptor: descriptor, loop: home, limits: limits, options: options,

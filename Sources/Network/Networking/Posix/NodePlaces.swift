@@ -19,9 +19,9 @@ final class NodePlaces: Sendable {
     private let freeTrials: Atomic<Int>
 
     /// - Parameter frameBytes: what the partly received requests of clients may take.
-    init(_ descriptors: DescriptorBudget, frameBytes: Int) {
+    init(_ descriptors: DescriptorBudget, frameBytes: Int, loops: Int) {
         trials = NewestConnections(limit: descriptors.trials)
-        memory = FrameMemory(limit: frameBytes / 8)
+        memory = FrameMemory(limit: frameBytes / 8, loops: loops)
         free = Mutex(descriptors.places)
         freeTrials = Atomic(2 * descriptors.trials)
     }

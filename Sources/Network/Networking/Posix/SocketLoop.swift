@@ -41,6 +41,8 @@ protocol ReadinessSource: AnyObject {
     }
 
     let name: String
+    /// Its place in its group.
+    let number: Int
     let log: any LogSink
     /// For lines that peers cause.
     let peerLog: RateLimitedLog
@@ -88,9 +90,11 @@ protocol ReadinessSource: AnyObject {
     }
 
     init(
-        name: String, world: World, peerLog: RateLimitedLog, kept: KeptMemory, turnMilliseconds: Int
+        name: String, number: Int, world: World, peerLog: RateLimitedLog, kept: KeptMemory,
+        turnMilliseconds: Int
     ) throws(NetworkError) {
         self.name = name
+        self.number = number
         self.clock = world.clock
         self.log = world.log
         self.peerLog = peerLog

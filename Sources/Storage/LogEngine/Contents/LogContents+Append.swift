@@ -220,7 +220,7 @@ extension LogContents {
         let active = activeIndex
         let start = segments[active].size
         do throws(FileError) {
-            try segments[active].write(bytes, files)
+            try segments[active].write(bytes, context.files)
         } catch  where error.isOutOfDescriptors {
             throw .io(error)
         } catch {
@@ -265,9 +265,11 @@ extension LogContents {
         let header = batch.header
         // The batch is in the log by now, so a full disk must not fail the append. Index entries stay
         // in memory until they can be written.
-        try context.writingIfRoom("index entries of log \(partition)") { () throws(FileError) in
+        do throws(FileError) {
             try segments[activeIndex].note(
-                header, at: position, interval: configuration.indexIntervalBytes, files)
+                header, at: position, interval: configuration.indexIntervalBytes, context.files)
+        } catch {
+            try context.postpone("index entries of log \(partition)", after: error)
         }
         epochs.assign(header.partitionLeaderEpoch, from: header.baseOffset)
         guard header.hasProducerID else { return }
@@ -292,7 +294,7 @@ extension LogContents {
         let size = segments[activeIndex].size
         if start / SpaceAhead.step == size / SpaceAhead.step { return }
         if let spaceAhead { return spaceAhead.stepped(to: size, limit: configuration.segmentBytes) }
-        if let file = try? segments[activeIndex].opened(files) {
+        if let file = try? segments[activeIndex].opened(context.files) {
             spaceAhead = SpaceAhead(file, context)
         }
     }

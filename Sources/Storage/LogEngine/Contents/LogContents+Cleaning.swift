@@ -9,8 +9,8 @@ extension LogContents {
             if index == activeIndex { break }
             let (offsets, times) = try context.reading { () throws(FileError) in
                 (
-                    try segments[index].offsetIndex.count(files),
-                    try segments[index].timeIndex.count(files)
+                    try segments[index].offsetIndex.count(context.files),
+                    try segments[index].timeIndex.count(context.files)
                 )
             }
             found.append(

@@ -47,7 +47,7 @@ extension LogContents {
         }
         if count == 0 { return (slice(offset, region: nil, isTruncated: true), index) }
         let file = try context.reading { () throws(FileError) in
-            try segments[index].opened(files).holding()
+            try segments[index].opened(context.files).holding()
         }
         let region = FileRegion(file: file, position: position, count: count)
         var found = slice(offset, region: region, isTruncated: !(isWhole && isLast))

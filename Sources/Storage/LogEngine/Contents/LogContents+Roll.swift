@@ -49,13 +49,15 @@ extension LogContents {
     private mutating func areIndexesFull(
         _ index: Int, _ configuration: LogConfiguration
     ) throws(LogError) -> Bool {
-        let (limit, files) = (configuration.segmentIndexBytes, files)
-        return try context.reading { () throws(FileError) in
+        let limit = configuration.segmentIndexBytes
+        do throws(FileError) {
             // One entry of the time index is kept for the roll itself.
-            let offsets = try segments[index].offsetIndex.count(files)
-            let times = try segments[index].timeIndex.count(files)
+            let offsets = try segments[index].offsetIndex.count(context.files)
+            let times = try segments[index].timeIndex.count(context.files)
             return offsets >= limit / OffsetIndexEntry.size
                 || times >= limit / TimeIndexEntry.size - 1
+        } catch {
+            throw context.failedRead(error)
         }
     }
 

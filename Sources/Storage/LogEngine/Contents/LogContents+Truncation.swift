@@ -165,7 +165,7 @@ extension LogContents {
             let header = try? RecordBatchHeader(reading: bytes)
         else { return false }
         do throws(FileError) {
-            try segments[index].write(bytes, files)
+            try segments[index].write(bytes, context.files)
         } catch {
             guard error.isNoSpace else { throw context.fail(error) }
             try context.committing { () throws(FileError) in
@@ -175,7 +175,7 @@ extension LogContents {
         }
         try context.writingIfRoom("index entries of log \(partition)") { () throws(FileError) in
             try segments[index].note(
-                header, at: position, interval: configuration.indexIntervalBytes, files)
+                header, at: position, interval: configuration.indexIntervalBytes, context.files)
         }
         return true
     }

@@ -107,11 +107,14 @@ package final class DirectoryContext: Sendable {
     /// Runs calls that change nothing. A failure does not affect the directory.
     package func reading<Result>(_ body: () throws(FileError) -> Result) throws(LogError) -> Result
     {
-        do { return try body() } catch {
-            if blameLog(for: error, isWrite: false) { throw .io(error) }
-            if !error.isMissing, !error.isOutOfDescriptors { noteFailure(\.read) }
-            throw .io(error)
-        }
+        do { return try body() } catch { throw failedRead(error) }
+    }
+
+    /// What `reading` makes of an error.
+    func failedRead(_ error: FileError) -> LogError {
+        if blameLog(for: error, isWrite: false) { return .io(error) }
+        if !error.isMissing, !error.isOutOfDescriptors { noteFailure(\.read) }
+        return .io(error)
     }
 
     /// The contents of a small file; nil if it does not exist.
@@ -151,10 +154,13 @@ package final class DirectoryContext: Sendable {
     func writingIfRoom(
         _ what: @autoclosure () -> String, _ body: () throws(FileError) -> Void
     ) throws(LogError) {
-        do { try body() } catch {
-            if !error.isShortage { throw fail(error) }
-            world.log(.warn, "\(what()) wait: \(error)")
-        }
+        do { try body() } catch { try postpone(what(), after: error) }
+    }
+
+    /// What `writingIfRoom` does with an error.
+    func postpone(_ what: String, after error: FileError) throws(LogError) {
+        if !error.isShortage { throw fail(error) }
+        world.log(.warn, "\(what) wait: \(error)")
     }
 
     /// Returns false if room or descriptors are short. The directory does not count as full for that.

@@ -41,8 +41,9 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
     var storedBytes: Int? { stored.map { $0 * Entry.size } }
 
     /// The number of entries. A partial one at the end does not count.
-    mutating func count(_ files: any FileSystem) throws(FileError) -> Int {
-        try storedCount(files) + pending.count
+    mutating func count(_ files: @autoclosure () -> any FileSystem) throws(FileError) -> Int {
+        if let stored { return stored + pending.count }
+        return try storedCount(files()) + pending.count
     }
 
     private mutating func storedCount(_ files: any FileSystem) throws(FileError) -> Int {

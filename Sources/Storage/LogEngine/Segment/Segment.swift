@@ -105,10 +105,12 @@ struct Segment: Sendable {
         LogFileName.Kind.allCases.filter { $0 != .snapshot }.map(path)
     }
 
-    mutating func opened(_ files: any FileSystem) throws(FileError) -> any File {
+    ///
+    /// An append seldom needs `files`. To get it would write to a reference count that all event loops share.
+    mutating func opened(_ files: @autoclosure () -> any FileSystem) throws(FileError) -> any File {
         wasTouched = true
         if let file { return file }
-        let opened = try files.open(path(.log), .readWrite)
+        let opened = try files().open(path(.log), .readWrite)
         file = opened
         return opened
     }
@@ -135,10 +137,12 @@ struct Segment: Sendable {
 
     /// Appends batches. After an error the file may be longer than `size`, and the caller must call
     /// `restoreSize`.
-    mutating func write(_ bytes: Bytes, _ files: any FileSystem) throws(FileError) {
+    mutating func write(_ bytes: Bytes, _ files: @autoclosure () -> any FileSystem)
+        throws(FileError)
+    {
         let end = size
         needsSync = true
-        try opened(files).write(bytes, at: end)
+        try opened(files()).write(bytes, at: end)
         size = end + bytes.count
     }
 
@@ -162,7 +166,8 @@ struct Segment: Sendable {
 
     /// Updates the greatest timestamp and the indexes for the batch at `position`.
     mutating func note(
-        _ header: RecordBatchHeader, at position: Int, interval: Int, _ files: any FileSystem
+        _ header: RecordBatchHeader, at position: Int, interval: Int,
+        _ files: @autoclosure () -> any FileSystem
     ) throws(FileError) {
         if position == 0 { firstTimestamp = header.ageStart }
         if header.maxTimestamp > latest?.timestamp ?? .none {
@@ -174,10 +179,10 @@ struct Segment: Sendable {
             precondition(
                 offsetIndex.lastPending?.position ?? -1 < place, "batches are indexed out of order")
             offsetIndex.append(OffsetIndexEntry(relativeOffset: relative, position: place))
-            try appendTimeEntry(files)
+            try appendTimeEntry(files())
             bytesSinceIndexEntry = 0
             if offsetIndex.isPendingFull {
-                try writeIndexes(files)
+                try writeIndexes(files())
             }
         }
         bytesSinceIndexEntry += header.sizeInBytes
