@@ -15,16 +15,15 @@ extension ClusterSession {
         }
     }
 
-    /// The offsets that came for the partitions of one topic, or of all; what did not come is said,
+    /// The offsets that came; what did not come is said,
     /// each reason once.
     func offsets(
-        _ answers: [TopicPartition: Admin.Outcome<Offset?>], of topic: String? = nil,
+        _ answers: [TopicPartition: Admin.Outcome<Offset?>],
         _ code: inout ExitCode
     ) -> [TopicPartition: Offset] {
         var offsets: [TopicPartition: Offset] = [:]
         var said: Set<String> = []
-        for (partition, answer) in answers.sorted(by: { $0.key < $1.key })
-        where partition.topic == topic ?? partition.topic {
+        for (partition, answer) in answers.sorted(by: { $0.key < $1.key }) {
             switch answer {
             case .success(let offset): offsets[partition] = offset
             case .failure(let error):

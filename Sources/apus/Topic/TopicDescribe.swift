@@ -85,21 +85,23 @@ struct TopicDescribe: ClusterCommand {
         for partition in leaderless {
             starts[partition] = .failure(.invalid("partition \(partition) has no leader"))
         }
+        let byName = Dictionary(known.topics.map { ($0.name.exact, $0) }) { first, _ in first }
         var isFirst = true
         for name in topics {
             let topic: ClusterMetadata.Topic
-            do { topic = try known.topic(name) } catch {
+            do { topic = try byName[name.exact] ?? known.topic(name) } catch {
                 code = code.combined(with: session.say(error))
                 continue
             }
             let isWell = topic.partitions.allSatisfy { $0.inSync.count == $0.replicas.count }
             var eligible: [PartitionIndex: [BrokerID]] = [:]
             if !isWell { eligible = try await session.admin.eligibleLeaders(of: name) }
+            let own = topic.partitionIDs.compactMap { id in starts[id].map { (id, $0) } }
             let described = Described(
                 topic: topic,
                 settings: session.value(of: settings[name], &code) ?? [],
                 eligible: eligible,
-                starts: session.offsets(starts, of: name, &code),
+                starts: session.offsets(Dictionary(own) { first, _ in first }, &code),
                 ends: ends, gaps: gaps)
             if session.usesJSON {
                 writeJSON(described, session.output)

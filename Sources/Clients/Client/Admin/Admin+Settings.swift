@@ -146,11 +146,7 @@ extension Admin {
     /// Changes settings of one owner, all or none. A broker checks its own settings, so Kafka takes
     /// those at that broker only. Apus also takes them at its controller, while the broker is down.
     package func alter(_ owner: SettingOwner, _ changes: [SettingChange]) async throws {
-        var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
-        (resource.resourceType, resource.resourceName) = owner.resource
-        resource.configs = changes.map(\.wire)
-        var request = IncrementalAlterConfigsRequest()
-        request.resources = [resource]
+        let request = Self.request([(owner, changes)])
         @Sendable func check(_ response: IncrementalAlterConfigsResponse) throws {
             try Self.check(owner, response.responses.first.map { ($0.errorCode, $0.errorMessage) })
         }
@@ -160,7 +156,33 @@ extension Admin {
                 return try await ask(request, at: id, check)
             } catch let error as ClientError where error.isRefusal(.brokerNotAvailable) {}
         }
-        try await change({ [request] _ in request }, check)
+        try await change({ _ in request }, check)
+    }
+
+    /// Changes the settings of topics with one request, and returns the names of those that it has changed. `alter` says why
+    /// another is refused.
+    package func alterTogether(_ topics: [(name: String, changes: [SettingChange])]) async throws
+        -> Set<ExactString>
+    {
+        let request = Self.request(topics.map { (.topic($0.name), $0.changes) })
+        return try await change { _ in
+            request
+        } _: { response in
+            Set(response.responses.filter { $0.errorCode == 0 }.map(\.resourceName.exact))
+        }
+    }
+
+    private static func request(_ changes: [(SettingOwner, [SettingChange])])
+        -> IncrementalAlterConfigsRequest
+    {
+        var request = IncrementalAlterConfigsRequest()
+        request.resources = changes.map { owner, changes in
+            var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
+            (resource.resourceType, resource.resourceName) = owner.resource
+            resource.configs = changes.map(\.wire)
+            return resource
+        }
+        return request
     }
 
     private static func check(

@@ -20,6 +20,26 @@ package struct NewTopic: Sendable {
         self.replicationFactor = replicationFactor
         self.settings = settings
     }
+
+    fileprivate var wire: CreateTopicsRequest.CreatableTopic {
+        var wanted = CreateTopicsRequest.CreatableTopic()
+        wanted.name = name
+        wanted.numPartitions = partitions ?? -1
+        wanted.replicationFactor = replicationFactor ?? -1
+        wanted.assignments = assignment.enumerated().map { index, brokers in
+            var replicas = CreateTopicsRequest.CreatableReplicaAssignment()
+            replicas.partitionIndex = Int32(index)
+            replicas.brokerIds = brokers.map(\.rawValue)
+            return replicas
+        }
+        wanted.configs = settings.map { name, value in
+            var setting = CreateTopicsRequest.CreatableTopicConfig()
+            setting.name = name
+            setting.value = value
+            return setting
+        }
+        return wanted
+    }
 }
 
 /// A topic that was made, as far as the cluster told.
@@ -42,24 +62,8 @@ extension Admin {
     package func create(_ topic: NewTopic, validatesOnly: Bool = false) async throws -> CreatedTopic
     {
         try await change { timeout in
-            var wanted = CreateTopicsRequest.CreatableTopic()
-            wanted.name = topic.name
-            wanted.numPartitions = topic.partitions ?? -1
-            wanted.replicationFactor = topic.replicationFactor ?? -1
-            wanted.assignments = topic.assignment.enumerated().map { index, brokers in
-                var replicas = CreateTopicsRequest.CreatableReplicaAssignment()
-                replicas.partitionIndex = Int32(index)
-                replicas.brokerIds = brokers.map(\.rawValue)
-                return replicas
-            }
-            wanted.configs = topic.settings.map { name, value in
-                var setting = CreateTopicsRequest.CreatableTopicConfig()
-                setting.name = name
-                setting.value = value
-                return setting
-            }
             var request = CreateTopicsRequest()
-            request.topics = [wanted]
+            request.topics = [topic.wire]
             request.timeoutMs = timeout
             request.validateOnly = validatesOnly
             return request
@@ -72,6 +76,18 @@ extension Admin {
                 partitions: made.numPartitions < 0 ? topic.partitions : made.numPartitions,
                 replicationFactor: made.replicationFactor < 0
                     ? topic.replicationFactor : made.replicationFactor)
+        }
+    }
+
+    /// Creates topics with one request, and returns the names of those that it has created. `create` says why another is refused.
+    package func createTogether(_ topics: [NewTopic]) async throws -> Set<ExactString> {
+        try await change { timeout in
+            var request = CreateTopicsRequest()
+            request.topics = topics.map(\.wire)
+            request.timeoutMs = timeout
+            return request
+        } _: { response in
+            Set(response.topics.filter { $0.errorCode == 0 }.map(\.name.exact))
         }
     }
 

@@ -25,6 +25,8 @@ package final class RestoreRun {
     private static let tiering = "remote.storage.enable"
     private static let retentionStart = "retention.start.timestamp"
     private static let parallelPartitions = 8
+    /// The commits that are under way at a time, so that they share syncs.
+    private static let parallelCommits = 32
 
     private let plan: BackupRestorePlan
     /// Whether topics with expired records get unlimited retention, and not just one more period of it.
@@ -60,12 +62,7 @@ package final class RestoreRun {
         do {
             let topics = try await createTopics(marker)
             try await writeRecords(to: topics, as: marker.producer)
-            for (group, offsets) in plan.offsets.sorted(by: { $0.key < $1.key }) {
-                for (name, partitions) in offsets {
-                    guard let topic = topics[name] else { continue }
-                    try await cluster.commit(partitions, in: topic, for: group.text)
-                }
-            }
+            try await commitOffsets(in: topics)
             try await setShareStarts()
             // Before the backup's ACLs, which may not let this user list them.
             if plan.scope == .cluster {
@@ -147,22 +144,34 @@ package final class RestoreRun {
         let marker = RestoreMarker(
             backup: RestoreMarker.id(of: plan.backup, scope: plan.scope),
             producer: try await cluster.newProducerID())
-        try await create(marker.topic, partitions: 1, replicas: min(brokerCount, 3), [:])
+        try await create(oneOf: [
+            Self.new(marker.topic, partitions: 1, replicas: min(brokerCount, 3), [:])
+        ])
         return marker
     }
 
     // MARK: Topics and records
 
-    private func create(
+    private static func new(
         _ name: String, partitions: Int32, replicas: Int?, _ settings: [String: String]
-    ) async throws {
-        do {
-            _ = try await admin.create(
-                NewTopic(
-                    name: name, partitions: partitions,
-                    replicationFactor: replicas.map { Int16(clamping: $0) },
-                    settings: settings.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }))
-        } catch let error as ClientError where error.isExistingTopic {}
+    ) -> NewTopic {
+        NewTopic(
+            name: name, partitions: partitions,
+            replicationFactor: replicas.map { Int16(clamping: $0) },
+            settings: settings.sorted { $0.key < $1.key }.map { ($0.key, $0.value) })
+    }
+
+    /// Creates the first choice whose settings the cluster accepts, unless the topic exists.
+    private func create(oneOf choices: [NewTopic]) async throws {
+        for (index, topic) in choices.enumerated() {
+            do {
+                _ = try await admin.create(topic)
+                return
+            } catch let error as ClientError {
+                if error.isExistingTopic { return }
+                guard error.code == .invalidConfig, index < choices.count - 1 else { throw error }
+            }
+        }
     }
 
     /// Returns the topics as the cluster has them, by name.
@@ -181,37 +190,54 @@ package final class RestoreRun {
         canSync = defaults[KafkaAdmin.syncSetting] != nil
         let isOfSingleNode = topics.allSatisfy { $0.replicationFactor == 1 }
         var created: [String: ClusterMetadata.Topic] = [:]
-        for topic in topics {
-            let (name, count) = (topic.name, topic.partitionCount)
-            var replicas: Int? = min(Int(topic.replicationFactor), brokerCount)
-            // The number of brokers has chosen that count, and not a user.
-            if let count = replicas, count == brokerCount || isOfSingleNode {
-                replicas = await admin.replicationFactor(atLeast: count, ofNew: name)
+        // The counts of replicas for which the cluster's default will do.
+        var defaultCounts: Set<Int> = []
+        for group in topics.inRequests {
+            var choices: [[NewTopic]] = []
+            for topic in group {
+                var replicas: Int? = min(Int(topic.replicationFactor), brokerCount)
+                // The number of brokers has chosen that count, and not a user.
+                if let count = replicas, count == brokerCount || isOfSingleNode {
+                    replicas =
+                        defaultCounts.contains(count)
+                        ? nil : await admin.replicationFactor(atLeast: count, ofNew: topic.name)
+                    if replicas == nil { defaultCounts.insert(count) }
+                }
+                choices.append(
+                    self.choices(for: topic, replicas: replicas, tiersNewTopics: tiersNewTopics))
             }
-            var loading = Self.loadingSettings
-            // It is created as `delete`, and a tiered topic could not be compacted afterwards.
-            if tiersNewTopics, topic.isCompacted { loading[Self.tiering] = "false" }
-            var all = fitted(topic.settings, of: .topic(name), isQuiet: true).merging(loading) {
-                $1
+            let done = (try? await admin.createTogether(choices.map { $0[0] })) ?? []
+            for one in choices where !done.contains(one[0].name.exact) {
+                try await create(oneOf: one)
             }
-            all["remote.log.copy.disable"] = nil
-            // The last step reports the setting that is refused.
-            let choices = [all, Self.withoutTiering(all), loading]
-            for (index, settings) in choices.enumerated() {
-                do {
-                    try await create(name, partitions: count, replicas: replicas, settings)
-                    break
-                } catch let error as ClientError
-                    where error.code == .invalidConfig && index < choices.count - 1
-                {}
+            let found = try await cluster.untilSettled { [names = group.map(\.name)] in
+                try await names.map(cluster.describe(topics: names).topic)
             }
-            created[name] = try await cluster.untilSettled {
-                try await cluster.describe(topics: [name]).topic(name)
+            for (topic, known) in zip(group, found) {
+                guard known.partitions.count == Int(topic.partitionCount) else {
+                    throw foreign(topic.name)
+                }
+                created[topic.name] = known
+                if topic.name == RegistryTopic.name { try await prepareRegistryTopic() }
             }
-            guard created[name]?.partitions.count == Int(count) else { throw foreign(name) }
-            if name == RegistryTopic.name { try await prepareRegistryTopic() }
         }
         return created
+    }
+
+    /// The topic with all its settings, and with fewer. The last step reports the setting that is refused.
+    private func choices(for topic: ClusterBackup.Topic, replicas: Int?, tiersNewTopics: Bool)
+        -> [NewTopic]
+    {
+        var loading = Self.loadingSettings
+        // It is created as `delete`, and a tiered topic could not be compacted afterwards.
+        if tiersNewTopics, topic.isCompacted { loading[Self.tiering] = "false" }
+        var all = fitted(topic.settings, of: .topic(topic.name), isQuiet: true).merging(loading) {
+            $1
+        }
+        all["remote.log.copy.disable"] = nil
+        return [all, Self.withoutTiering(all), loading].map {
+            Self.new(topic.name, partitions: topic.partitionCount, replicas: replicas, $0)
+        }
     }
 
     /// Gives the loading settings to a topic that a registry has created.
@@ -221,7 +247,8 @@ package final class RestoreRun {
             "schemas that were registered after the backup are not restored. Keep a gateway that "
                 + "knew them running until it has reserved their ids; without one, import a schema "
                 + "with a higher id before clients register any")
-        guard try await !isLoading(name), try await RegistryTopic.isUnused(in: cluster) else {
+        guard try await loading([name]).isEmpty, try await RegistryTopic.isUnused(in: cluster)
+        else {
             return
         }
         try await admin.alter(
@@ -230,16 +257,22 @@ package final class RestoreRun {
                 .set(name: $0.key, value: $0.value)
             })
         let deadline = cluster.deadline
-        while try await !isLoading(name), cluster.clock.monotonic() < deadline {
+        while try await loading([name]).isEmpty, cluster.clock.monotonic() < deadline {
             await cluster.pause(milliseconds: 50)
         }
     }
 
-    private func isLoading(_ topic: String) async throws -> Bool {
-        let settings = try await cluster.untilSettled {
-            try await admin.settings(of: .topic(topic)).values { $0.source == .own }
+    /// Those of the topics that have the loading settings.
+    private func loading(_ topics: [String]) async throws -> Set<ExactString> {
+        try await cluster.untilSettled {
+            let found = try await admin.settings(of: topics)
+            return Set(
+                try topics.filter { name in
+                    let all = try (found[name] ?? .failure(.missing(.topic(name)))).get()
+                    let own = all.values { $0.source == .own }
+                    return Self.loadingSettings.allSatisfy { own[$0.key] == $0.value }
+                }.map(\.exact))
         }
-        return Self.loadingSettings.allSatisfy { settings[$0.key] == $0.value }
     }
 
     private func foreign(_ topic: String) -> BackupFailure {
@@ -252,32 +285,43 @@ package final class RestoreRun {
         to topics: [String: ClusterMetadata.Topic], as producer: ProducerID
     ) async throws {
         var jobs: [PartitionRestore] = []
-        for (name, topic) in topics.sorted(by: { $0.key < $1.key }) {
+        for group in plan.backup.userTopics.inRequests {
+            let known = group.compactMap { topics[$0.name] }
+            let partitions = known.flatMap(\.partitionIDs)
             let (starts, ends) = try await cluster.untilSettled {
                 (
-                    try await cluster.offsets(of: topic.partitionIDs, at: .earliest),
-                    try await cluster.offsets(of: topic.partitionIDs, at: .latest)
+                    try await cluster.offsets(of: partitions, at: .earliest),
+                    try await cluster.offsets(of: partitions, at: .latest)
                 )
             }
-            let isLoading = try await isLoading(name)
-            for partition in topic.partitionIDs {
-                let end = ends[partition] ?? .zero
-                guard isLoading || end.rawValue >= plan.counts[partition] ?? 0 else {
-                    throw foreign(name)
+            let loading = try await loading(known.map(\.name))
+            for topic in known {
+                for partition in topic.partitionIDs {
+                    let end = ends[partition] ?? .zero
+                    guard
+                        loading.contains(topic.name.exact)
+                            || end.rawValue >= plan.counts[partition] ?? 0
+                    else { throw foreign(topic.name) }
+                    jobs.append(
+                        PartitionRestore(
+                            partition: partition, topicID: topic.id,
+                            existing: min(starts[partition] ?? .zero, end)..<end,
+                            producer: producer, plan: plan, cluster: cluster))
                 }
-                jobs.append(
-                    PartitionRestore(
-                        partition: partition, topicID: topic.id,
-                        existing: min(starts[partition] ?? .zero, end)..<end, producer: producer,
-                        plan: plan, cluster: cluster))
             }
         }
-        try await withThrowingTaskGroup(of: Void.self) { group in
-            for (number, job) in jobs.enumerated() {
-                if number >= Self.parallelPartitions { try await group.next() }
-                group.addTask { try await job.run() }
+        try await jobs.forEach(atOnce: Self.parallelPartitions) { try await $0.run() }
+    }
+
+    private func commitOffsets(in topics: [String: ClusterMetadata.Topic]) async throws {
+        let commits = plan.offsets.sorted { $0.key < $1.key }.flatMap { group, offsets in
+            offsets.compactMap { name, partitions in
+                topics[name].map { (group.text, $0, partitions) }
             }
-            while try await group.next() != nil {}
+        }
+        try await commits.forEach(atOnce: Self.parallelCommits) {
+            [cluster] group, topic, partitions in
+            try await cluster.commit(partitions, in: topic, for: group)
         }
     }
 
@@ -342,33 +386,41 @@ package final class RestoreRun {
 
     private func applySettings(_ marker: RestoreMarker) async throws {
         let saved = plan.backup.settings
-        try await alter(.allBrokers, to: fitted(saved.allBrokers, of: .allBrokers))
+        try await alter(.allBrokers, Self.changes(to: fitted(saved.allBrokers, of: .allBrokers)))
         // The marker has no settings of its own, so it shows what a topic inherits here.
         let defaults = try await allSettings(of: marker.topic)
         var keptDefaults: Set<String> = []
-        for topic in plan.backup.userTopics {
-            let kept = topic.inherited.filter { defaults[$0.key] != $0.value }
-            keptDefaults.formUnion(kept.keys)
-            var settings = fitted(topic.settings, of: .topic(topic.name)).merging(kept) { $1 }
-            if settings[Self.tiering] == "true",
-                try await allSettings(of: topic.name)[Self.tiering] != "true"
-            {
-                settings = Self.withoutTiering(settings)
-                session.note(
-                    "this cluster does not tier topic \"\(topic.name)\", so all its records stay on the disks"
-                )
+        for group in plan.backup.userTopics.inRequests {
+            var changes: [(name: String, changes: [SettingChange])] = []
+            for topic in group {
+                let kept = topic.inherited.filter { defaults[$0.key] != $0.value }
+                keptDefaults.formUnion(kept.keys)
+                var settings = fitted(topic.settings, of: .topic(topic.name)).merging(kept) { $1 }
+                if settings[Self.tiering] == "true",
+                    try await allSettings(of: topic.name)[Self.tiering] != "true"
+                {
+                    settings = Self.withoutTiering(settings)
+                    session.note(
+                        "this cluster does not tier topic \"\(topic.name)\", so all its records stay on the disks"
+                    )
+                }
+                keepRecords(
+                    of: topic.name, &settings, canStartAgain: defaults[Self.retentionStart] != nil)
+                let reset = Self.loadingSettings.keys.filter { settings[$0] == nil }
+                changes.append((topic.name, Self.changes(to: settings, resetting: reset)))
             }
-            keepRecords(
-                of: topic.name, &settings, canStartAgain: defaults[Self.retentionStart] != nil)
-            try await alter(
-                .topic(topic.name), to: settings,
-                resetting: Self.loadingSettings.keys.filter { settings[$0] == nil })
+            let done = (try? await admin.alterTogether(changes)) ?? []
+            for (name, changes) in changes where !done.contains(name.exact) {
+                try await alter(.topic(name), changes)
+            }
         }
         for name in keptDefaults.sorted() {
             session.note(
                 "this cluster has another default for \(name); topics keep their old value")
         }
-        for group in saved.groups { try await alter(.group(group.id), to: group.settings) }
+        for group in saved.groups {
+            try await alter(.group(group.id), Self.changes(to: group.settings))
+        }
         for quota in saved.quotas {
             try await reportingRefusal {
                 try await admin.alterQuotas(of: quota.entity, [(quota.name, quota.value)])
@@ -381,15 +433,15 @@ package final class RestoreRun {
         }
     }
 
+    private static func changes(to settings: [String: String], resetting names: [String] = [])
+        -> [SettingChange]
+    {
+        settings.sorted { $0.key < $1.key }.map { .set(name: $0.key, value: $0.value) }
+            + names.sorted().map { .reset(name: $0) }
+    }
+
     /// Applies the changes together. If that is refused, it applies as many as it can.
-    private func alter(
-        _ owner: SettingOwner, to settings: [String: String], resetting names: [String] = []
-    ) async throws {
-        let changes =
-            settings.sorted { $0.key < $1.key }.map {
-                SettingChange.set(name: $0.key, value: $0.value)
-            }
-            + names.sorted().map { SettingChange.reset(name: $0) }
+    private func alter(_ owner: SettingOwner, _ changes: [SettingChange]) async throws {
         if changes.isEmpty { return }
         do { try await admin.alter(owner, changes) } catch ClientError.refused {
             for change in changes {

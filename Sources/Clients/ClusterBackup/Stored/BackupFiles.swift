@@ -46,11 +46,15 @@ extension ClusterBackup.RecordFile {
 struct DirectoryFiles: BackupFiles {
     /// A file gets no more batches once it has this size. Space is freed by whole files.
     private static let fileBytes = 64 << 20
+    /// From so many files on, one sync of their file system costs less than a sync of each.
+    private static let leastFilesForVolume = 64
 
     let path: String
     let files: any FileSystem
     /// Held for as long as this value lives.
     let lock: (any FileLock)?
+    /// Opened before the first append, so that its sync reports every failed write-back. nil if there is no such sync.
+    var volume: (any Volume)?
 
     var readBytes: Int { 1 << 20 }
 
@@ -89,6 +93,7 @@ struct DirectoryFiles: BackupFiles {
     }
 
     func synchronize(_ written: [ClusterBackup.RecordFile]) throws {
+        if let volume, written.count >= Self.leastFilesForVolume { return try volume.synchronize() }
         for file in written { try files.open("\(path)/\(file.name)", .readWrite).synchronize() }
         try files.synchronizeDirectory("\(path)/\(ClusterBackup.RecordFile.folder)")
     }

@@ -31,9 +31,12 @@ package struct ClusterBackupDirectory: Sendable {
         let names = try files.list(path).filter { $0 != "lost+found" }
         try Self.expectOwn(names, in: path)
         (files as? PosixFileSystem)?.closeToOthers(path + "/.")
+        let (lock, records) = (
+            try Self.takeLock(in: path, files), "\(path)/\(ClusterBackup.RecordFile.folder)"
+        )
+        try files.createDirectoryDurably(records)
         self.files = DirectoryFiles(
-            path: path, files: files, lock: try Self.takeLock(in: path, files))
-        try files.createDirectoryDurably("\(path)/\(ClusterBackup.RecordFile.folder)")
+            path: path, files: files, lock: lock, volume: try files.volume(records))
     }
 
     /// Opens a backup to update it, but creates none.
