@@ -40,7 +40,9 @@ enum CommandLineTool {
         Subject(
             "Growth",
             [
-                ConnectionGrowthScenario(), PartitionGrowthScenario(), OldDataScenario(),
+                ConnectionGrowthScenario(), PartitionGrowthScenario(), QuietPartitionsScenario(),
+                ConnectionBurstScenario(), TopicGrowthScenario(), ReturningNodeScenario(),
+                CoresScenario(), OldDataScenario(),
                 BurstScenario(),
             ]),
         Subject(
@@ -55,12 +57,14 @@ enum CommandLineTool {
             [
                 ReplicationScenario.latency, BulkReplicationScenario(),
                 ReplicationScenario.idle, SequentialReplicationScenario(),
-                DurableReplicationScenario(),
+                DurableReplicationScenario(), SyncedReplicationScenario(), SlowDiskScenario(),
             ]),
         Subject(
             "Between zones", [ZoneLatencyScenario(), ZoneRateScenario(), ZoneCatchUpScenario()]),
         Subject("Crashes and failover", [CrashStartScenario(), FailoverScenario()]),
-        Subject("Instructions and allocations", [CostsScenario.alone, CostsScenario.replicated]),
+        Subject(
+            "Instructions and allocations",
+            [CostsScenario.alone, CostsScenario.replicated, SharedWritesScenario()]),
     ]
     static let scenarios = subjects.flatMap(\.scenarios)
 
@@ -82,7 +86,7 @@ enum CommandLineTool {
           --directory PATH  where files are written while measuring (/tmp)
           --brokerd PATH    the broker to measure (the one built into this executable)
         usage: Benchmarks --kafka FOLDER [--warm-rounds N] [OPTION…]
-        Compares with the Apache Kafka in FOLDER. --rounds are those that count (\(Comparison.usualRounds)), after at most
+        Compares with the Apache Kafka in FOLDER. In each of --runs, --rounds count (\(Comparison.usualRounds)), after at most
         --warm-rounds (20) that do not. --results replaces \(Comparison.path).
         With the scenarios zones-latency and zones-rate, --kafka adds Kafka's figures to theirs instead.
         """
@@ -150,9 +154,10 @@ enum CommandLineTool {
         bench.rounds = options.rounds ?? bench.rounds
         let isOfZones = names.contains(where: ["zones-latency", "zones-rate"].contains)
         if let kafka = bench.kafka, !isOfZones || writesResults || options.warmRounds != nil {
-            guard names.isEmpty, runs == nil else { return complain(usage, status: 2) }
+            guard names.isEmpty else { return complain(usage, status: 2) }
             bench.rounds = options.rounds ?? Comparison.usualRounds
-            var comparison = Comparison(bench: bench, kafka: kafka)
+            var comparison = Comparison(
+                bench: bench, kafka: kafka, runs: runs ?? (writesResults ? 3 : 1))
             if let warmRounds = options.warmRounds { comparison.mostWarmRounds = warmRounds }
             // Where Kafka lies is of no use to a reader.
             let shown = arguments.map { $0 == kafka ? "KAFKA" : $0 }.joined(separator: " ")

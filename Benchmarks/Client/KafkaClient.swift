@@ -60,7 +60,10 @@ struct KafkaClient {
     }
 
     /// Topics with so many partitions each, in one request.
-    func createTopics(_ names: [String], partitions: Int, replicas: Int16 = 1)
+    func createTopics(
+        _ names: [String], partitions: Int, replicas: Int16 = 1,
+        settings: KeyValuePairs<String, String> = [:]
+    )
         throws(BenchmarkFailed)
     {
         var request = CreateTopicsRequest()
@@ -69,6 +72,11 @@ struct KafkaClient {
             topic.name = name
             topic.numPartitions = Int32(partitions)
             topic.replicationFactor = replicas
+            topic.configs = settings.map { name, value in
+                var setting = CreateTopicsRequest.CreatableTopicConfig()
+                (setting.name, setting.value) = (name, value)
+                return setting
+            }
             return topic
         }
         let response = try call(request, version: Self.createTopicsVersion)

@@ -11,19 +11,23 @@ struct ReplicatedWork {
         var wakeUps = Double.infinity
 
         /// Runs the operation `count` times, and keeps each figure that is better than before.
+        ///
+        /// - Parameter gap: seconds before each operation, which do not count for its time.
         mutating func improve(
-            on processes: [Served], count: Int, _ operation: Operation
+            on processes: [Served], count: Int, pausing gap: Double = 0, _ operation: Operation
         ) throws(BenchmarkFailed) {
             func sum(_ figure: (ChildProcess) -> Double) -> Double {
                 processes.reduce(0) { $0 + figure($1.process) } / Double(count)
             }
-            for _ in 0..<ReplicatedWork.warmUp { try operation() }
-            let (switches, seconds) = (sum(\.voluntarySwitches), sum(\.processorSeconds))
-            let times = try (0..<count).map { (_) throws(BenchmarkFailed) in
+            func timed() throws(BenchmarkFailed) -> Double {
+                if gap > 0 { pause(seconds: gap) }
                 let start = monotonicSeconds()
                 try operation()
                 return monotonicSeconds() - start
             }
+            for _ in 0..<ReplicatedWork.warmUp { _ = try timed() }
+            let (switches, seconds) = (sum(\.voluntarySwitches), sum(\.processorSeconds))
+            let times = try (0..<count).map { (_) throws(BenchmarkFailed) in try timed() }
             processorSeconds = min(processorSeconds, sum(\.processorSeconds) - seconds)
             wakeUps = min(wakeUps, sum(\.voluntarySwitches) - switches)
             medianSeconds = min(medianSeconds, times.sorted()[count / 2])

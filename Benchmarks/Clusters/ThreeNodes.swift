@@ -6,6 +6,8 @@ struct ThreeNodes {
     /// By node id.
     let nodes: [Served]
 
+    var processorSeconds: Double { nodes.reduce(0) { $0 + $1.process.processorSeconds } }
+
     /// Creates a topic with three replicas. Returns each partition's leader, once every node knows the topic.
     @discardableResult
     func createTopic(_ topic: String, partitions: Int) throws(BenchmarkFailed) -> [Int] {
@@ -32,12 +34,7 @@ struct ThreeNodes {
     }
 
     func deleteTopic(_ topic: String) throws(BenchmarkFailed) {
-        var request = DeleteTopicsRequest()
-        (request.topicNames, request.timeoutMs) = ([topic], 60_000)
-        let response = try KafkaClient(socket: try nodes[0].connect()).call(request, version: 4)
-        guard response.responses.first?.errorCode == 0 else {
-            throw BenchmarkFailed("\(topic) was not deleted: \(response)")
-        }
+        try KafkaClient(socket: try nodes[0].connect()).deleteTopic(topic)
     }
 
     /// Creates the topic "t", and a producer that sends a request for each of its partitions.
@@ -63,6 +60,9 @@ extension Workbench {
         // Leaders are looked up once, and must stay.
         "broker.session.timeout.ms=9000",
     ]
+
+    /// The default, which the other scenarios turn off.
+    static let synced = "log.acknowledge.after.flush=true"
 
     static func pageCacheSettings(_ isManaged: Bool) -> [String] {
         isManaged ? [] : ["log.page.cache.management.enable=false"]
@@ -110,6 +110,15 @@ extension Workbench {
 }
 
 extension KafkaClient {
+    func deleteTopic(_ topic: String) throws(BenchmarkFailed) {
+        var request = DeleteTopicsRequest()
+        (request.topicNames, request.timeoutMs) = ([topic], 60_000)
+        let response = try call(request, version: 4)
+        guard response.responses.first?.errorCode == 0 else {
+            throw BenchmarkFailed("\(topic) was not deleted: \(response)")
+        }
+    }
+
     /// Waits until this broker has a log for each partition. It creates many logs after it has listed their topics.
     func awaitLogs(of topics: [String], partitions: Int) throws(BenchmarkFailed) {
         var request = DescribeLogDirsRequest()

@@ -1,62 +1,75 @@
 internal import ApusPrimitives
+internal import Glibc
 
-/// Apus beside an installation of Apache Kafka: three nodes each on this machine, and the same requests.
+/// Apus beside an installation of Apache Kafka: three nodes each on this machine, each with its own defaults.
 ///
-/// Both clusters run throughout, and take turns at a round of `Workloads`. Rounds count only once neither
-/// side improves any more, because Kafka's JVM compiles its code while it runs.
+/// Both clusters run throughout, and take turns at a round of `Workloads`. Rounds count only once they
+/// agree with each other, because Kafka's JVM compiles its code while it runs.
 struct Comparison {
     static let path = "Benchmarks/KAFKA.md"
-    /// Rounds that count, unless the command says otherwise.
-    static let usualRounds = 7
-    /// Warming ends after so many rounds in a row in which no figure beat its best by `improvement`.
-    private static let (steadyRounds, improvement) = (3, 0.05)
+    /// Rounds that count in each run, unless the command says otherwise.
+    static let usualRounds = 3
+    /// Warming ends when the last so many rounds are on average no more than `improvement` better than as many before them.
+    private static let (steadyRounds, improvement) = (2, 0.05)
 
     let bench: Workbench
     /// Has `bin/kafka-storage.sh` and `bin/kafka-server-start.sh`.
     let kafka: String
+    /// Each has new clusters.
+    let runs: Int
     /// Warming ends here at the latest, and the report says so.
     var mostWarmRounds = 20
 
-    /// One system's rounds.
+    /// One system's rounds in one run.
     private struct Side {
         let name: String
-        /// Measured once.
         let start: [Measurement]
-        var workloads: Workloads
         var rounds: [[Measurement]] = []
-        /// Of the figures that show warming, each turned so that less is better.
-        var best: [Double] = []
-        var roundsWithoutGain = 0
+        /// For each round of warming, the geometric mean of its costs, as a logarithm.
+        var warming: [Double] = []
 
-        mutating func warm() throws(BenchmarkFailed) {
-            let costs = try workloads.run().compactMap(\.cost)
-            let hasGained =
-                best.isEmpty || zip(costs, best).contains { $0 < $1 * (1 - improvement) }
-            best = best.isEmpty ? costs : zip(costs, best).map(min)
-            roundsWithoutGain = hasGained ? 0 : roundsWithoutGain + 1
+        var isWarm: Bool {
+            let last = warming.suffix(2 * steadyRounds)
+            let gain =
+                last.prefix(steadyRounds).reduce(0, +) - last.suffix(steadyRounds).reduce(0, +)
+            return last.count == 2 * steadyRounds
+                && gain / Double(steadyRounds) <= log(1 + improvement)
         }
     }
 
     /// Returns the report, as Markdown.
     func run(command: String) throws(BenchmarkFailed) -> String {
-        func settings(of _: Int) -> [String] { Workloads.settings }
+        let all = try (1...runs).map { (number) throws(BenchmarkFailed) in
+            progress("run \(number) of \(runs)")
+            return try runOnce()
+        }
+        return report(
+            kafka: all.map { $0[0] }, apus: all.map { $0[1] }, client: try RdKafka.version(),
+            command: command)
+    }
+
+    /// Kafka's side, and that of Apus.
+    private func runOnce() throws(BenchmarkFailed) -> [Side] {
         var began = monotonicSeconds()
-        return try bench.withKafka(installedIn: kafka, settings: settings) {
+        return try bench.withKafka(installedIn: kafka, settings: { _ in Workloads.settings }) {
             (theirs) throws(BenchmarkFailed) in
             let first = try side("Kafka", on: theirs, startedAt: began)
             began = monotonicSeconds()
-            return try bench.withThreeNodes(settings: settings) {
+            return try bench.withThreeNodes(settings: { _ in Workloads.settings + [Workbench.synced]
+            }) {
                 (ours) throws(BenchmarkFailed) in
                 var sides = [first, try side("Apus", on: ours, startedAt: began)]
-                let warming = try warm(&sides)
+                var workloads = [
+                    try Workloads(on: theirs, bench), try Workloads(on: ours, bench),
+                ]
+                for side in sides.indices { try warm(&sides[side], &workloads[side]) }
                 for round in 0..<bench.rounds {
                     progress("round \(round + 1) of \(bench.rounds)")
                     for side in round.isMultiple(of: 2) ? [0, 1] : [1, 0] {
-                        let figures = try sides[side].workloads.run()
-                        sides[side].rounds.append(figures)
+                        sides[side].rounds.append(try workloads[side].run())
                     }
                 }
-                return report(sides, warming, command: command)
+                return sides
             }
         }
     }
@@ -71,42 +84,48 @@ struct Comparison {
                 .other),
             Measurement("Memory of three new nodes", cluster.residentBytes / 1e6, "MB", .other),
         ]
-        return Side(name: name, start: start, workloads: try Workloads(on: cluster, bench))
+        return Side(name: name, start: start)
     }
 
-    /// Returns a sentence on how it went.
-    private func warm(_ sides: inout [Side]) throws(BenchmarkFailed) -> String {
-        var improving = sides.map(\.name)
-        for round in 1...mostWarmRounds {
-            progress("warming, round \(round): \(improving.joined(separator: " and "))")
-            for side in sides.indices { try sides[side].warm() }
-            improving = sides.filter { $0.roundsWithoutGain < Self.steadyRounds }.map(\.name)
-            if improving.isEmpty {
-                return
-                    "Both were warmed for \(round) rounds. In the last \(Self.steadyRounds) of them, "
-                    + "no rate or processor time improved by more than \(short(Self.improvement * 100)) %."
-            }
+    private func warm(_ side: inout Side, _ workloads: inout Workloads) throws(BenchmarkFailed) {
+        while !side.isWarm, side.warming.count < mostWarmRounds {
+            let costs = try workloads.run().compactMap(\.cost)
+            side.warming.append(costs.map(log).reduce(0, +) / Double(costs.count))
+            let share = exp((side.warming.last ?? 0) - side.warming[0])
+            progress(
+                "warming \(side.name), round \(side.warming.count): \(short(share)) of the first one's cost"
+            )
         }
-        return "**Warming stopped at its limit of \(mostWarmRounds) rounds, when "
-            + "\(improving.joined(separator: " and ")) may still have been improving.**"
+    }
+
+    /// A sentence on how it went.
+    private func warming(of runs: [Side]) -> String {
+        let counts = runs.map { "\($0.warming.count)" }.joined(separator: ", ")
+        guard runs.allSatisfy(\.isWarm) else {
+            return
+                "**\(runs[0].name) may still have been improving after its \(counts) rounds of warming.**"
+        }
+        return "\(runs[0].name) was warmed for \(counts) rounds, until its last ones agreed."
     }
 
     private func progress(_ text: String) { LimitServer.say(text) }
 
-    private func report(_ sides: [Side], _ warming: String, command: String) -> String {
+    private func report(kafka: [Side], apus: [Side], client: String, command: String) -> String {
         let text = """
             # Beside Apache Kafka
 
-            Measured with `\(command)` on \(Results.machine()). Do not edit.
-            \(warming)
-            A figure with a range is the median of \(bench.rounds) further rounds, with the lowest and the highest. The start is measured once.
+            Apus \(Release.version) and librdkafka \(client), measured with `\(command)` on \(Results.machine()). Do not edit.
+            Each system has its defaults, so Apus waits for the disk and Kafka does not.
+            \(warming(of: kafka)) \(warming(of: apus))
+            A figure is the median of \(bench.rounds) further rounds in each of \(runs) runs, with the lowest and the highest. The start is measured once in each run.
             [The method](METHOD.md) has the details.
 
             | What | Unit | Kafka | Apus | Apus / Kafka |
             |---|---|---:|---:|---:|
 
             """
-        return text + rows(sides.map { [$0.start] }) + rows(sides.map(\.rounds))
+        let sides = [kafka, apus]
+        return text + rows(sides.map { $0.map(\.start) }) + rows(sides.map { $0.flatMap(\.rounds) })
     }
 
     /// - Parameter rounds: those of each side.

@@ -1,6 +1,3 @@
-internal import ApusPrimitives
-internal import ApusWireProtocol
-
 /// One figure of one round of a `Comparison`.
 struct Measurement: Sendable {
     /// Tails and memory do not settle, so they say nothing about whether a system is warm.
@@ -19,123 +16,76 @@ struct Measurement: Sendable {
     var cost: Double? { kind == .rate ? 1 / value : kind == .cost ? value : nil }
 }
 
-/// What a cluster of three nodes does in a round of a `Comparison`: always three replicas, and acks=all.
+/// What a cluster of three nodes does in a round of a `Comparison`: always librdkafka, three replicas, and acks=all.
 struct Workloads {
-    /// For both systems. Each round deletes its bulk topic, so that the disk does not fill.
+    /// For both systems. Each round deletes its topics, so that the disk does not fill.
     static let settings = [
         "log.segment.delete.delay.ms=1000", "transaction.state.log.num.partitions=1",
     ]
-    private static let (bulkPartitions, batchBytes) = (6, 512 << 10)
-    private static let (transactionRecords, transactionPartitions) = (100, 10)
+    private static let quietPartitions = 1000
 
-    private let cluster: ThreeNodes
-    private let bench: Workbench
-    /// Of the only partition of the topic "single".
-    private let leader: Served
-    private var transactions: TransactionProducer
+    private var loads: ClientLoads
+    private var quiet: QuietConsumer
     private var round = 0
 
+    private var bench: Workbench { loads.bench }
+
     init(on cluster: ThreeNodes, _ bench: Workbench) throws(BenchmarkFailed) {
-        (self.cluster, self.bench) = (cluster, bench)
-        leader = cluster.nodes[try cluster.createTopic("single", partitions: 1)[0]]
-        transactions = try cluster.transactionProducer(
-            partitions: Self.transactionPartitions, .firstGeneration)
+        loads = ClientLoads(cluster: cluster, bench: bench)
+        try cluster.createTopic("quiet", partitions: Self.quietPartitions)
+        quiet = try QuietConsumer(of: "quiet", partitions: Self.quietPartitions, on: cluster.nodes)
     }
 
     mutating func run() throws(BenchmarkFailed) -> [Measurement] {
         round += 1
-        var figures = try sequential()
-        for (rate, seconds) in [(1000, 10), (10_000, 4)] {
-            let delivery = Delivery(
-                topic: "single", port: leader.port, rate: rate, count: bench.scaled(rate * seconds))
-            let times = try delivery.milliseconds().sorted()
-            let ranks = [("median", 500), ("99th percentile", 990), ("99.9th percentile", 999)]
-            figures += ranks.map { name, permille in
+        loads.suffix = "-\(round)"
+        var figures = measurements(
+            of: "One record of 100 bytes after another",
+            try loads.sequential(count: bench.scaled(3000)))
+        figures.append(
+            Measurement(
+                "\(ClientLoads.writers) writers of 100 bytes",
+                try loads.writers(seconds: 2 * bench.scale), "1/s", .rate))
+        for rate in [1000, 10_000] {
+            let times = try loads.delivery(rate: rate, count: bench.scaled(2 * rate))
+            figures += [("median", 50), ("99th percentile", 99)].map { name, percent in
                 Measurement(
                     "Producer to consumer, \(rate) records a second: \(name)",
-                    times[times.count * permille / 1000], "ms", .other)
+                    times[times.count * percent / 100], "ms", .other)
             }
         }
-        figures += try transact() + bulk()
-        let memory = cluster.residentBytes / 1e6
-        return figures + [Measurement("Memory of all three nodes", memory, "MB", .other)]
-    }
-
-    /// The elapsed time, and the processor time of all nodes.
-    private func seconds(of work: () throws(BenchmarkFailed) -> Void) throws(BenchmarkFailed) -> (
-        elapsed: Double, processor: Double
-    ) {
-        func used() -> Double { cluster.nodes.reduce(0) { $0 + $1.process.processorSeconds } }
-        let (start, before) = (monotonicSeconds(), used())
-        try work()
-        return (monotonicSeconds() - start, used() - before)
-    }
-
-    private func sequential() throws(BenchmarkFailed) -> [Measurement] {
-        let client = KafkaClient(socket: try leader.connect())
-        let frame = KafkaClient.produceFrame(
-            topic: "single", acks: -1, try KafkaClient.batch(bytes: 0, value: 100))
-        var cost = ReplicatedWork.Cost()
-        try cost.improve(on: cluster.nodes, count: bench.scaled(8000)) {
-            () throws(BenchmarkFailed) in _ = try client.produceFirst(frame)
-        }
-        let what = "One record of 100 bytes after another"
-        return [
-            Measurement("\(what): median", cost.medianSeconds * 1e6, "µs", .cost),
-            Measurement("\(what): all three nodes", cost.processorSeconds * 1e6, "CPU µs", .cost),
+        figures += measurements(
+            of: "A record for a consumer of \(Self.quietPartitions) quiet partitions",
+            try quiet.cost(count: bench.scaled(40)), .other)
+        figures.append(
+            Measurement(
+                "Transactions of \(ClientLoads.transactionRecords) records over \(ClientLoads.transactionPartitions) partitions",
+                try loads.transactions(count: bench.scaled(60)), "1/s", .rate))
+        figures += try bulk()
+        return figures + [
+            Measurement(
+                "Memory of all three nodes", loads.cluster.residentBytes / 1e6, "MB", .other)
         ]
     }
 
-    private mutating func transact() throws(BenchmarkFailed) -> [Measurement] {
-        let (count, start) = (bench.scaled(100), monotonicSeconds())
-        for _ in 0..<count { try transactions.send(Self.transactionRecords) }
-        let what =
-            "Transactions of \(Self.transactionRecords) records over \(Self.transactionPartitions) partitions"
-        return [Measurement(what, Double(count) / (monotonicSeconds() - start), "1/s", .rate)]
+    private func measurements(
+        of what: String, _ cost: ReplicatedWork.Cost, _ kind: Measurement.Kind = .cost
+    ) -> [Measurement] {
+        [
+            Measurement("\(what): median", cost.medianSeconds * 1e6, "µs", kind),
+            Measurement("\(what): all three nodes", cost.processorSeconds * 1e6, "CPU µs", kind),
+        ]
     }
 
-    /// A producer for each partition, and then a consumer for each.
     private func bulk() throws(BenchmarkFailed) -> [Measurement] {
-        let topic = "bulk-\(round)"
-        let ports = try cluster.createTopic(topic, partitions: Self.bulkPartitions).map {
-            cluster.nodes[$0].port
-        }
-        let (batch, count) = (try KafkaClient.batch(bytes: Self.batchBytes), bench.scaled(160))
-        let records = Int64(batch.load(at: 57, as: Int32.self))
-        let frames = ports.indices.map {
-            KafkaClient.produceFrame(topic: topic, partition: Int32($0), acks: -1, batch)
-        }
-        // The first batch waits until the leader is ready and its followers fetch.
-        let replies = try zip(ports, frames).map { (port, frame) throws(BenchmarkFailed) in
-            try KafkaClient(socket: try BlockingSocket(port: port)).produceFirst(frame).count + 4
-        }
-        let writing = try seconds { () throws(BenchmarkFailed) in
-            _ = try results(ofThreads: ports.count) { (index) throws(BenchmarkFailed) in
-                let pipeline = Pipeline(
-                    socket: try BlockingSocket(port: ports[index]), block: frames[index],
-                    requestsABlock: 1, window: 5, replyBytes: replies[index])
-                try TopicLoader.check(
-                    try pipeline.run(blocks: count), expecting: Int64(count) * records)
-            }
-        }
-        let reading = try seconds { () throws(BenchmarkFailed) in
-            _ = try results(ofThreads: ports.count) { (index) throws(BenchmarkFailed) in
-                var reader = PartitionReader(
-                    socket: try BlockingSocket(port: ports[index]), topic: topic,
-                    partition: Int32(index), fetchBytes: 2 * batch.count)
-                while reader.offset < Int64(count) * records { _ = try reader.next() }
-            }
-        }
-        try cluster.deleteTopic(topic)
+        let (writing, reading) = try loads.bulk(megabytes: bench.scaled(300))
         // The files go in the background, which must not count for the other system.
-        pause(seconds: 3 * min(bench.scale, 1))
-        let bytes = batch.count * count * ports.count
+        pause(seconds: 2 * min(bench.scale, 1))
         return [("Producing", writing), ("Consuming", reading)].flatMap { name, seconds in
-            let what = "\(name) records of 1 KB"
+            let what = "\(name) records of 1 KiB"
             return [
-                Measurement(what, Double(bytes) / 1e6 / seconds.elapsed, "MB/s", .rate),
-                Measurement(
-                    "\(what): all three nodes", perGB(seconds.processor, bytes), "CPU s/GB", .cost),
+                Measurement(what, 1000 / seconds.elapsed, "MB/s", .rate),
+                Measurement("\(what): all three nodes", seconds.processor, "CPU s/GB", .cost),
             ]
         }
     }

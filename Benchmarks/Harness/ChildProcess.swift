@@ -8,12 +8,14 @@ final class ChildProcess {
     let errors: String
     /// By `monotonicSeconds`.
     let startedAt = monotonicSeconds()
+    private let command: (path: String, arguments: [String])
     private let output: CInt
     private var pending: [UInt8] = []
     private var hasEnded = false
 
     init(_ path: String, _ arguments: [String], errors: String) throws(BenchmarkFailed) {
         self.errors = errors
+        command = (path, arguments)
         var pipes: [CInt] = [0, 0]
         guard unsafe pipe(&pipes) == 0 else { throw BenchmarkFailed("no pipe: \(lastError())") }
         for end in pipes { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
@@ -45,6 +47,11 @@ final class ChildProcess {
             kill(pid, SIGKILL)
             _ = wait()
         }
+    }
+
+    /// Starts the same command once more.
+    func again() throws(BenchmarkFailed) -> ChildProcess {
+        try ChildProcess(command.path, command.arguments, errors: errors)
     }
 
     /// The next line of its standard output; nil when it ended or said nothing for 60 seconds.
@@ -106,6 +113,16 @@ final class ChildProcess {
         names("/proc/\(pid)/task").reduce(0) {
             $0 + statusField("voluntary_ctxt_switches:", in: "/proc/\(pid)/task/\($1)/status")
         }
+    }
+
+    /// The processor time of each thread so far, by its id.
+    var nanosecondsByThread: [String: Double] {
+        Dictionary(
+            uniqueKeysWithValues: names("/proc/\(pid)/task").map {
+                let fields = readStatusFile("/proc/\(pid)/task/\($0)/schedstat")?.split(
+                    separator: " ")
+                return ($0, fields?.first.flatMap { Double($0) } ?? 0)
+            })
     }
 
     var descriptorCount: Double { Double(names("/proc/\(pid)/fd").count) }

@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import Glibc
 
 /// The processor time of the kernel's own threads, which write files back on nobody's account.
 ///
@@ -29,6 +30,17 @@ struct KernelWork {
         }
         return found
     }
+}
+
+/// How many bytes the disk that holds the directory has been given so far, by whichever process. NaN if it has no disk of its own.
+func bytesWritten(toDiskOf directory: String) -> Double {
+    var status = stat()
+    guard unsafe stat(directory, &status) == 0 else { return .nan }
+    let (major, minor) = (
+        status.st_dev >> 8 & 0xfff, status.st_dev & 0xff | status.st_dev >> 12 & 0xfff00
+    )
+    let fields = readStatusFile("/sys/dev/block/\(major):\(minor)/stat")?.split(separator: " ")
+    return 512 * (fields?.dropFirst(6).first.flatMap { Double($0) } ?? .nan)
 }
 
 /// It does nothing on a file system that cannot be synced as a whole.

@@ -45,7 +45,7 @@ struct Results {
         var text = """
             # Results
 
-            Measured with `\(command)` on \(machine). Do not edit.
+            Apus \(Release.version), measured with `\(command)` on \(machine). Do not edit.
             \(spread)
             The limit is the least that the machine must do for the same work, measured in the same run.
             Between machines, compare ratios. [The method](METHOD.md) has the details.

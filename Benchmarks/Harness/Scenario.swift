@@ -53,6 +53,7 @@ enum Budget: Sendable, CustomStringConvertible {
 
 /// Three figures, no exponent.
 func short(_ value: Double) -> String {
+    if !value.isFinite { return "unknown" }
     if value.magnitude >= 100 || value == value.rounded() { return String(Int(value.rounded())) }
     let factor: Double = value.magnitude >= 10 ? 10 : value.magnitude >= 0.1 ? 100 : 10_000
     return String((value * factor).rounded() / factor)

@@ -20,9 +20,10 @@ enum LimitServer {
             return try receive(into: file, size: size, followers, &behind)
         }
         switch (arguments[0], numbers.count) {
-        case ("replica", 1...):
+        case ("replica", 1...), ("synced-replica", 1...):
             let loop = try ReplicaLoop(
-                file: try create(arguments[1]), size: numbers[0], followers: numbers.dropFirst())
+                file: try create(arguments[1]), size: numbers[0],
+                isSynced: arguments[0] != "replica", followers: numbers.dropFirst())
             try loop.serve(try accept())
         case ("sendfile", 2):
             try sendFile(try open(arguments[1]), total: numbers[0], piece: numbers[1])

@@ -5,16 +5,25 @@ internal import Glibc
 /// The system calls of a replica for one record after another, and the record's CRC.
 ///
 /// It receives a message and writes it. For each follower it reads the message back and sends it.
-/// It responds when all followers have. Each receive follows an `epoll_wait`.
+/// If it syncs, it does so next, in a file that need not grow. It responds when all followers have. Each receive follows an `epoll_wait`.
 struct ReplicaLoop {
     /// About the size of a follower's fetch request, and of a produce response.
     static let replyBytes = 64
 
     private let file: CInt
     private let size: Int
+    private let isSynced: Bool
     private let followers: [BlockingSocket]
 
-    init(file: CInt, size: Int, followers ports: ArraySlice<Int>) throws(BenchmarkFailed) {
+    init(file: CInt, size: Int, isSynced: Bool, followers ports: ArraySlice<Int>)
+        throws(BenchmarkFailed)
+    {
+        self.isSynced = isSynced
+        if isSynced {
+            let zeros = [UInt8](repeating: 0, count: 4096)
+            for _ in 0..<1024 { unsafe write(file, zeros, zeros.count) }
+            fsync(file)
+        }
         self.file = file
         self.size = size
         followers = try ports.map { (port) throws(BenchmarkFailed) in
@@ -59,5 +68,6 @@ struct ReplicaLoop {
                 unsafe send(follower.descriptor, memory, size, CInt(MSG_NOSIGNAL)) == size
             else { throw BenchmarkFailed("cannot pass a record on: \(lastError())") }
         }
+        if isSynced, fdatasync(file) != 0 { throw BenchmarkFailed("cannot sync: \(lastError())") }
     }
 }

@@ -49,7 +49,8 @@ struct BulkReplicationScenario: Scenario {
         return [
             Figure(
                 what: "acks=all, batches of 1 MiB, \(off)", unit: "MB/s",
-                ours: 1000 / managed.elapsed, limit: 1000 / unmanaged.elapsed),
+                ours: 1000 / managed.elapsed, limit: 1000 / unmanaged.elapsed,
+                budget: .ratioAtLeast(0.95)),
             cost(
                 "the leader, beside receive, CRC, write and two sendfile, each measured alone",
                 managed.leader, receiving + 2 * sending, 1.3),

@@ -21,7 +21,7 @@ struct DurableReplicationScenario: Scenario {
             return Figure(
                 what:
                     "on three disks beside written, \(Self.writers) writers, \(partitions) partitions",
-                unit: "records/s", ours: 1 / synced, limit: 1 / written, budget: .ratioAtLeast(0.7))
+                unit: "records/s", ours: 1 / synced, limit: 1 / written, budget: .ratioAtLeast(0.8))
         }
     }
 

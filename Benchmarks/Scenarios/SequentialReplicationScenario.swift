@@ -58,8 +58,8 @@ struct SequentialReplicationScenario: Scenario {
         }
     }
 
-    private func bare(
-        _ bench: Workbench, count: Int, into cost: inout ReplicatedWork.Cost
+    func bare(
+        _ bench: Workbench, count: Int, isSynced: Bool = false, into cost: inout ReplicatedWork.Cost
     ) throws(BenchmarkFailed) {
         let frame = try request()
         try bench.withDirectory { (directory) throws(BenchmarkFailed) in
@@ -67,7 +67,8 @@ struct SequentialReplicationScenario: Scenario {
             {
                 let numbers = ["\(frame.count)"] + followers.map { "\($0.port)" }
                 return try bench.startLimit(
-                    ["replica", "\(directory)/\(name)"] + numbers, in: directory)
+                    [isSynced ? "synced-replica" : "replica", "\(directory)/\(name)"] + numbers,
+                    in: directory)
             }
             let followers = [try start("first"), try start("second")]
             let leader = try start("leader", followers)
