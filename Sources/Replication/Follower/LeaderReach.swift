@@ -40,7 +40,7 @@ final class LeaderReach {
     /// Watches for as long as `isFollowed`, or the broker is doubted.
     ///
     /// - Parameters:
-    ///   - isWaiting: whether the fetcher expects a response.
+    ///   - isWaiting: whether the fetcher expects a response, or is to try again after a failure.
     ///   - idleFetch: the empty Fetch, if one is due.
     ///   - recovered: called when a probe finds an unreachable broker again.
     func watch(
@@ -59,10 +59,13 @@ final class LeaderReach {
     }
 
     /// The fetcher has received a response.
-    @inline(__always) func noteResponse() {
+    ///
+    /// - Parameter isRefusal: the leader has refused the whole request, so the fetcher is no further.
+    @inline(__always) func noteResponse(isRefusal: Bool = false) {
+        noteReached()
+        if isRefusal { return }
         hasServedFetcher = true
         place.note(isStalled: false)
-        noteReached()
     }
 
     @inline(__always) private func noteReached() {
@@ -95,7 +98,7 @@ final class LeaderReach {
         link.call(request, within: Self.probeMilliseconds) { [self] result in
             isProbing = false
             guard case .success = result, timer.isSet else { return }
-            let wasUnreachable = view.liveness.verdict.isUnreachable(leader)
+            let wasUnreachable = isDoubted && view.liveness.verdict.isUnreachable(leader)
             noteReached()
             if wasUnreachable { recovered() }
         }

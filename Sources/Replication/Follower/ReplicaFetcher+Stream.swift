@@ -70,7 +70,9 @@ extension ReplicaFetcher {
         responseCount += 1
         lastStreamed = now
         // Records also arrive while no request gets through.
-        if exchange(&lastApplied, with: number) != number { reach.noteResponse() }
+        if exchange(&lastApplied, with: number) != number {
+            reach.noteResponse(isRefusal: response.errorCode != 0)
+        }
         guard accepts(response, inOpenSession: true) else { return retryLink() }
         var awaitsFlush = false
         forEachCurrent(in: response, to: number) { data, one, told in

@@ -117,6 +117,7 @@ final class ReplicaFetcher {
     /// The number of the last request that a stream's leader is known to have.
     var lastApplied = 0
     private var linkBackoff = Backoff(delays)
+    private(set) var isRetryDue = false
 
     var now: MonotonicTime { scope.loop.now }
     /// A large response is still arriving.
@@ -162,7 +163,7 @@ final class ReplicaFetcher {
         reach.watch { [self] in
             !followed.isEmpty
         } isWaiting: { [self] in
-            session.isStreaming || requestsInFlight > 0
+            session.isStreaming || requestsInFlight > 0 || isRetryDue
         } idleFetch: { [self] in
             idleFetch()
         } recovered: { [self] in
@@ -231,7 +232,7 @@ final class ReplicaFetcher {
     }
 
     private func fetch() {
-        isFetchOwed = false
+        (isFetchOwed, isRetryDue) = (false, false)
         if followed.isEmpty { return session.reset() }
         guard let link = currentLink() else { return retryLink() }
         guard let (number, request) = nextRequest() else { return }
@@ -346,7 +347,7 @@ final class ReplicaFetcher {
     /// Returns false if the leader refuses the whole request.
     private func handle(_ response: FetchResponse, to request: FetchRequest, _ number: Int) -> Bool
     {
-        reach.noteResponse()
+        reach.noteResponse(isRefusal: response.errorCode != 0)
         guard accepts(response, inOpenSession: request.sessionEpoch > 0) else { return false }
         if response.errorCode != 0 { return true }
         session.answered(request, with: response)
@@ -584,7 +585,10 @@ final class ReplicaFetcher {
 
     // MARK: Timers
 
-    func retryLink() { fetchSoon(at: now.adding(milliseconds: linkBackoff.next())) }
+    func retryLink() {
+        isRetryDue = true
+        fetchSoon(at: now.adding(milliseconds: linkBackoff.next()))
+    }
 
     func fetchSoon(at time: MonotonicTime) {
         if let due = nextFetch.deadline, due <= time { return }

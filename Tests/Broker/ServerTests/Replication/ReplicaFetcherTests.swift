@@ -161,6 +161,30 @@ final class ReplicaFetcherTests {
         try eventually { !other.isAnotherStalled }
     }
 
+    @Test("counts as stalled while the leader refuses all its requests")
+    func refused() throws {
+        let other = FetcherPlace(1, in: team)
+        var refusal = FetchResponse()
+        refusal.errorCode = ErrorCode.clusterAuthorizationFailed.rawValue
+        try follow(in: 6)
+        for _ in 0..<2 {
+            try leader.next(FetchRequest.self).call.answer(refusal)
+            try eventually { isRetryDue }
+            clock.advance(milliseconds: 1001)
+            network.loops[0].settle()
+        }
+        #expect(other.isAnotherStalled)
+        try answerFetch()
+        try eventually { !other.isAnotherStalled }
+    }
+
+    private var isRetryDue: Bool {
+        let result = Atomic(false)
+        fetcher.execute { result.store($0.isRetryDue, ordering: .relaxed) }
+        network.loops[0].settle()
+        return result.load(ordering: .relaxed)
+    }
+
     @Test("does not tell the next leader of records that it is truncating")
     func duringTruncation() throws {
         _ = try lone.partition.append(batch(["x"]), acks: 1, now: clock.wall())
