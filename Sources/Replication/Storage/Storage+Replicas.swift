@@ -132,12 +132,20 @@ extension Storage {
                         + "topic's id is \(replica.topicID): its files are kept in \(path); "
                         + "remove them if the records are not needed")
             }
-            try epochNotes(of: home).withdraw([replica.partition])
+            try withdrawPromises(for: [replica.partition], in: home)
             return try home.createLog(
                 replica.partition, topicID: replica.topicID, configuration: replica.configuration)
         } catch {
             throw .log(error)
         }
+    }
+
+    /// What was promised of an earlier log does not hold for a new one, or for one without its end.
+    private func withdrawPromises(for ids: [TopicPartition], in directory: LogDirectory)
+        throws(LogError)
+    {
+        withdrawSynced(ids)
+        try epochNotes(of: directory).withdraw(ids)
     }
 
     /// Where the log of a replica without one is to be.
@@ -180,7 +188,7 @@ extension Storage {
         }
         for (directory, share) in zip(directories, shares) where !share.isEmpty {
             do throws(LogError) {
-                try epochNotes(of: directory).withdraw(share.map(\.partition))
+                try withdrawPromises(for: share.map(\.partition), in: directory)
                 _ = try directory.createLogs(share)
             } catch {
                 world.log(
@@ -211,8 +219,7 @@ extension Storage {
             circumstances.hasWaited = hasWaited
             let step = RefillPlan(.lostEnd, circumstances).step
             if step != .wait {
-                withdrawSynced([id])
-                guard (try? epochNotes(of: directory).withdraw([id])) != nil else { return true }
+                guard (try? withdrawPromises(for: [id], in: directory)) != nil else { return true }
             }
             // A log whose files are back need not wait. The log says why it cannot be used.
             try? log.reopen(
