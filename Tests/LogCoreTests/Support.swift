@@ -95,6 +95,9 @@ final class ManualClock: Clock {
     }
     func wall() -> Timestamp { Timestamp(milliseconds.load(ordering: .relaxed)) }
     func advance(by amount: Int64) { milliseconds.add(amount, ordering: .relaxed) }
+
+    let lingers = Atomic(0)
+    func linger(nanoseconds _: Int) { lingers.add(1, ordering: .relaxed) }
 }
 
 /// Keeps what was logged.

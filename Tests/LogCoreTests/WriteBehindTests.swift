@@ -22,6 +22,21 @@ import Testing
         #expect(test.scene.faults.syncs.load(ordering: .relaxed) == syncs)
     }
 
+    @Test(
+        "a burst is held back, unless writers of any log have waited for a sync lately",
+        arguments: [9000, 10_000])
+    func burst(millisecondsSinceSync: Int64) throws {
+        let test = try PageCacheScene()
+        let other = try test.createLog(1)
+        try test.append(1, to: other)
+        try other.commit(upTo: Offset(1))
+        test.scene.clock.advance(by: millisecondsSinceSync)
+        try test.append(8)
+        let lingers = test.scene.clock.lingers.load(ordering: .relaxed)
+        #expect(lingers == (millisecondsSinceSync < 10_000 ? 0 : 1))
+        #expect(!test.cache.written.isEmpty)
+    }
+
     @Test("many small logs share a step")
     func manyLogs() throws {
         let test = try PageCacheScene()

@@ -31,6 +31,8 @@ package struct MemoryShares: Sendable {
     package let producers: Int
     /// Archived records that consumers are reading. Those that are being uploaded take as much.
     package let archives: Int
+    /// Not the process's own: pages of a burst that wait for their write-back.
+    package let unwritten: Int
     /// Not bytes: things that one request may name. Each takes up to 700 bytes until it is answered.
     package let elements: Int
     /// Not bytes: connections in a handshake or a login. Each takes up to 200 KB.
@@ -50,6 +52,7 @@ package struct MemoryShares: Sendable {
         abandoned = min(memory / 16, 64 << 20)
         producers = memory / 8
         archives = memory / 8
+        unwritten = memory / 8
         elements = min(max(memory / 4096, 30_000), AnswerRules.elementLimit)
         strangers = min(max(memory >> 20, 128), 4096)
     }

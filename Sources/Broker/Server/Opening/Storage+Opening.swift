@@ -21,8 +21,7 @@ extension Storage {
         _ security: NodeSecurity, _ interruption: StartInterruption = StartInterruption(),
         memory: MemoryShares? = nil, zooKeeper: ZooKeeperNode? = nil
     ) throws(StartError) -> (Storage, clusterID: String) {
-        var opening = StorageOpening(configuration: configuration, world: world)
-        opening.producerBytes = memory?.producers ?? .max
+        var opening = StorageOpening(configuration: configuration, world: world, memory: memory)
         let search = ClusterSearch(
             configuration: configuration, world: world, network: network, security: security,
             interruption: interruption, zooKeeper: zooKeeper)
@@ -44,11 +43,12 @@ extension Storage {
 private struct StorageOpening {
     let configuration: BrokerConfiguration
     let world: World
-    var producerBytes = Int.max
+    let memory: MemoryShares?
     private(set) var directories: [LogDirectory] = []
     private var unusable: [(path: String, error: LogError)] = []
 
-    init(configuration: BrokerConfiguration, world: World) {
+    init(configuration: BrokerConfiguration, world: World, memory: MemoryShares?) {
+        self.memory = memory
         self.configuration = configuration
         self.world = world
     }
@@ -120,16 +120,19 @@ private struct StorageOpening {
     private func open(_ path: String) throws(LogError) -> LogDirectory {
         let lines = RecoveryLines(path: path, world: world)
         let values = configuration.layers.values
+        let count = configuration.partitionDirectories.count
         let directory = try LogDirectory.open(
             path, world: world, defaults: .unclaimed,
             // A quarter of the process' descriptors for logs, the rest for connections.
-            openFiles: world.files.descriptorLimit / 4 / configuration.partitionDirectories.count,
-            producerBytes: producerBytes / configuration.partitionDirectories.count,
+            openFiles: world.files.descriptorLimit / 4 / count,
+            producerBytes: (memory?.producers ?? .max) / count,
             hooks: StoreDirectory.hooks,
             keepsInventory: configuration.roles.contains(.broker),
             neighbors: configuration.partitionDirectories.filter { $0 != path },
             pageCache: values.bool("log.page.cache.management.enable")
-                ? PageCacheSizes(step: values.int("internal.log.page.cache.step.bytes")) : nil,
+                ? PageCacheSizes(
+                    step: values.int("internal.log.page.cache.step.bytes"),
+                    unwritten: (memory?.unwritten ?? .max) / count) : nil,
             configuration: { $0 == MetadataLog.partition ? Storage.metadataConfiguration : nil },
             progress: { lines.note($0) })
         do throws(LogStoreError) {

@@ -7,14 +7,16 @@ package struct PageCacheSizes: Sendable {
     let step: Int
     /// A segment joins the write-back each time it has grown by this much.
     let piece: Int
+    /// During a burst that nobody syncs, write-back waits until so many bytes have gathered.
+    let burst: Int
 
-    package init(step: Int) {
+    /// - Parameter unwritten: the most memory that a burst may fill before write-back starts.
+    package init(step: Int, unwritten: Int = .max) {
         self.step = max(step, 8)
         piece = self.step / 8
+        burst = min(64 * self.step, unwritten)
     }
 
-    /// During a burst that nobody syncs, write-back waits until so many bytes have gathered.
-    var burst: Int { 64 * step }
     /// The end of its log that a follower keeps, for the readers that come if it becomes the leader.
     var tail: Int { 4 * step }
     /// The largest unit in which the kernel caches a file. It frees only whole units.

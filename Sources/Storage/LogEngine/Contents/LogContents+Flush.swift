@@ -23,7 +23,7 @@ extension LogContents {
         _ depth: CommitDepth, descriptors: Int, defersEpochs: Bool
     ) throws(LogError) -> FlushPlan? {
         let shortage = try writeAborted()
-        if depth == .everything { try writeIndexesIfRoom() } else { demand.isSynced = true }
+        if depth == .everything { try writeIndexesIfRoom() } else { noteSync() }
         let hasNewEpochs = epochs.isDirty(logEnd: endOffset)
         // What one commit has left for a flush, the next ones leave too.
         let isRecordsOnly =

@@ -7,8 +7,6 @@ struct PageDemand: Sendable {
 
     /// The last append copied a leader's batches.
     var isCopy = false
-    /// Writers have waited for a sync of the log.
-    var isSynced = false
     /// Records have been read since the active segment last grew by a piece.
     fileprivate var wasRead = false
     /// Pages may be waiting to be freed.
@@ -31,6 +29,12 @@ extension LogContents {
         // The page at the end is still being appended to.
         let finished = start - start % piece..<size - size % piece
         if !finished.isEmpty { writeBehind(finished, configuration) }
+    }
+
+    /// Writers wait for a sync of the log. That of the metadata log has rounds of its own.
+    func noteSync() {
+        guard partition.topic != PartitionDirectoryName.metadataTopic else { return }
+        context.pageCache?.writeBehind.noteSync(at: context.world.clock.monotonic())
     }
 
     /// A reader has got records. Pages that it is about to check must not be freed afterwards.
@@ -62,8 +66,7 @@ extension LogContents {
         demand.settledEnd = keepsAll ? activeBase : min(demand.settledEnd ?? activeBase, activeBase)
         if keepsAll {
             let path = segments[activeIndex].path(.log)
-            return cache.writeBehind.add(
-                finished, of: path, unneededEnd: 0, isSynced: demand.isSynced, context)
+            return cache.writeBehind.add(finished, of: path, unneededEnd: 0, context)
         }
         giveUpPages(beforeLast: cache.sizes.tail, finished, cache.writeBehind)
     }
@@ -85,7 +88,7 @@ extension LogContents {
             segments[index].trusted.forget(0..<unneededEnd)
             writeBehind.add(
                 index == activeIndex ? finished : 0..<0, of: segments[index].path(.log),
-                unneededEnd: unneededEnd, isSynced: demand.isSynced, context)
+                unneededEnd: unneededEnd, context)
         }
         if let settledEnd { demand.settledEnd = settledEnd }
     }

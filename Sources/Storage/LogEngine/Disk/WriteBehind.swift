@@ -1,13 +1,14 @@
 internal import ApusPrimitives
+internal import Synchronization
 
 /// Writes the growing segments of one directory back steadily, and frees the pages that their logs give up.
 /// Left to itself, the kernel gathers gigabytes, and each small sync then waits for them.
 ///
 /// States: *gathering* less than a step; *running*, with one job on the lane `writeBack`; *stopped*.
 /// Inputs: a range of a segment is complete; a segment's first bytes are no longer needed; a log has a reader again;
-/// the stop.
-/// Effects: each round writes back one step, waits for it, and then frees pages. Segments take turns. During a burst of logs
-/// that are not synced, rounds wait for a pause or a large backlog, because a busy disk would slow the appends.
+/// writers wait for a sync; the stop.
+/// Effects: each round writes back one step, waits for it, and then frees pages. Segments take turns. During a burst in a directory
+/// where no writer waits for syncs, rounds wait for a pause or a large backlog, because a busy disk would slow the appends.
 ///
 /// Nothing here counts as a sync, and no append waits for it. If the disk is slower than the appends, the
 /// backlog grows and the kernel's own limits apply. A failed write-back takes the directory offline.
@@ -31,7 +32,7 @@ final class WriteBehind: Sendable {
         var turns = Queue<String>()
         /// The sum of all `unwritten` ranges.
         var backlog = 0
-        /// The last range came from a log that is not synced, and after the last look at this.
+        /// A range has come since the last look at this.
         var isBursting = false
     }
 
@@ -40,23 +41,23 @@ final class WriteBehind: Sendable {
     private static let filesInRound = 8
 
     private static let pauseNanoseconds = 50_000_000
+    /// For so long after a sync, the next one is expected. Consumers commit every five seconds.
+    private static let syncingMilliseconds: Int64 = 10_000
 
     private let step: Int
     private let burst: Int
     private let state = Guarded(State())
+    private let syncingUntil = Atomic(Int64.min)
 
     init(_ sizes: PageCacheSizes) { (step, burst) = (sizes.step, sizes.burst) }
 
     /// Nothing more will be written to this range of the file.
     ///
     /// - Parameter unneededEnd: replaces an earlier value, so 0 keeps the pages that were not freed yet.
-    func add(
-        _ range: Range<Int>, of path: String, unneededEnd: Int, isSynced: Bool,
-        _ context: DirectoryContext
-    ) {
+    func add(_ range: Range<Int>, of path: String, unneededEnd: Int, _ context: DirectoryContext) {
         let starts = state.withLock { state in
             if state.phase == .stopped { return false }
-            state.isBursting = !isSynced
+            state.isBursting = true
             if state.work[path] == nil {
                 if state.work.count >= Self.fileLimit { return start(&state) }
                 state.turns.append(path)
@@ -70,6 +71,12 @@ final class WriteBehind: Sendable {
             return start(&state)
         }
         if starts { submit(context) }
+    }
+
+    /// Writers wait for a sync. Nothing is held back then, because they would wait for the flush of a backlog too.
+    func noteSync(at now: MonotonicTime) {
+        syncingUntil.store(
+            now.adding(milliseconds: Self.syncingMilliseconds).nanoseconds, ordering: .relaxed)
     }
 
     /// Frees no more pages of the files in this directory, until `add` gives them up again.
@@ -115,7 +122,9 @@ final class WriteBehind: Sendable {
 
     /// Takes at most a step out of the backlog. Returns nil, and ends the job, if less than that waits.
     private func nextRound(_ clock: any Clock) -> [(path: String, work: Work)]? {
-        while state.withLock({ exchange(&$0.isBursting, with: false) && $0.backlog < burst }) {
+        while clock.monotonic().nanoseconds >= syncingUntil.load(ordering: .relaxed),
+            state.withLock({ exchange(&$0.isBursting, with: false) && $0.backlog < burst })
+        {
             clock.linger(nanoseconds: Self.pauseNanoseconds)
         }
         return state.withLock { state in
