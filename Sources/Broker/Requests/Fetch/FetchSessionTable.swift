@@ -185,7 +185,11 @@ struct FetchSessionTable: Sendable {
     }
 
     private mutating func makeRoom(now: MonotonicTime) -> Bool {
-        if sessions.count + elsewhere.sessions < limit { return true }
+        sessions.count + elsewhere.sessions < limit || evictIdle(now: now)
+    }
+
+    /// Closes the session that was unused longest, if it has been idle for long enough.
+    mutating func evictIdle(now: MonotonicTime) -> Bool {
         // Ties go to the lower id, so that the choice does not hang on the table's order.
         let oldest = sessions.lazy.map { (lastUsed: $0.value.lastUsed, key: $0.key) }.min {
             ($0.lastUsed, $0.key) < ($1.lastUsed, $1.key)

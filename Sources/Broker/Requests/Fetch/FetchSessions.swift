@@ -63,9 +63,17 @@ final class FetchSessions: Sendable {
             table = loops[loop].table
         }
         let random = Int(world.random.next() >> 34) + loops.count
-        return try table.begin(
-            session: id, epoch: epoch, changed: changed, forgotten: request.forgotten,
-            newID: Int32(random - random % loops.count + loop), now: world.clock.monotonic())
+        let (newID, now) = (Int32(random - random % loops.count + loop), world.clock.monotonic())
+        func begin() throws(Refusal) -> FetchPlan {
+            try table.begin(
+                session: id, epoch: epoch, changed: changed, forgotten: request.forgotten,
+                newID: newID, now: now)
+        }
+        let plan = try begin()
+        guard plan.session == 0, !changed.isEmpty else { return plan }
+        // Sessions that their clients have left may lie in the tables of other loops.
+        return loops.contains { $0.table !== table && $0.table.evictIdle(now: now) }
+            ? try begin() : plan
     }
 
     /// The plan of a consumer's request in its connection's implicit session; nil if it has to do without one.

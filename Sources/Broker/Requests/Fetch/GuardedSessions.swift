@@ -40,12 +40,10 @@ final class GuardedSessions: Sendable {
         return value
     }
 
-    /// As `FetchSessionTable.begin`.
-    func begin(
-        session id: Int32, epoch: Int32, changed: [FetchTarget], forgotten: [FetchTarget],
-        newID: Int32, now: MonotonicTime
-    ) throws(Refusal) -> FetchPlan {
-        var plan = try change { table -> Result<FetchPlan, Refusal> in
+    /// The same for a change that may open, close or resize sessions.
+    private func changeTotals<Value: Sendable>(_ body: (inout FetchSessionTable) -> Value) -> Value
+    {
+        change { table in
             let (sessions, targets) = (table.count, table.targetCount)
             table.elsewhere = (
                 takesSlots ? totals.sessions.load(ordering: .relaxed) - sessions : 0,
@@ -59,7 +57,20 @@ final class GuardedSessions: Sendable {
                     totals.targets.add(table.targetCount - targets, ordering: .relaxed)
                 }
             }
-            return Result { () throws(Refusal) in
+            return body(&table)
+        }
+    }
+
+    /// As `FetchSessionTable.evictIdle`.
+    func evictIdle(now: MonotonicTime) -> Bool { changeTotals { $0.evictIdle(now: now) } }
+
+    /// As `FetchSessionTable.begin`.
+    func begin(
+        session id: Int32, epoch: Int32, changed: [FetchTarget], forgotten: [FetchTarget],
+        newID: Int32, now: MonotonicTime
+    ) throws(Refusal) -> FetchPlan {
+        var plan = try changeTotals { table -> Result<FetchPlan, Refusal> in
+            Result { () throws(Refusal) in
                 try table.begin(
                     session: id, epoch: epoch, changed: changed, forgotten: forgotten, newID: newID,
                     now: now)

@@ -65,6 +65,22 @@ struct FetchSessionTests {
         #expect(second.responses.count == 1)
     }
 
+    @Test("an idle session gives way to a newcomer on another loop")
+    func evictionAcrossLoops() throws {
+        let clock = MovableClock(isFrozen: true)
+        let world = World(
+            clock: clock, random: PosixRandom(), files: PosixFileSystem(),
+            background: BackgroundThreads(), log: CollectedLog())
+        let sessions = FetchSessions(limit: 1, loops: 2) { _, _ in }
+        var request = fetchRequest("t", from: 0)
+        request.sessionEpoch = 0
+        #expect(try sessions.begin(request, onLoop: 0, world: world).session != 0)
+        #expect(try sessions.begin(request, onLoop: 1, world: world).session == 0)
+        clock.advance(milliseconds: 120_000)
+        #expect(try sessions.begin(request, onLoop: 1, world: world).session != 0)
+        #expect(try sessions.begin(request, onLoop: 0, world: world).session == 0)
+    }
+
     private func target(_ partition: Int32, from offset: Int64 = 0) -> FetchTarget {
         FetchTarget(
             topic: "t", topicID: .zero, partition: partition, fetchOffset: Offset(offset),

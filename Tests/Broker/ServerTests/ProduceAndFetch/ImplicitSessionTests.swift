@@ -6,6 +6,7 @@ import Testing
 
 @testable import ApusReplication
 @testable import ApusRequests
+@testable import ApusServer
 @testable import ApusSettings
 
 /// A consumer without a session, at a broker that only serves fetches. Each topic has one partition.
