@@ -302,8 +302,9 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
     ///
     /// - Parameter topics: nil for all.
     func updateDurability(of topics: [String]? = nil) {
-        _ = try? carryOut { machine, _ in machine.implyMinimums(for: topics) }
+        let implied: Void? = try? carryOut { machine, _ in machine.implyMinimums(for: topics) }
         let lines = try? carryOut { machine, _ in machine.syncInternalTopics(after: topics) }
+        if topics != nil, implied == nil || lines == nil { state.upkeep?.scheduleCheck() }
         for line in lines ?? [] { world.log(.info, line) }
     }
 
