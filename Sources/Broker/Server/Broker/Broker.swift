@@ -133,19 +133,16 @@ package final class Broker: Sendable {
             configuration, epoch: epoch, storage: storage, cluster: member, network: peers,
             traffic: metrics?.meters.traffic, bucket: bucket?.access,
             willServe: { [storage] in storage.noteAdoptions($0) })
-        self.partitions = partitions
         damage = DamageWatch(
             configuration, storage: storage, view: partitions.view, network: peers,
             meter: metrics?.meters.damage)
         let coordinators = Coordinators(
             configuration, view: partitions.view, network: peers, world: world,
             controller: member.channel, memory: memory, damage: damage)
-        self.coordinators = coordinators
         let checks = ReadChecks(damage: damage, world: world)
         let shares = ShareLeader(
             view: partitions.view, coordinators: coordinators, checks: checks, damage: damage,
             world: world)
-        self.shares = shares
         let compaction = Compaction(
             storage: storage, view: partitions.view, loop: network.loops[0],
             configuration: configuration.cleaner)
@@ -226,11 +223,9 @@ package final class Broker: Sendable {
         listeners = zip(configuration.listeners, bound).map { listener, bound in
             ListenerAddress(name: listener.name, host: listener.host, port: bound.endpoint.port)
         }
-        self.network = network
-        self.storage = storage
-        self.epoch = epoch
-        self.member = member
-        self.compaction = compaction
+        (self.network, self.storage, self.epoch, self.member) = (network, storage, epoch, member)
+        (self.partitions, self.coordinators) = (partitions, coordinators)
+        (self.shares, self.compaction) = (shares, compaction)
         (self.metrics, self.bucket) = (metrics, bucket)
     }
 
