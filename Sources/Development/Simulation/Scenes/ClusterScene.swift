@@ -59,7 +59,7 @@ final class ClusterScene: ClientScene {
         let directories = Array(Self.allDirectories.prefix(isInterleaved ? 1 + random.below(2) : 1))
         let overrides = ["log.dirs=" + directories.joined(separator: ",")] + overrides
         (self.pauses, self.directories, self.overrides) = (pauses, directories, overrides)
-        self.streaming = sabotage.needsPairedFetches ? .off : streaming
+        self.streaming = sabotage.needsPairedFetches ? StreamingMix(.off) : streaming
         var nodes: [SimulatedNode] = []
         for id in 1...count {
             nodes.append(
