@@ -22,7 +22,9 @@ struct ControlLoop: Sendable {
         let scope = Scope(on: cluster.loop)
         self.scope = scope
         fetchers = LoopBound(
-            FetcherSet(node: node, epoch: epoch, view: view, network: network, world: world),
+            FetcherSet(
+                node: node, epoch: epoch, view: view, network: network, loop: scope.loop,
+                world: world),
             on: scope.loop)
         reports = LoopBound(
             DirectoryReports(node: node, epoch: epoch, cluster: cluster, scope: scope),

@@ -5,7 +5,8 @@ internal import ApusSettings
 /// The fetchers of a broker: up to `num.replica.fetchers` for each broker that leads a partition that it follows. The
 /// control loop owns the set, and the fetchers take turns on the client loops.
 ///
-/// A partition goes to the fetcher of its leader that has the fewest, and stays there while that broker leads it.
+/// A partition goes to the fetcher of its leader that has the fewest, and stays there while that broker leads it. If that
+/// fetcher is left behind (`FetcherPlace`), it goes on to one that the leader serves.
 final class FetcherSet {
     private struct FetcherID: Hashable, Comparable {
         let leader: BrokerID
@@ -16,18 +17,23 @@ final class FetcherSet {
         }
     }
 
+    private typealias Moves = [FetcherID: (
+        joining: [ReplicaFetcher.Copy], leaving: [TopicPartition]
+    )]
+
     private let node: BrokerID
     private let epoch: BrokerEpoch
     private let view: CurrentView
     private let network: PeerNetwork
     private let world: World
+    private let loop: any JobLoop
     /// For each leader.
     private let fetcherCount: Int
     private var followed: [TopicPartition: (leader: FollowedLeader, by: FetcherID)] = [:]
     private var fetchers: [FetcherID: LoopBound<ReplicaFetcher>] = [:]
     private var teams: [BrokerID: FetcherPlace.Team] = [:]
-    /// How many partitions each fetcher of a leader has.
-    private var loads: [BrokerID: [Int]] = [:]
+    /// How many partitions each fetcher has.
+    private var loads: [FetcherID: Int] = [:]
     private var paused: Set<TopicPartition> = []
 
     /// Sorted, so that a simulated run can be repeated.
@@ -35,8 +41,11 @@ final class FetcherSet {
         fetchers.sorted { $0.key < $1.key }.map(\.value)
     }
 
-    init(node: BrokerID, epoch: BrokerEpoch, view: CurrentView, network: PeerNetwork, world: World)
-    {
+    init(
+        node: BrokerID, epoch: BrokerEpoch, view: CurrentView, network: PeerNetwork,
+        loop: any JobLoop, world: World
+    ) {
+        self.loop = loop
         self.node = node
         self.epoch = epoch
         self.view = view
@@ -50,35 +59,59 @@ final class FetcherSet {
     ///   - partitions: those that are new or have changed, with the leaders that they follow.
     ///   - removed: those that this broker no longer has.
     func update(_ partitions: [(Partition, FollowedLeader?)], removed: [TopicPartition]) {
-        var leaving: [FetcherID: [TopicPartition]] = [:]
-        var joining: [FetcherID: [(Partition, ReplicaGeneration)]] = [:]
-        func leave(_ id: TopicPartition) -> FetcherID? {
-            guard let old = followed.removeValue(forKey: id)?.by else { return nil }
-            leaving[old, default: []].append(id)
-            loads[old.leader]?[old.number] -= 1
-            return old
-        }
-        for id in removed { _ = leave(id) }
+        var moves = Moves()
+        for id in removed { leave(id, &moves) }
         for (partition, new) in partitions where new != followed[partition.id]?.leader {
-            let old = leave(partition.id)
+            let old = leave(partition.id, &moves)
             guard let new else { continue }
-            let next = assign(to: new.id, preferring: old)
-            followed[partition.id] = (new, next)
-            joining[next, default: []].append((partition, new.generation))
+            let number = old?.leader == new.id ? old?.number : emptiest(of: new.id) { _ in true }
+            join(partition, following: new, by: number ?? 0, &moves)
         }
-        for id in Set(leaving.keys).union(joining.keys).sorted() {
-            let (new, old) = (joining[id] ?? [], leaving[id] ?? [])
-            fetcher(id).execute { $0.update(following: new, leaving: old) }
-        }
+        carryOut(moves)
     }
 
-    private func assign(to leader: BrokerID, preferring old: FetcherID?) -> FetcherID {
-        var counts = loads.removeValue(forKey: leader) ?? Array(repeating: 0, count: fetcherCount)
-        let number =
-            old?.leader == leader ? old?.number : counts.indices.min { counts[$0] < counts[$1] }
-        counts[number ?? 0] += 1
-        loads[leader] = counts
-        return FetcherID(leader: leader, number: number ?? 0)
+    /// A fetcher has left these partitions. What has changed meanwhile has its fetcher already.
+    private func reassign(_ copies: [ReplicaFetcher.Copy], from old: FetcherID) {
+        var moves = Moves()
+        for (partition, generation) in copies {
+            let leader = FollowedLeader(id: old.leader, generation: generation)
+            guard let known = followed[partition.id], known.leader == leader, known.by == old,
+                let team = teams[old.leader]
+            else { continue }
+            leave(partition.id, &moves)
+            let number = emptiest(of: old.leader, where: team.isServed) ?? old.number
+            join(partition, following: leader, by: number, &moves)
+        }
+        carryOut(moves)
+    }
+
+    private func emptiest(of leader: BrokerID, where isFit: (Int) -> Bool) -> Int? {
+        (0..<fetcherCount).filter(isFit).map { FetcherID(leader: leader, number: $0) }
+            .min { loads[$0, default: 0] < loads[$1, default: 0] }?.number
+    }
+
+    @discardableResult private func leave(_ id: TopicPartition, _ moves: inout Moves) -> FetcherID?
+    {
+        guard let old = followed.removeValue(forKey: id)?.by else { return nil }
+        moves[old, default: ([], [])].leaving.append(id)
+        loads[old, default: 0] -= 1
+        return old
+    }
+
+    private func join(
+        _ partition: Partition, following leader: FollowedLeader, by number: Int,
+        _ moves: inout Moves
+    ) {
+        let new = FetcherID(leader: leader.id, number: number)
+        followed[partition.id] = (leader, new)
+        moves[new, default: ([], [])].joining.append((partition, leader.generation))
+        loads[new, default: 0] += 1
+    }
+
+    private func carryOut(_ moves: Moves) {
+        for (id, move) in moves.sorted(by: { $0.key < $1.key }) {
+            fetcher(id).execute { $0.update(following: move.joining, leaving: move.leaving) }
+        }
     }
 
     private func fetcher(_ id: FetcherID) -> LoopBound<ReplicaFetcher> {
@@ -87,11 +120,13 @@ final class FetcherSet {
         let loop = network.loops[network.loops.count - 1 - fetchers.count % network.loops.count]
         let team = teams[id.leader] ?? FetcherPlace.Team(size: fetcherCount)
         teams[id.leader] = team
+        let set = LoopBound(self, alreadyOn: self.loop)
         let fetcher = LoopBound(
             ReplicaFetcher(
                 from: id.leader, to: FetchingFollower(id: node, brokerEpoch: epoch),
                 at: FetcherPlace(id.number, in: team), view: view, network: network, loop: loop,
-                world: world), on: loop)
+                world: world
+            ) { copies in set.execute { $0.reassign(copies, from: id) } }, on: loop)
         fetchers[id] = fetcher
         if !paused.isEmpty { fetcher.execute { [paused] in $0.pause(paused) } }
         return fetcher

@@ -14,6 +14,8 @@ internal import ApusWireProtocol
 /// For its fetcher's loop only.
 final class LeaderReach {
     private static let probeMilliseconds: Int64 = 2000
+    /// A fault of the whole link may show in one fetcher more than a tick before another, and so may its end.
+    private static let handoverTicks = 3
 
     private let leader: BrokerID
     private let view: CurrentView
@@ -23,7 +25,10 @@ final class LeaderReach {
     private(set) var place: FetcherPlace
     /// To the fetcher or to a probe, since the last tick.
     private var hasResponded = true
-    private var hasServedFetcher = true
+    /// Since the fetcher was served, or began.
+    private var unservedTicks = 0
+    /// In a row.
+    private var ticksLeftBehind = 0
     private var isDoubted = false
     private var isProbing = false
 
@@ -43,19 +48,31 @@ final class LeaderReach {
     ///   - isWaiting: whether the fetcher expects a response, or is to try again after a failure.
     ///   - idleFetch: the empty Fetch, if one is due.
     ///   - recovered: called when a probe finds an unreachable broker again.
+    ///   - leftBehind: called while the fetcher is stalled, and the leader serves another.
     func watch(
         while isFollowed: @escaping () -> Bool, isWaiting: @escaping () -> Bool,
         idleFetch: @escaping () -> FetchRequest?,
-        recovered: @escaping () -> Void
+        recovered: @escaping () -> Void, leftBehind: @escaping () -> Void
     ) {
         if timer.isSet { return }
         timer.set(after: HealingLimits.tickMilliseconds) { [self] in
-            guard isFollowed() || isDoubted else { return noteResponse() }
-            place.note(isStalled: !exchange(&hasServedFetcher, with: false) && isWaiting())
+            guard isFollowed() || isDoubted else { return rest() }
+            unservedTicks += 1
+            if unservedTicks > 1 { place.note(isFollowed() && isWaiting() ? .stalled : .none) }
+            ticksLeftBehind = place.isLeftBehind ? ticksLeftBehind + 1 : 0
+            if ticksLeftBehind >= Self.handoverTicks { leftBehind() }
             tick(idleFetch, recovered)
             watch(
-                while: isFollowed, isWaiting: isWaiting, idleFetch: idleFetch, recovered: recovered)
+                while: isFollowed, isWaiting: isWaiting, idleFetch: idleFetch, recovered: recovered,
+                leftBehind: leftBehind)
         }
+    }
+
+    /// The fetcher has no reason to doubt the leader, and none to count as served.
+    func rest() {
+        noteReached()
+        unservedTicks = 0
+        place.note(.none)
     }
 
     /// The fetcher has received a response.
@@ -64,8 +81,8 @@ final class LeaderReach {
     @inline(__always) func noteResponse(isRefusal: Bool = false) {
         noteReached()
         if isRefusal { return }
-        hasServedFetcher = true
-        place.note(isStalled: false)
+        unservedTicks = 0
+        place.note(.served)
     }
 
     @inline(__always) private func noteReached() {
@@ -77,7 +94,7 @@ final class LeaderReach {
     func stop() { probes.close() }
 
     private func tick(_ idleFetch: () -> FetchRequest?, _ recovered: @escaping () -> Void) {
-        guard view.now.image.broker(leader)?.isFenced == false else { return noteResponse() }
+        guard view.now.image.broker(leader)?.isFenced == false else { return rest() }
         let (old, new) = view.liveness.observe(
             .leaderTick(
                 leader, fetcher: place.number, hasResponded: exchange(&hasResponded, with: false)))

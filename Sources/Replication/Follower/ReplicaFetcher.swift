@@ -22,6 +22,7 @@ internal import ApusWireProtocol
 /// in, and only at its log's end.
 final class ReplicaFetcher {
     typealias Position = LeaderSession.Position
+    typealias Copy = (partition: Partition, generation: ReplicaGeneration)
 
     enum Phase: Equatable {
         case fetching
@@ -80,9 +81,9 @@ final class ReplicaFetcher {
         ErrorCode.fetchSessionIdNotFound, .invalidFetchSessionEpoch, .fetchSessionTopicIdError,
     ].map(\.rawValue)
 
-    private let leader: BrokerID
-    private let own: FetchingFollower
-    private let view: CurrentView
+    let leader: BrokerID
+    let own: FetchingFollower
+    let view: CurrentView
     let peers: PeerDirectory
     let world: World
     let scope: Scope
@@ -90,6 +91,8 @@ final class ReplicaFetcher {
     let linkCheck: Alarm
     private let startCheck: Alarm
     let reach: LeaderReach
+    /// Finds another fetcher for partitions that this one has left.
+    let handOver: @Sendable ([Copy]) -> Void
 
     var followed = PlacedMap<TopicPartition, Followed>()
     var waiting = Waiting()
@@ -101,7 +104,7 @@ final class ReplicaFetcher {
     var session = LeaderSession()
     /// The address at which the session was started.
     private var sessionAddress: Endpoint?
-    private var requestsInFlight = 0
+    private(set) var requestsInFlight = 0
     /// News could not be sent, because too many requests were under way.
     private var isFetchOwed = false
     var isPostQueued = false
@@ -126,8 +129,9 @@ final class ReplicaFetcher {
     init(
         from leader: BrokerID, to own: FetchingFollower, at place: FetcherPlace = FetcherPlace(),
         view: CurrentView, network: PeerNetwork,
-        loop: any EventLoop, world: World
+        loop: any EventLoop, world: World, handOver: @escaping @Sendable ([Copy]) -> Void
     ) {
+        self.handOver = handOver
         self.leader = leader
         self.own = own
         self.view = view
@@ -149,8 +153,8 @@ final class ReplicaFetcher {
     // MARK: Inputs
 
     /// Follows partitions in their generations, and leaves others.
-    func update(following new: [(Partition, ReplicaGeneration)], leaving old: [TopicPartition]) {
-        for id in old + new.map(\.0.id) {
+    func update(following new: [Copy], leaving old: [TopicPartition]) {
+        for id in old + new.map(\.partition.id) {
             followed.removeValue(forKey: id)?.scope.end()
             session.note(id)
         }
@@ -160,16 +164,7 @@ final class ReplicaFetcher {
             if partition.mustFlushCopies { flush(one) }
         }
         if new.isEmpty { return }
-        reach.watch { [self] in
-            !followed.isEmpty
-        } isWaiting: { [self] in
-            session.isStreaming || requestsInFlight > 0 || isRetryDue
-        } idleFetch: { [self] in
-            idleFetch()
-        } recovered: { [self] in
-            // The connection may take long to notice that the link is back.
-            if !isReceiving { peers.close() }
-        }
+        watchLeader()
         linkBackoff.reset()
         if session.isStreaming { expectResponse(within: 2 * Int64(Self.maxWait)) }
         fetchSoon()
@@ -224,7 +219,7 @@ final class ReplicaFetcher {
         return (number, request)
     }
 
-    private func sign(_ request: inout FetchRequest) {
+    func sign(_ request: inout FetchRequest) {
         request.replicaId = own.id.rawValue
         request.replicaState.replicaId = own.id.rawValue
         request.replicaState.replicaEpoch = own.brokerEpoch.rawValue
@@ -252,27 +247,6 @@ final class ReplicaFetcher {
                 // The leader may hold the other request, and records would wait for its end.
                 if requestsInFlight == 0 || isFetchOwed { fetchSoon() }
             })
-    }
-
-    /// An empty Fetch that keeps the leader from taking this broker for silent, while it receives a large response or has
-    /// nothing to ask for.
-    ///
-    /// It is nil while a commit may wait for an idle fetcher, because then its silence must show. A wait for a slow disk is
-    /// not silence, because the broker judges that itself, beside its peers.
-    private func idleFetch() -> FetchRequest? {
-        if followed.isEmpty { return nil }
-        var request = FetchRequest()
-        sign(&request)
-        request.sessionEpoch = -1
-        request.isReceiving = peers.link(to: leader)?.hasReceivedPart(within: 1500) == true
-        if request.isReceiving { return request }
-        guard requestsInFlight == 0, !session.isStreaming else { return nil }
-        let (image, isSlow) = (view.now.image, view.liveness.verdict.work.hasWaitedLately)
-        let isExcused = followed.keys.allSatisfy {
-            isSlow && followed[$0]?.phase == .busy
-                || image.partition($0)?.isr.contains(own.id) != true
-        }
-        return isExcused ? request : nil
     }
 
     /// nil if the partition is not to be fetched now. It must not touch the session, which is calling.

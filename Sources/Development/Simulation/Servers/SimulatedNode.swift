@@ -434,6 +434,12 @@ final class SimulatedNode: @unchecked Sendable {
         trace?(.info, "is out of descriptors")
     }
 
+    /// It makes and accepts no new connection until `repair`. Those that it has go on.
+    func stopConnecting() {
+        run?.network.isOutOfDescriptors = true
+        trace?(.info, "cannot connect")
+    }
+
     private func setOutOfDescriptors(_ isOut: Bool) {
         run?.disk.faults.isOutOfDescriptors = isOut
         run?.network.isOutOfDescriptors = isOut

@@ -78,7 +78,8 @@ final class ReplicaFetcherTests {
             ReplicaFetcher(
                 from: BrokerID(2), to: FetchingFollower(id: BrokerID(1), brokerEpoch: .none),
                 at: FetcherPlace(0, in: team),
-                view: view, network: peers, loop: loop, world: world), on: loop)
+                view: view, network: peers, loop: loop, world: world
+            ) { _ in }, on: loop)
     }
 
     deinit {
@@ -138,11 +139,11 @@ final class ReplicaFetcherTests {
     @Test("says in its requests whether another fetcher of that leader is stalled")
     func besideStalledFetcher() throws {
         var other = FetcherPlace(1, in: team)
-        other.note(isStalled: true)
+        other.note(.stalled)
         try follow(in: 6)
         let first = try leader.next(FetchRequest.self)
         #expect(first.request.hasStalledFetcher)
-        other.note(isStalled: false)
+        other.note(.served)
         first.call.answer(FetchResponse())
         #expect(try !leader.next(FetchRequest.self).request.hasStalledFetcher)
     }
