@@ -195,7 +195,9 @@ package final class SyncedLogs: Sendable {
             state.storeCount = 0
             return Array(state.entries)
         }
-        let gone = entries.filter { directory.log($0.key)?.topicID != $0.value.topicID }
+        let gone = entries.inRepeatableOrder(by: \.key).filter {
+            directory.log($0.key)?.topicID != $0.value.topicID
+        }
         let added = entries.filter { $0.value.addition != nil }.sorted { $0.key < $1.key }
             .compactMap { id, entry in
                 directory.log(id).flatMap { $0.topicID == entry.topicID ? ($0, entry) : nil }
