@@ -56,12 +56,10 @@ final class FetchSessions: Sendable {
     {
         let (id, epoch) = (request.sessionId, request.sessionEpoch)
         let changed = FetchTarget.distinct(request.named)
-        var table = loops[Int(id.magnitude) % loops.count].table
-        if epoch == -1 || epoch == 0 {
-            if id != 0 { table.close(id) }
-            if epoch == -1 { return FetchPlan(session: 0, isIncremental: false, targets: changed) }
-            table = loops[loop].table
-        }
+        let namedLoop = Int(id.magnitude) % loops.count
+        if epoch == -1 || epoch == 0, id != 0 { loops[namedLoop].table.close(id) }
+        if epoch == -1 { return FetchPlan(session: 0, isIncremental: false, targets: changed) }
+        let table = loops[epoch == 0 ? loop : namedLoop].table
         let random = Int(world.random.next() >> 34) + loops.count
         let (newID, now) = (Int32(random - random % loops.count + loop), world.clock.monotonic())
         func begin() throws(Refusal) -> FetchPlan {
@@ -76,11 +74,11 @@ final class FetchSessions: Sendable {
             ? try begin() : plan
     }
 
-    /// The plan of a consumer's request in its connection's implicit session; nil if it has to do without one.
+    /// The plan of a consumer's request that suits an implicit session; nil if it has to do without one.
     func beginImplicit(
         _ request: FetchRequest, of connection: any Connection, onLoop loop: Int
     ) -> FetchPlan? {
-        guard ImplicitSession.suits(request), connection.loop.isCurrent, !connection.isClosed
+        guard connection.loop.isCurrent, !connection.isClosed
         else { return nil }
         let id = connection.id
         var session = loops[loop].implicit.withLock { $0[id] }

@@ -37,9 +37,10 @@ final class ImplicitSession: Sendable {
             FetchSessionTable(limit: 1, bounds: bounds), among: totals, takesSlots: false)
     }
 
-    static func suits(_ request: FetchRequest) -> Bool {
-        request.sessionEpoch == -1 && request.sessionId == 0
-            && request.topics.reduce(0) { $0 + $1.partitions.count } >= leastPartitions
+    @inline(__always) static func suits(_ request: FetchRequest) -> Bool {
+        guard request.sessionEpoch == -1, request.sessionId == 0 else { return false }
+        let topics = request.topics
+        return topics.indices.reduce(0) { $0 + topics[$1].partitions.count } >= leastPartitions
     }
 
     /// On the connection's loop. `prepare` must follow a plan, unless the connection is closed.

@@ -66,7 +66,8 @@ struct FetchHandler: RequestHandler {
         {
             return call.answer(.error(.invalidTopicException))
         }
-        if let follower = request.follower {
+        let follower = request.follower
+        if let follower {
             let loop = call.connection.loop
             // Its session is of the loop.
             if !loop.isCurrent { return loop.execute { [self] in handle(request, call) } }
@@ -78,7 +79,7 @@ struct FetchHandler: RequestHandler {
         let plan: FetchPlan
         do throws(Refusal) {
             let implicit =
-                request.follower == nil
+                follower == nil && ImplicitSession.suits(request)
                 ? sessions.beginImplicit(request, of: call.connection, onLoop: loopNumber) : nil
             plan =
                 if let implicit { implicit } else {
@@ -94,7 +95,7 @@ struct FetchHandler: RequestHandler {
             plan: plan, version: call.version, view: view, maxBytes: mostBytes,
             // No answer would ever hold more than `mostBytes`.
             minBytes: min(Int(request.minBytes), mostBytes),
-            isolation: Isolation(level: request.isolationLevel), follower: request.follower,
+            isolation: Isolation(level: request.isolationLevel), follower: follower,
             connection: call.connection.id, checks: checks, rack: request.rackId,
             isThrottled: allowance == 0)
         var outcome = FetchOutcome(
