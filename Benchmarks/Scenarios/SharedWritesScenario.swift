@@ -43,10 +43,10 @@ struct SharedWritesScenario: Scenario {
             return [
                 Figure(
                     what: "a produce of 100 bytes", unit: "shared words",
-                    ours: Double(shared.count), budget: .threshold(5)),
+                    ours: Double(shared.count), budget: .threshold(4)),
                 Figure(
                     what: "a produce of 100 bytes", unit: "writes to them",
-                    ours: Double(shared.reduce(0, +)), budget: .threshold(12)),
+                    ours: Double(shared.reduce(0, +)), budget: .threshold(8)),
             ]
         }
     }

@@ -10,7 +10,9 @@ struct PackagingTests {
     func unit(name: String) throws {
         let wanted = [
             "UMask=0027", "StateDirectoryMode=0750", "CapabilityBoundingSet=", "PrivateDevices=yes",
-            "RestrictNamespaces=yes", "SystemCallFilter=@system-service",
+            "RestrictNamespaces=yes",
+            "SystemCallFilter=@system-service"
+                + (name == "apus.service" ? " mincore cachestat" : ""),
         ]
         #expect(try Set(wanted).subtracting(lines(name)) == [])
     }
