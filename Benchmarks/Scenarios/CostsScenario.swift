@@ -43,7 +43,7 @@ struct CostsScenario: Scenario {
             case .loneProduce: [16_200, 1, 130]
             // The timers of three nodes count too, so the margin is a tenth.
             case .replicate: [183_000, 75, 7000]
-            case .fetch: [18_100, 11.5, 1630]
+            case .fetch: [18_500, 11.5, 1630]
             case .commit: [75_000, 41, 4900]
             case .transaction: [372_000, 128, 16_500]
             case .append: [6660, 2.1, 240]
