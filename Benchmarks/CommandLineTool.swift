@@ -166,7 +166,10 @@ enum CommandLineTool {
         if names.isEmpty { names = scenarios.map(\.name) }
         let command = "scripts/bench " + arguments.joined(separator: " ")
         // A whole run comes between two samples of a figure, so a spread includes slow drift.
-        let schedule = repeatElement(names, count: runs ?? (writesResults ? 3 : 1)).flatMap { $0 }
+        // Valgrind's counts do not drift, and take longest.
+        let timed = names.filter { !$0.hasSuffix("costs") }
+        let schedule =
+            names + repeatElement(timed, count: (runs ?? (writesResults ? 3 : 1)) - 1).joined()
         return measure(schedule, bench, command: writesResults ? command : nil)
     }
 

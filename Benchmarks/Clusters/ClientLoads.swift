@@ -110,7 +110,9 @@ struct ClientLoads {
     /// The milliseconds from producer to consumer of each record, at a fixed rate, in ascending order.
     ///
     /// A record's time runs from when it was due, so a broker that stalls cannot hide that by holding the producer up.
-    func delivery(rate: Int, count: Int) throws(BenchmarkFailed) -> [Double] {
+    func delivery(rate: Int, count: Int, _ settings: [String: String]) throws(BenchmarkFailed)
+        -> [Double]
+    {
         let (topic, ports) = ("delivery-\(rate)" + suffix, ports)
         try cluster.createTopic(topic, partitions: 1)
         // Both have connected by then.
@@ -125,7 +127,7 @@ struct ClientLoads {
                     return (monotonicSeconds() - due(record)) * 1000
                 }
             }
-            let producer = try RdKafka.producer(ports, topic: topic, partitions: 1, Self.prompt)
+            let producer = try RdKafka.producer(ports, topic: topic, partitions: 1, settings)
             for record in 0..<count {
                 if case let wait = due(record) - monotonicSeconds(), wait > 0 {
                     pause(seconds: wait)

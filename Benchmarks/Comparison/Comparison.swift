@@ -20,7 +20,7 @@ struct Comparison {
     /// Warming ends here at the latest, and the report says so.
     var mostWarmRounds = 20
 
-    /// One system's rounds in one run.
+    /// One system's rounds in one part of a run.
     private struct Side {
         let name: String
         let start: [Measurement]
@@ -43,12 +43,11 @@ struct Comparison {
             progress("run \(number) of \(runs)")
             return try runOnce()
         }
-        return report(
-            kafka: all.map { $0[0] }, apus: all.map { $0[1] }, client: try RdKafka.version(),
-            command: command)
+        let sides = all[0].indices.map { side in all.map { $0[side] } }
+        return report(sides, client: try RdKafka.version(), command: command)
     }
 
-    /// Kafka's side, and that of Apus.
+    /// Kafka's side and that of Apus, and then both again with quiet partitions.
     private func runOnce() throws(BenchmarkFailed) -> [Side] {
         var began = monotonicSeconds()
         return try bench.withKafka(installedIn: kafka, settings: { _ in Workloads.settings }) {
@@ -59,17 +58,24 @@ struct Comparison {
             }) {
                 (ours) throws(BenchmarkFailed) in
                 var sides = [first, try side("Apus", on: ours, startedAt: began)]
-                var workloads = [
-                    try Workloads(on: theirs, bench), try Workloads(on: ours, bench),
-                ]
-                for side in sides.indices { try warm(&sides[side], &workloads[side]) }
-                for round in 0..<bench.rounds {
-                    progress("round \(round + 1) of \(bench.rounds)")
-                    for side in round.isMultiple(of: 2) ? [0, 1] : [1, 0] {
-                        sides[side].rounds.append(try workloads[side].run())
-                    }
-                }
-                return sides
+                var workloads = [Workloads(on: theirs, bench), Workloads(on: ours, bench)]
+                try measure(&sides, &workloads)
+                var quiet = sides.map { Side(name: "With quiet partitions, " + $0.name, start: []) }
+                for side in sides.indices { try workloads[side].turnQuiet() }
+                try measure(&quiet, &workloads)
+                return sides + quiet
+            }
+        }
+    }
+
+    private func measure(_ sides: inout [Side], _ workloads: inout [Workloads])
+        throws(BenchmarkFailed)
+    {
+        for side in sides.indices { try warm(&sides[side], &workloads[side]) }
+        for round in 0..<bench.rounds {
+            progress("round \(round + 1) of \(bench.rounds)")
+            for side in round.isMultiple(of: 2) ? [0, 1] : [1, 0] {
+                sides[side].rounds.append(try workloads[side].run())
             }
         }
     }
@@ -93,7 +99,7 @@ struct Comparison {
             side.warming.append(costs.map(log).reduce(0, +) / Double(costs.count))
             let share = exp((side.warming.last ?? 0) - side.warming[0])
             progress(
-                "warming \(side.name), round \(side.warming.count): \(short(share)) of the first one's cost"
+                "\(side.name) warms, round \(side.warming.count): \(short(share)) of the first one's cost"
             )
         }
     }
@@ -110,13 +116,14 @@ struct Comparison {
 
     private func progress(_ text: String) { LimitServer.say(text) }
 
-    private func report(kafka: [Side], apus: [Side], client: String, command: String) -> String {
+    /// - Parameter sides: the runs of each side, in the order of `runOnce`.
+    private func report(_ sides: [[Side]], client: String, command: String) -> String {
         let text = """
             # Beside Apache Kafka
 
             Apus \(Release.version) and librdkafka \(client), measured with `\(command)` on \(Results.machine()). Do not edit.
             Each system has its defaults, so Apus waits for the disk and Kafka does not.
-            \(warming(of: kafka)) \(warming(of: apus))
+            \(sides.map(warming).joined(separator: "\n"))
             A figure is the median of \(bench.rounds) further rounds in each of \(runs) runs, with the lowest and the highest. The start is measured once in each run.
             [The method](METHOD.md) has the details.
 
@@ -124,8 +131,9 @@ struct Comparison {
             |---|---|---:|---:|---:|
 
             """
-        let sides = [kafka, apus]
-        return text + rows(sides.map { $0.map(\.start) }) + rows(sides.map { $0.flatMap(\.rounds) })
+        let rounds = sides.map { $0.flatMap(\.rounds) }
+        return text + rows(sides[..<2].map { $0.map(\.start) }) + rows(Array(rounds[..<2]))
+            + rows(Array(rounds[2...]))
     }
 
     /// - Parameter rounds: those of each side.

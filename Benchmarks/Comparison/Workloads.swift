@@ -25,18 +25,28 @@ struct Workloads {
     private static let quietPartitions = 1000
 
     private var loads: ClientLoads
-    private var quiet: QuietConsumer
+    private var quiet: QuietConsumer?
     private var round = 0
 
     private var bench: Workbench { loads.bench }
 
-    init(on cluster: ThreeNodes, _ bench: Workbench) throws(BenchmarkFailed) {
+    init(on cluster: ThreeNodes, _ bench: Workbench) {
         loads = ClientLoads(cluster: cluster, bench: bench)
-        try cluster.createTopic("quiet", partitions: Self.quietPartitions)
-        quiet = try QuietConsumer(of: "quiet", partitions: Self.quietPartitions, on: cluster.nodes)
+    }
+
+    /// Later rounds measure only a consumer of quiet partitions. It comes last, because those partitions slow all else in Kafka.
+    mutating func turnQuiet() throws(BenchmarkFailed) {
+        try loads.cluster.createTopic("quiet", partitions: Self.quietPartitions)
+        quiet = try QuietConsumer(
+            of: "quiet", partitions: Self.quietPartitions, on: loads.cluster.nodes)
     }
 
     mutating func run() throws(BenchmarkFailed) -> [Measurement] {
+        let quietCount = bench.scaled(60)
+        if let cost = try quiet?.cost(count: quietCount) {
+            return measurements(
+                of: "A record for a consumer of \(Self.quietPartitions) quiet partitions", cost)
+        }
         round += 1
         loads.suffix = "-\(round)"
         var figures = measurements(
@@ -46,17 +56,14 @@ struct Workloads {
             Measurement(
                 "\(ClientLoads.writers) writers of 100 bytes",
                 try loads.writers(seconds: 2 * bench.scale), "1/s", .rate))
-        for rate in [1000, 10_000] {
-            let times = try loads.delivery(rate: rate, count: bench.scaled(2 * rate))
+        for (rate, settings) in [(1000, ClientLoads.prompt), (10_000, [:])] {
+            let times = try loads.delivery(rate: rate, count: bench.scaled(2 * rate), settings)
             figures += [("median", 50), ("99th percentile", 99)].map { name, percent in
                 Measurement(
                     "Producer to consumer, \(rate) records a second: \(name)",
                     times[times.count * percent / 100], "ms", .other)
             }
         }
-        figures += measurements(
-            of: "A record for a consumer of \(Self.quietPartitions) quiet partitions",
-            try quiet.cost(count: bench.scaled(40)), .other)
         figures.append(
             Measurement(
                 "Transactions of \(ClientLoads.transactionRecords) records over \(ClientLoads.transactionPartitions) partitions",
@@ -69,11 +76,11 @@ struct Workloads {
     }
 
     private func measurements(
-        of what: String, _ cost: ReplicatedWork.Cost, _ kind: Measurement.Kind = .cost
+        of what: String, _ cost: ReplicatedWork.Cost
     ) -> [Measurement] {
         [
-            Measurement("\(what): median", cost.medianSeconds * 1e6, "µs", kind),
-            Measurement("\(what): all three nodes", cost.processorSeconds * 1e6, "CPU µs", kind),
+            Measurement("\(what): median", cost.medianSeconds * 1e6, "µs", .cost),
+            Measurement("\(what): all three nodes", cost.processorSeconds * 1e6, "CPU µs", .cost),
         ]
     }
 

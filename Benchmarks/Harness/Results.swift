@@ -40,7 +40,7 @@ struct Results {
         let spread =
             count > 1
             ? "Each row is the median of \(count) runs, chosen by its ratio if it has one. "
-                + "A spread goes from the lowest run to the highest."
+                + "A spread goes from the lowest run to the highest. Valgrind counts only in the first run."
             : "This is a single run, so the spread of its figures is not known."
         var text = """
             # Results

@@ -94,7 +94,7 @@ struct SyncedReplicationScenario: Scenario {
         let (directory, count) = (loads.bench.directory, loads.bench.scaled(6000))
         try synchronizeFileSystem(of: directory)
         let before = bytesWritten(toDiskOf: directory)
-        _ = try loads.delivery(rate: 2000, count: count)
+        _ = try loads.delivery(rate: 2000, count: count, ClientLoads.prompt)
         try synchronizeFileSystem(of: directory)
         return (bytesWritten(toDiskOf: directory) - before) / Double(3 * count)
     }
