@@ -49,13 +49,14 @@ struct Comparison {
 
     /// Kafka's side and that of Apus, and then both again with quiet partitions.
     private func runOnce() throws(BenchmarkFailed) -> [Side] {
+        let shared = { (_: Int) in Workloads.settings }
+        let synced = { (_: Int) in Workloads.settings + [Workbench.synced] }
         var began = monotonicSeconds()
-        return try bench.withKafka(installedIn: kafka, settings: { _ in Workloads.settings }) {
+        return try bench.withKafka(installedIn: kafka, settings: shared) {
             (theirs) throws(BenchmarkFailed) in
             let first = try side("Kafka", on: theirs, startedAt: began)
             began = monotonicSeconds()
-            return try bench.withThreeNodes(settings: { _ in Workloads.settings + [Workbench.synced]
-            }) {
+            return try bench.withThreeNodes(settings: synced) {
                 (ours) throws(BenchmarkFailed) in
                 var sides = [first, try side("Apus", on: ours, startedAt: began)]
                 var workloads = [Workloads(on: theirs, bench), Workloads(on: ours, bench)]

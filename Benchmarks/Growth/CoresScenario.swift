@@ -31,8 +31,8 @@ struct CoresScenario: Scenario {
     private func shares(_ bench: Workbench, _ settings: [String], batch: Bytes, count: Int)
         throws(BenchmarkFailed) -> (four: Double, one: Double)
     {
-        let all = [Workbench.synced, "num.network.threads=16"] + settings
-        return try bench.withThreeNodes(settings: { _ in all }) {
+        let all = { (_: Int) in [Workbench.synced, "num.network.threads=16"] + settings }
+        return try bench.withThreeNodes(settings: all) {
             (cluster) throws(BenchmarkFailed) in
             let leaders = try cluster.createTopic("wide", partitions: Self.partitions)
             let writers = try leaders.enumerated().map {

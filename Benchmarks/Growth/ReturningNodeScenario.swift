@@ -20,7 +20,8 @@ struct ReturningNodeScenario: Scenario {
     }
 
     private func cost(_ bench: Workbench, topics: Int) throws(BenchmarkFailed) -> Double {
-        try bench.withThreeNodes(settings: { _ in [Workbench.synced] }) {
+        let synced = { (_: Int) in [Workbench.synced] }
+        return try bench.withThreeNodes(settings: synced) {
             (cluster) throws(BenchmarkFailed) in
             let names = (0..<topics).map { "replicated-\($0)" }
             for name in names { try cluster.createTopic(name, partitions: Self.topicSize) }

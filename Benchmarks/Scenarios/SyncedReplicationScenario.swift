@@ -84,8 +84,8 @@ struct SyncedReplicationScenario: Scenario {
         _ settings: [String], _ bench: Workbench,
         _ body: (ClientLoads) throws(BenchmarkFailed) -> Void
     ) throws(BenchmarkFailed) {
-        let all = settings + ["transaction.state.log.num.partitions=1"]
-        try bench.withThreeNodes(settings: { _ in all }) { (cluster) throws(BenchmarkFailed) in
+        let all = { (_: Int) in settings + ["transaction.state.log.num.partitions=1"] }
+        try bench.withThreeNodes(settings: all) { (cluster) throws(BenchmarkFailed) in
             try body(ClientLoads(cluster: cluster, bench: bench))
         }
     }
