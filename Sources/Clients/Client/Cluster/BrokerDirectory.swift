@@ -30,6 +30,7 @@ struct BrokerDirectory {
     }
 
     var isEmpty: Bool { endpoints.isEmpty }
+    var count: Int { endpoints.count }
 
     func endpoint(of broker: BrokerID) -> Endpoint? { endpoints[broker] }
 

@@ -30,6 +30,7 @@ package actor Cluster {
     nonisolated let metadataTurns = Turns()
     /// Whoever looks for a coordinator again has had no success with the last one.
     nonisolated let coordinatorTurns = Turns(length: 1)
+    nonisolated let leaderWaits = LeaderWaits()
     /// The topics that no producer asks the cluster to create.
     nonisolated let neverCreated = Guarded<Set<String>>([])
 

@@ -111,4 +111,5 @@ struct BrokerConnection: Sendable {
     func keepOpen() { channel.close(afterIdle: nil) }
 
     func close() { channel.close() }
+    func close(because reason: String) { channel.close(because: reason) }
 }

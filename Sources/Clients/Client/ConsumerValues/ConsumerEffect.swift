@@ -51,6 +51,8 @@ struct BrokerCall: Sendable {
     /// How many milliseconds the broker may hold the request. Such a call needs a connection of its
     /// own, because responses come in the order of requests.
     var patience: Int64 = 0
+    /// Those that it reads. If they move away from a silent broker, the call is given up.
+    var partitions: [TopicPartition] = []
 }
 
 extension BrokerCall.Outcome {

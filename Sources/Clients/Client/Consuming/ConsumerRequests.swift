@@ -50,6 +50,12 @@ final class ConsumerRequests: Sendable {
         if let commit = request as? OffsetCommitRequest {
             return try await connection.commit(commit, atMost: call.versionLimit, by: deadline)
         }
+        let wait =
+            call.partitions.isEmpty
+            ? nil
+            : cluster.beginWait(
+                for: call.partitions, at: call.broker, over: connection, patience: call.patience)
+        defer { cluster.leaderWaits.end(wait) }
         return try await connection.call(
             request, atMost: call.versionLimit, by: deadline.adding(milliseconds: call.patience),
             patience: call.patience)

@@ -48,15 +48,20 @@ extension Fetcher {
         }
         for (broker, work) in work.sorted(by: { $0.key < $1.key })
         where links[broker]?.flight == nil {
+            var call: BrokerCall
             if !work.lookups.isEmpty {
-                effects.append(.call(lookUp(work.lookups, at: broker, now: wake.now)))
+                call = lookUp(work.lookups, at: broker, now: wake.now)
             } else if !work.validations.isEmpty {
-                effects.append(.call(validate(work.validations, at: broker, now: wake.now)))
+                call = validate(work.validations, at: broker, now: wake.now)
             } else if !work.gaps.isEmpty {
-                effects.append(.call(askForGaps(work.gaps, at: broker, now: wake.now)))
+                call = askForGaps(work.gaps, at: broker, now: wake.now)
             } else if wake.isDue(links[broker]?.quietUntil) {
-                effects.append(.call(fetch(work.fetches, from: broker, now: wake.now)))
+                call = fetch(work.fetches, from: broker, now: wake.now)
+            } else {
+                continue
             }
+            call.partitions = links[broker]?.flight.map { Array($0.asked.keys) } ?? []
+            effects.append(.call(call))
         }
     }
 

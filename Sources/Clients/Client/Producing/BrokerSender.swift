@@ -1,5 +1,6 @@
 internal import ApusNetworking
 internal import ApusPrimitives
+internal import ApusRecordFormat
 internal import ApusWireProtocol
 
 /// Sends a producer's requests to one broker, in order and without waiting for responses. It
@@ -56,7 +57,15 @@ struct BrokerSender {
                 report(id, .posted)
             }
         }
+        // Without idempotence, the retry of a request that was given up could store its records twice.
+        let wait =
+            call.parts.contains { $0.author == .none }
+            ? nil
+            : cluster.beginWait(for: call.parts.map(\.partition), at: call.broker, over: connection)
+        var isSent = false
+        defer { if !isSent { cluster.leaderWaits.end(wait) } }
         try connection.send(request, atMost: limit, by: deadline) { result in
+            cluster.leaderWaits.end(wait)
             switch result {
             case .failure(let error): report(id, reply(to: error))
             case .success(let response) where response.nodeEndpoints.isEmpty:
@@ -72,6 +81,7 @@ struct BrokerSender {
                 }
             }
         }
+        isSent = true
     }
 
     private static func reply(to error: ClientError) -> ProduceReply {
