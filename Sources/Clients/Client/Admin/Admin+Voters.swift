@@ -84,9 +84,7 @@ extension Admin {
     /// Only a controller tells their addresses (KIP-919). So there are none if this client cannot use the
     /// leader's controller listener.
     package func observingControllers(of quorum: QuorumDescription) async -> [ControllerAddress] {
-        let following = quorum.observers.filter {
-            $0.sinceFetch ?? .max <= QuorumDescription.silence
-        }
+        let following = quorum.observers.filter(\.isFollowing)
         let ids = Set(following.map(\.id)).subtracting(quorum.voters.map(\.id))
         let leader = quorum.response.nodes.first { $0.nodeId == quorum.leader.rawValue }
         guard !ids.isEmpty, let listener = leader?.listeners.first else { return [] }
@@ -138,17 +136,19 @@ extension Admin {
     private static let changeMilliseconds: Int32 = 30_000
 }
 
-extension QuorumDescription {
-    /// A voter that has not fetched for so long does not run, or is cut off; it does so twice a second.
-    fileprivate static let silence: Int64 = 5000
+extension QuorumDescription.Replica {
+    /// One that has not fetched for five seconds does not run, or is cut off; it does so twice a second.
+    package var isFollowing: Bool { sinceFetch ?? .max <= 5000 }
+}
 
+extension QuorumDescription {
     /// Why the quorum would stop without a voter; nil where it would go on.
     fileprivate func reasonToKeep(_ id: BrokerID) -> String? {
         let rest = voters.filter { $0.id != id }
         if rest.isEmpty { return "node \(id) is the only voter: without it there is no quorum" }
         // Clusters that are old tell no times.
         guard voters.first(where: { $0.id == leader })?.sinceFetch != nil else { return nil }
-        let silent = rest.filter { $0.sinceFetch ?? .max > Self.silence }
+        let silent = rest.filter { !$0.isFollowing }
         if rest.count - silent.count > rest.count / 2 { return nil }
         return "node \(id) keeps its vote: of those that would be left, \(silent.list) "
             + "cannot be heard, and the quorum would stop; did you mean to remove \(silent.list)?"
