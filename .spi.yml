@@ -12,6 +12,7 @@ builder:
         - ApusEvents
         - ApusEventsClient
         - ApusEventsNode
+        - ApusEventsState
         - ApusEventsSQL
         - ApusSchemaClient
         - ApusSchemaFoundation

@@ -244,6 +244,9 @@ let sources: [Target] = [
         "ApusCatalogs", "Events/Catalogs",
         ["ApusCodecs", "ApusEvents", "ApusJSONText", "ApusPrimitives", "ApusRevisions", "LogCore"]),
     module(
+        "ApusEventsState", "Events/EventsState",
+        ["ApusEvents", "ApusPrimitives", "ApusRecordFormat", "LogCore"]),
+    module(
         "ApusEventsClient", "Events/EventsClient",
         [
             "ApusClient", "ApusEvents", "ApusPrimitives", "ApusRecordFormat", "ApusWireProtocol",
@@ -252,8 +255,8 @@ let sources: [Target] = [
     module(
         "ApusEventsNode", "Events/EventsNode",
         [
-            "ApusClient", "ApusEvents", "ApusEventsClient", "ApusMetrics", "ApusPrimitives",
-            "ApusServer",
+            "ApusAdministration", "ApusClient", "ApusEvents", "ApusEventsClient", "ApusMetrics",
+            "ApusPrimitives", "ApusServer",
         ]),
 
     cModule("CApusJSONMembers", "Query/CJSONMembers"),
@@ -365,9 +368,9 @@ let sources: [Target] = [
         "ApusSimulation", "Development/Simulation",
         [
             "ApusArchive", "ApusClient", "ApusClusterArchive", "ApusCodecs", "ApusCoordination",
-            "ApusDaemon", "ApusEvents", "ApusEventsClient", "ApusHealth", "ApusLogEngine",
-            "ApusMetadata", "ApusNetworking", "ApusObjectStorage", "ApusPrimitives",
-            "ApusRecordFormat", "ApusServer", "ApusSettings", "ApusWireProtocol",
+            "ApusDaemon", "ApusEvents", "ApusEventsClient", "ApusEventsState", "ApusHealth",
+            "ApusLogEngine", "ApusMetadata", "ApusNetworking", "ApusObjectStorage",
+            "ApusPrimitives", "ApusRecordFormat", "ApusServer", "ApusSettings", "ApusWireProtocol",
             "CApusAllocations", "LogCore",
         ]),
     tool(
@@ -427,6 +430,7 @@ let testTargets: [Target] = [
     tests("Registry/GatewayHTTPTests", ["ApusBrokerHarness", "ApusGateway"]),
     tests("Registry/GatewayTests", ["ApusBrokerHarness", "ApusGateway"]),
     tests("Events/EventsTests", ["ApusEventsNode", "ApusEventsSQL", "ApusLogShapes"]),
+    tests("Events/StateTests", ["ApusEventsNode", "ApusEventsState"]),
     tests("Query/SQLTests", ["ApusEventsSQL"]),
     tests("Connect/ConnectorsTests", ["ApusConnectHarness", "ApusEventsNode"]),
     tests("Connect/ConnectPluginTests", ["ApusConnectHarness"]),
@@ -463,6 +467,11 @@ let others: [Target] = [
     .executableTarget(
         name: "ApusRevenue", dependencies: ["ApusEventsNode"],
         path: "Examples/Nodes/Sources/Revenue", packageAccess: false, swiftSettings: settings),
+    // Likewise, for the trials of replicated state on real processes.
+    .executableTarget(
+        name: "ApusCompareAndSet", dependencies: ["ApusEventsNode", "ApusEventsState"],
+        path: "Examples/Nodes/Sources/CompareAndSet", packageAccess: false,
+        swiftSettings: [.swiftLanguageMode(.v6)]),
     // The tests of an example package. They run here because that package would build the server again.
     .testTarget(
         name: "ApusExampleTests", dependencies: ["ApusServer", "LogCore"],
@@ -483,6 +492,7 @@ let package = Package(
         .library(name: "ApusEvents", targets: ["ApusEvents"]),
         .library(name: "ApusEventsClient", targets: ["ApusEventsClient"]),
         .library(name: "ApusEventsNode", targets: ["ApusEventsNode"]),
+        .library(name: "ApusEventsState", targets: ["ApusEventsState"]),
         .library(name: "ApusEventsSQL", targets: ["ApusEventsSQL"]),
         .library(name: "ApusSchemaSQL", targets: ["ApusSchemaSQL"]),
         .library(name: "ApusConnectors", targets: ["ApusConnectors"]),

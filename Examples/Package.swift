@@ -41,6 +41,8 @@ let package = Package(
             name: "Questions", dependencies: [.product(name: "ApusEventsSQL", package: "apus")]),
         .executableTarget(
             name: "Connecting", dependencies: [.product(name: "ApusConnectors", package: "apus")]),
+        .executableTarget(
+            name: "Seats", dependencies: [.product(name: "ApusEventsState", package: "apus")]),
         // A package of its own, to be copied. It is named here so that the tests compile it.
         .executableTarget(
             name: "Starter", dependencies: [.product(name: "ApusEvents", package: "apus")],

@@ -11,6 +11,12 @@ let package = Package(
             dependencies: [.product(name: "ApusServer", package: "apus")]),
         .executableTarget(
             name: "Revenue", dependencies: [.product(name: "ApusEventsNode", package: "apus")]),
+        .executableTarget(
+            name: "CompareAndSet",
+            dependencies: [
+                .product(name: "ApusEventsNode", package: "apus"),
+                .product(name: "ApusEventsState", package: "apus"),
+            ]),
         .testTarget(
             name: "OrderTests", dependencies: [.product(name: "ApusServer", package: "apus")]),
     ]

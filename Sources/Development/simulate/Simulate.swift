@@ -13,6 +13,7 @@ enum Simulate {
                \(LogOptions.usage)
                \(BreakageCommand.usage)
                simulate races
+               simulate history < FILE
         TARGET is a name from the list, or the part of one before a slash.
         """
 
@@ -25,6 +26,7 @@ enum Simulate {
             case "log": log(Array(words.dropFirst()))
             case "breakages": breakages(Array(words.dropFirst()))
             case "races" where words.count == 1: listRaces()
+            case "history" where words.count == 1: checkHistory()
             case let word? where word.hasPrefix("--"): seeds(words, of: .broker)
             case let word?:
                 if let subject = SeedSubject(rawValue: word) {
@@ -72,6 +74,19 @@ enum Simulate {
             print(race.rawValue, subject.rawValue, race.isScripted ? "scripted" : "found")
         }
         return true
+    }
+
+    /// Checks that the operations on standard input are linearizable.
+    private static func checkHistory() -> Bool {
+        do throws(Violation) {
+            let history = try RegisterHistory(lines: AnyIterator { readLine() })
+            try history.check()
+            print("\(history.count) operations are linearizable")
+            return true
+        } catch {
+            print(error)
+            return false
+        }
     }
 
     private static func log(_ arguments: [String]) -> Bool {

@@ -9,6 +9,8 @@ struct ConsumerFeed: RecordFeed {
     private let topic: String
     private let isNamed: Bool
     private let failure: Watched<EventLogError?>
+    /// With `endsAtReconnect`: the consumer's `connectionCount` at its first records.
+    private let firstCount: Watched<Int?>?
 
     static nonisolated(nonsending) func lend(
         _ request: ReadRequest, of backend: KafkaBackend,
@@ -32,7 +34,8 @@ struct ConsumerFeed: RecordFeed {
         }
         func feed(_ records: RawRecords) -> ConsumerFeed {
             ConsumerFeed(
-                records: records, topic: topic.name, isNamed: plan.group != nil, failure: failure)
+                records: records, topic: topic.name, isNamed: plan.group != nil, failure: failure,
+                firstCount: request.endsAtReconnect ? Watched(nil) : nil)
         }
         try await translating {
             if let group = plan.group {
@@ -71,6 +74,12 @@ struct ConsumerFeed: RecordFeed {
             try await records.nextBatch(within: .seconds(1), limit: limit)
         }
         if let failure = failure.value { throw failure }
+        if let firstCount, batch?.isEmpty == false {
+            let count = records.consumer.connectionCount
+            if firstCount.update({ exchange(&$0, with: $0 ?? count) }) ?? count != count {
+                return nil
+            }
+        }
         return batch?.logRecords
     }
 

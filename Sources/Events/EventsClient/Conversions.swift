@@ -1,5 +1,5 @@
 internal import ApusClient
-internal import ApusEvents
+package import ApusEvents
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
@@ -74,7 +74,7 @@ extension [KafkaPartition: GroupOffset] {
 
 extension EventLogError {
     /// Translates a client's error. Others stay as they are.
-    static func translating(_ error: any Error) -> any Error {
+    package static func translating(_ error: any Error) -> any Error {
         if let own = error as? OwnError { return own.base }
         guard let error = error as? KafkaError else { return error }
         let kind: Kind =

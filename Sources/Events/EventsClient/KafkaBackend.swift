@@ -82,6 +82,12 @@ package struct KafkaBackend: EventBackend {
                     .replicationFactor(atLeast: count, ofNew: request.name)
             }
         }
+        if request.isReplicated {
+            let count = try await replicasToExpect()
+            replicas = await Admin(try session.kafka.cluster)
+                .replicationFactor(atLeast: count, ofNew: request.name)
+            if count == 3 { own["min.insync.replicas"] = "2" }
+        }
         if request.usesAppendTime { own["message.timestamp.type"] = "LogAppendTime" }
         own["segment.bytes"] = request.segmentBytes.map { "\($0)" }
         if request.keepsDefaults { own["cleanup.policy"] = nil }
@@ -152,7 +158,7 @@ package struct KafkaBackend: EventBackend {
     }
 
     /// nil if the program may not read settings, or the broker does not know a new topic yet.
-    private func settings(of topic: String) async throws -> [String: String]? {
+    func settings(of topic: String) async throws -> [String: String]? {
         do {
             return try await translating { try await session.kafka.admin.settings(ofTopic: topic) }
         } catch let error as EventLogError where [.denied, .unknownTopic].contains(error.kind) {
@@ -296,7 +302,7 @@ package struct KafkaBackend: EventBackend {
         do {
             for part in output.parts { try await sending.add(RecordBulk(part)) }
             turn?.pass(.handedOver)
-            try await sending.wait()
+            try await sending.wait(isUrgent: output.isUrgent)
         } catch {
             guard var error = EventLogError.translating(error) as? EventLogError else {
                 throw error

@@ -25,7 +25,9 @@ extension Node {
     /// It is a client of the node's first listener. If that needs TLS or a login, set them in the node's
     /// `Options.client`; otherwise each call throws `denied`. The client's warnings go to
     /// `Options.onMessage`. Without that hook, those of jobs go to standard error.
-    public var log: EventLog {
+    public var log: EventLog { EventLog(KafkaBackend(ownClient, owner: self)) }
+
+    var ownClient: Result<Kafka, EventLogError> {
         let client = companion(Result<Kafka, EventLogError>.self) {
             do throws(EventLogError) {
                 let kafka = try makeClient()
@@ -34,8 +36,7 @@ extension Node {
                 return (.failure(error), {})
             }
         }
-        let stopped = EventLogError(.closed, "node \(id) has stopped")
-        return EventLog(KafkaBackend(client ?? .failure(stopped), owner: self))
+        return client ?? .failure(EventLogError(.closed, "node \(id) has stopped"))
     }
 
     private func makeClient() throws(EventLogError) -> Kafka {

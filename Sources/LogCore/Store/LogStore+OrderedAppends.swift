@@ -35,6 +35,14 @@ extension LogStore {
         }
     }
 
+    /// Returns when the partition's records before this offset are on disk. A reader can see them earlier.
+    package func awaitSync(ofPartition index: Int, in topic: String, before offset: Int64)
+        async throws
+    {
+        let partition = try untouchedTopic(topic).core.partition(index)
+        try await PartitionCore.synchronize([(partition, offset)], disk)
+    }
+
     /// - Parameter prepare: changes nothing. It must not hold the store, because it may outlive the call.
     nonisolated(nonsending) func appendInOrder(
         to topics: [TopicCore], isSynced: Bool, _ prepare: @escaping @Sendable () throws -> [Write]

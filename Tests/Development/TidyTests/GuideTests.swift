@@ -31,6 +31,8 @@ struct GuideTests {
             "docs/library/store-archives.md", "docs/tutorials/swift-service.md",
             "docs/library/typed-records.md", "docs/library/keys-and-tables.md",
             "docs/library/choosing.md", "docs/library/event-log.md", "docs/library/stream-jobs.md",
+            "docs/library/replicated-state.md",
+            "Sources/Events/EventsState/ApusEventsState.docc/ApusEventsState.md",
             "docs/library/schemas.md", "docs/library/sql.md", "docs/operating/connectors.md",
             "Sources/Registry/SchemaClient/ApusSchemaClient.docc/ApusSchemaClient.md",
             "Sources/LogCore/LogCore.docc/LogCore.md",

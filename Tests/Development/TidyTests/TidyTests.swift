@@ -57,9 +57,11 @@ struct TidyTests {
 
     @Test("an EventLog takes time, chance, files and tasks from its runtime, so that seeds replay")
     func eventRuntime() {
-        let layer = written.filter { ["Events", "EventsClient"].contains($0.module) }
+        let layer = written.filter {
+            ["Events", "EventsClient", "EventsState"].contains($0.module)
+        }
         let others = layer.filter { $0.path != "Sources/Events/Events/Backend/EventRuntime.swift" }
-        #expect(others.count == layer.count - 1 && Set(others.map(\.module)).count == 2)
+        #expect(others.count == layer.count - 1 && Set(others.map(\.module)).count == 3)
         let banned = [
             "ContinuousClock", "SuspendingClock", "LogStore.now", "Task.sleep", "Task {", "Task(",
             "Task.detached", "PosixRandom", "PosixClock", "PosixFileSystem",
@@ -92,6 +94,7 @@ struct TidyTests {
                 // The programs that the simulator runs on the client's API.
                 && !file.path.hasPrefix("Sources/Development/Simulation/Client/")
                 && !file.path.hasPrefix("Sources/Development/Simulation/Jobs/")
+                && !file.path.hasPrefix("Sources/Development/Simulation/State/")
         }
         expectNone(
             lines(of: below) { _, line in

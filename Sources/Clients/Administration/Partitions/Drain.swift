@@ -22,6 +22,8 @@ package struct Drain {
     /// - Throws: if the replicas do not fit on the other brokers, or a partition has no leader to copy from.
     package mutating func refresh(_ session: any AdminSession) async throws {
         let sizes = try await ReplicaSizes(session)
+        // A broker that has just died is still listed, and asking it takes all the time.
+        session.restartTimeout()
         let moving = try await session.admin.reassignments().filter { $0.removing.contains(broker) }
         let now = session.cluster.clock.monotonic()
         lastSeenMoving = lastSeenMoving.filter {

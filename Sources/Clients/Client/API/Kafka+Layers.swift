@@ -89,8 +89,8 @@ package struct BulkSend {
     }
 
     /// A few records linger, so that those of many tasks share a batch. Many fill batches of their own.
-    package nonisolated(nonsending) func wait() async throws {
-        if count >= RecordBulk.recordsPerLock {
+    package nonisolated(nonsending) func wait(isUrgent: Bool = false) async throws {
+        if isUrgent || count >= RecordBulk.recordsPerLock {
             producer.withState { $0.machine.stopLingering(now: producer.clock.monotonic()) }
         }
         try await deliveries.wait()

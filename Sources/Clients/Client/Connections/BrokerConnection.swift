@@ -26,6 +26,8 @@ struct BrokerConnection: Sendable {
     /// Whether this client has closed it because it was not used.
     var wasIdle: Bool { channel.wasIdle }
 
+    func isSame(as other: BrokerConnection?) -> Bool { channel === other?.channel }
+
     // MARK: Requests
 
     func knows(_ api: APIKey) -> Bool { versions[api] != nil }

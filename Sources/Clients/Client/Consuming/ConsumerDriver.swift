@@ -34,7 +34,7 @@ final class ConsumerDriver: Sendable {
     private let hooks: ConsumerHooks
     private let tasks: TaskSet
     private let closed = Promise<Void>()
-    private let requests: ConsumerRequests
+    let requests: ConsumerRequests
 
     init(
         _ machine: ConsumerMachine, hooks: ConsumerHooks, preparing step: RecordPreparation?,

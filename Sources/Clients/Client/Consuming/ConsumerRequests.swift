@@ -1,5 +1,6 @@
 internal import ApusPrimitives
 internal import ApusWireProtocol
+internal import Synchronization
 
 /// Sends the requests that a consumer's machine asks for, over the consumer's own connections where
 /// a broker may hold them. For any thread.
@@ -7,6 +8,10 @@ final class ConsumerRequests: Sendable {
     /// Its identity names the connection for joins. This object's own names those for fetches.
     let meters: ConsumerMeters
     private let cluster: Cluster
+    /// The last connection over which each broker's partitions were read, and how many there have been in all.
+    private let sources = Mutex<(last: [BrokerID: BrokerConnection], count: Int)>(([:], 0))
+
+    var sourceCount: Int { sources.withLock { $0.count } }
 
     init(_ cluster: Cluster) {
         self.cluster = cluster
@@ -49,6 +54,13 @@ final class ConsumerRequests: Sendable {
         if (request as? ShareFetchRequest)?.shareSessionEpoch == 0 { connection.keepOpen() }
         if let commit = request as? OffsetCommitRequest {
             return try await connection.commit(commit, atMost: call.versionLimit, by: deadline)
+        }
+        sources.withLock { sources in
+            if call.partitions.isEmpty || connection.isSame(as: sources.last[call.broker]) {
+                return
+            }
+            sources.last[call.broker] = connection
+            sources.count += 1
         }
         let wait =
             call.partitions.isEmpty

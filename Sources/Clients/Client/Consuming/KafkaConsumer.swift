@@ -7,6 +7,9 @@ internal import Synchronization
 /// nothing.
 public struct KafkaConsumer: Sendable {
     let driver: ConsumerDriver
+
+    /// How many connections it has read over. It rises before any record of a new one is delivered.
+    package var connectionCount: Int { driver.requests.sourceCount }
     /// A hook does not know how far the loop has come with what it holds.
     var isOfHook = false
 

@@ -45,6 +45,14 @@ package enum Milestone: String, CaseIterable, Sendable {
     case continuedAfterRestore
     case resetsAfterRestore
 
+    // A replicated state
+    case wipedDisks
+    case unknownOutcomes
+    case retries
+    case stopsOfOldVersions
+    case leases
+    case lostLeases
+
     /// Its name in words.
     package var label: String {
         rawValue.map { $0.isUppercase ? " " + $0.lowercased() : "\($0)" }.joined()

@@ -182,6 +182,12 @@ package enum Sabotage: String, CaseIterable, Sendable {
     /// A job trusts its positions, and does not hold its state against them or against the logs.
     case ignoredProgress
 
+    // Replicated state, for `StateSeed`
+    /// A read takes what its instance has, without a barrier.
+    case readWithoutBarrier
+    /// A command that is submitted again is not recognised.
+    case retryAppliedTwice
+
     // Work, see `isOfWork`
     /// All background jobs share two threads.
     case sharedThreads

@@ -1,4 +1,5 @@
 internal import ApusClient
+internal import ApusEvents
 internal import ApusNetworking
 internal import ApusPrimitives
 
@@ -147,4 +148,13 @@ final class ClientProcess: TaskExecutor, @unchecked Sendable {
     }
 
     func note(_ text: @autoclosure () -> String) { trace?(.info, "\(name): \(text())") }
+}
+
+extension EventRuntime {
+    /// One in which all tasks and all time are those of a simulated process.
+    init(_ process: ClientProcess) {
+        self.init(world: process.world, executor: process) {
+            try await process.sleep(milliseconds: $0)
+        }
+    }
 }

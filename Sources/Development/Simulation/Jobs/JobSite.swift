@@ -47,13 +47,6 @@ private struct StoreWarnings: LogSink {
 }
 
 extension EventRuntime {
-    /// One in which all tasks and all time are those of a simulated process.
-    fileprivate init(_ process: ClientProcess) {
-        self.init(world: process.world, executor: process) {
-            try await process.sleep(milliseconds: $0)
-        }
-    }
-
     /// One for an instance of the job.
     fileprivate init(
         _ process: ClientProcess, _ settings: JobInstance.Settings, _ ledger: JobLedger

@@ -11,6 +11,7 @@ enum SeedSubject: String {
     case archive
     case client
     case jobs
+    case state
     case quorum
 
     /// Before the options, in the command that repeats a seed.
@@ -19,7 +20,7 @@ enum SeedSubject: String {
     /// Ways to break it on purpose.
     var sabotages: [String] {
         switch self {
-        case .broker, .cluster, .balance, .transactions, .shares, .archive, .client, .jobs:
+        case .broker, .cluster, .balance, .transactions, .shares, .archive, .client, .jobs, .state:
             Sabotage.allCases.map(\.rawValue)
         case .quorum: QuorumSabotage.allCases.map(\.rawValue)
         }
@@ -72,6 +73,9 @@ enum SeedSubject: String {
             var outcome = try run.run()
             outcome.milestones = run.milestones
             return [outcome]
+        case .state:
+            let sabotage = Sabotage(rawValue: sabotage) ?? .none
+            return [try StateSeed(seed: seed, sabotage: sabotage, trace: trace).run()]
         case .quorum:
             let sabotage = QuorumSabotage(rawValue: sabotage) ?? .none
             return [try QuorumSeed(seed: seed, sabotage: sabotage, trace: trace).run()]

@@ -19,6 +19,8 @@ package protocol EventBackend: Sendable {
     func ensure(_ request: TopicRequest) async throws
     /// Has a cluster acknowledge an existing topic's records only once they are on disk. Returns a warning if it may not.
     func requireSync(of topic: String) async throws -> String?
+    /// The accidents that would take acknowledged records of the topic's first partition, each as a warning.
+    func risks(to topic: String) async throws -> [String]
     func describe(_ topic: String) async throws -> TopicFacts
     /// Describes several topics with one request. Throws `unknownTopic` if one is missing.
     func describe(_ topics: [String]) async throws -> [TopicFacts]
@@ -93,6 +95,9 @@ package protocol EventBackend: Sendable {
 }
 
 extension EventBackend {
+    /// A store syncs every write, and promises no more than its one disk.
+    package func risks(to topic: String) async throws -> [String] { [] }
+
     /// Throws at once if no broker can be reached. `describe` would wait for one that is starting.
     func requireReachable(for name: String) async throws {
         if store == nil { _ = try await placesWithState(of: name) }
@@ -148,6 +153,8 @@ package struct TopicRequest: Sendable {
     package var keepsDefaults = false
     /// Whether the topic is synced even in a cluster that opts out, and even if it exists already. A store ignores it.
     package var isSynced = false
+    /// Whether it gets three replicas and a minimum of two where there are enough brokers, whatever the defaults are.
+    package var isReplicated = false
     /// Further settings by Kafka's names, which are ASCII. A store ignores them.
     package var settings: [String: String] = [:]
 
@@ -253,6 +260,9 @@ package struct ReadRequest: Sendable {
     /// Whether the feed warns and goes on if a partition loses records that it has delivered. Otherwise
     /// it throws `offsetOutOfRange`, which a reader needs that keeps a copy of the topic.
     package let passesTruncations: Bool
+    /// Whether the feed ends when it has had to connect again. A broker that was started on an older disk can have other
+    /// records at the same offsets, and no leader epoch shows that.
+    package var endsAtReconnect = false
 
     package init(topic: String, start: Start, stop: StopPoint, passesTruncations: Bool = false) {
         (self.topic, self.start, self.stop) = (topic, start, stop)

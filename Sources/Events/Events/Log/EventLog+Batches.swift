@@ -10,6 +10,16 @@ extension EventLog {
         }
     }
 
+    /// Returns when a record that has been read is as durable as its topic makes it. Only a store shows records before that.
+    package func awaitDurability(of record: LogRecord, in topic: String) async throws {
+        do {
+            try await backend.store?.awaitSync(
+                ofPartition: record.partition, in: topic, before: record.offset + 1)
+        } catch {
+            throw EventLogError.wrapping(error)
+        }
+    }
+
     /// Reads until the stop point, or until `take` returns false.
     ///
     /// - Parameter offsets: by partition. Further partitions are read from their beginning.

@@ -31,6 +31,12 @@ public struct EventLogError: Error, CustomStringConvertible {
         public static let fenced = Kind(description: "fenced")
         /// The store, the node or the client has been closed.
         public static let closed = Kind(description: "closed")
+        /// A command for a replicated state may have been applied, or may still be. `cause` says what kept it from being known.
+        public static let outcomeUnknown = Kind(description: "outcomeUnknown")
+        /// An instance of a replicated state differs from another one that has applied the same commands.
+        public static let diverged = Kind(description: "diverged")
+        /// The topics of a replicated state have lost commands or snapshots that it needs.
+        public static let lostHistory = Kind(description: "lostHistory")
         /// Any other failure. `cause` says which.
         public static let failed = Kind(description: "failed")
     }

@@ -14,6 +14,8 @@ public struct EventOutput: Sendable {
     package private(set) var parts: [Part] = []
     /// An estimate of the records' size.
     package private(set) var bytes = 0
+    /// Whether an append sends them at once, and does not wait for other tasks' records to share their batch.
+    package var isUrgent = false
     private var arena = Arena()
 
     /// Creates an empty one, for a `ConnectorFeed`.
