@@ -1,3 +1,4 @@
+import ApusPrimitives
 import ApusTestSupport
 import Testing
 

@@ -217,6 +217,18 @@ struct CallQueueTests {
         #expect(texts(calls.applied(sequence: 2, [])) == ["read done", "read done"])
     }
 
+    @Test(
+        "a batch pauses a few times for many callers that have just been served, and never for a few",
+        arguments: [3, 20])
+    func gathering(callers: Int) throws {
+        var calls = Calls(name: "s", writer: 1, idLimit: 1)
+        for id in 0..<callers { try add("read", id: id, to: &calls) }
+        _ = calls.takeBatch(now: start)
+        #expect(calls.applied(sequence: 1, []).count == callers)
+        try add("read", id: 100, to: &calls)
+        #expect((0..<10).count { _ in calls.takePause() } == (callers == 3 ? 0 : 3))
+    }
+
     @Test("only a command that has left has an unknown outcome")
     func outcomes() throws {
         var calls = Calls(name: "s", writer: 1, idLimit: 1)

@@ -4,7 +4,6 @@
 """
 
 import contextlib
-import os
 import re
 import statistics
 import sys
@@ -15,12 +14,24 @@ from pathlib import Path
 from members import keep_busy, start_members
 
 
+def megabytes(directory):
+    """Of member 2's segments. One that is deleted meanwhile counts as empty."""
+    total = 0
+    for path in Path(directory).glob("2/table-*/*.log"):
+        with contextlib.suppress(FileNotFoundError):
+            total += path.stat().st_size
+    return total / 1e6
+
+
 def measure(members, directory):
-    """Of member 1: MB of its state's topics, MB of memory, and the median seconds from a kill to `ready`."""
-    member = members[0]
-    memory = int(re.search(r"RssAnon:\s+(\d+)", Path(f"/proc/{member.process.pid}/status").read_text())[1]) / 1000
-    # A deleted segment stays for `file.delete.delay.ms`, under another name.
-    disk = sum(os.stat(path).st_size for path in Path(directory).glob("1/table-*/*.log")) / 1e6
+    """Member 2's MB of segments and of memory, and the median seconds from a start of member 1 to `ready`."""
+    memory = int(re.search(r"RssAnon:\s+(\d+)", Path(f"/proc/{members[1].process.pid}/status").read_text())[1]) / 1000
+    # A broker deletes what is trimmed at its next check of retention, within five minutes.
+    untrimmed, deadline = megabytes(directory), time.monotonic() + 310
+    while megabytes(directory) >= untrimmed and time.monotonic() < deadline:
+        time.sleep(1)
+    time.sleep(1)
+    disk, member = megabytes(directory), members[0]
     starts = []
     for _ in range(3):
         member.kill()
@@ -36,7 +47,7 @@ def write(member, number):
     return member.set_request(number % 10_000, f"{number:0100}")
 
 
-def main(program, commands="500000"):
+def main(program, commands="300000"):
     with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
         members = start_members(program, directory, stack)
         rows = []

@@ -1,3 +1,4 @@
+internal import ApusMetadata
 internal import ApusPrimitives
 
 /// A run of a replicated state on one node or three, faults and all, from one number.
@@ -92,6 +93,13 @@ package final class StateSeed {
         }
     }
 
+    /// A partition whose only in-sync replica loses its disk waits for an operator, because it may lack records.
+    private var canLoseDisk: Bool {
+        let topics = scene.nodes.image.map { Array($0.topicsByName) } ?? []
+        return scene.nodes.count == 3 && scene.nodes.allSatisfy(\.isUp)
+            && topics.allSatisfy { $0.partitions.allSatisfy { $0.isr.count > 1 } }
+    }
+
     private func commit(_ fault: Fault) throws(Violation) {
         let instance = instances[random.below(instances.count)]
         let node = scene.nodes[random.below(scene.nodes.count)]
@@ -137,7 +145,7 @@ package final class StateSeed {
             if random.chance(2) { for instance in instances { instance.kill(isSilent: true) } }
             milestone = .powerCuts
         case .wipeDisk:
-            guard scene.nodes.count == 3, !exchange(&hasLostDisk, with: true) else { return }
+            guard canLoseDisk, !exchange(&hasLostDisk, with: true) else { return }
             node.replaceDisk(with: DiskState())
             scene.agenda.after(milliseconds: time) { node.start() }
             milestone = .wipedDisks

@@ -44,6 +44,9 @@ struct CallQueue<Output: Sendable, Waiter: Sendable>: Sendable {
     private static var resendMilliseconds: Int64 { 2000 }
     private static var retryMilliseconds: Int64 { 100 }
 
+    /// Fewer callers than this never wait for each other.
+    private static var busyCalls: Int { 8 }
+
     private let name: String
     /// The header of the next batch.
     private var next: CommandBatch
@@ -52,6 +55,8 @@ struct CallQueue<Output: Sendable, Waiter: Sendable>: Sendable {
     private var flight: Flight?
     /// After an error, when the next batch may leave.
     private var pausedUntil: MonotonicTime?
+    /// How many calls were waiting when the last batch came back, and how often the next one may still pause for as many.
+    private var gathering = (calls: 0, pauses: 0)
     private var failure: EventLogError?
     /// The last error of the cluster, for the message of a call that times out.
     var trouble: EventLogError?
@@ -102,6 +107,14 @@ struct CallQueue<Output: Sendable, Waiter: Sendable>: Sendable {
 
     // MARK: The sender
 
+    /// Whether the sender should wait a millisecond. Busy callers come back at once, and a batch costs as much as dozens of calls.
+    mutating func takePause() -> Bool {
+        guard flight == nil, gathering.pauses > 0, (1..<gathering.calls).contains(queued.count)
+        else { return false }
+        gathering.pauses -= 1
+        return true
+    }
+
     /// The batch to append now, if there is one. `appended` must follow.
     mutating func takeBatch(now: MonotonicTime) -> CommandBatch? {
         if let pausedUntil, now < pausedUntil { return nil }
@@ -136,6 +149,7 @@ struct CallQueue<Output: Sendable, Waiter: Sendable>: Sendable {
         if flight.writes.isEmpty, flight.reads.isEmpty { return nil }
         flight.batch.entries = entries.finish()
         next.sequence += 1
+        gathering.pauses = 0
         return flight
     }
 
@@ -173,6 +187,8 @@ struct CallQueue<Output: Sendable, Waiter: Sendable>: Sendable {
         guard let done = flight, done.batch.sequence == sequence else { return [] }
         flight = nil
         let all = Array(zip(done.writes, outcomes)) + done.reads.map { ($0, .done) }
+        let waiting = all.count + queued.count
+        gathering = (waiting, waiting >= Self.busyCalls ? 3 : 0)
         return all.compactMap { id, outcome in
             calls.removeValue(forKey: id).map { ($0.waiter, outcome) }
         }

@@ -101,7 +101,13 @@ final class Instance<State: ReplicatedState>: Sendable {
 
     func runSender() async throws {
         while true {
-            let batch = try await calls.wait { $0.takeBatch(now: runtime.now) }
+            let taken = try await calls.wait { calls -> CommandBatch?? in
+                calls.takePause() ? .some(nil) : calls.takeBatch(now: runtime.now).map { .some($0) }
+            }
+            guard let batch = taken else {
+                try await runtime.sleep(milliseconds: 1)
+                continue
+            }
             var failure: EventLogError?
             do { try await topics.append([batch.encoded], to: topics.commands) } catch let error
                 as EventLogError
