@@ -4,6 +4,7 @@
 """
 
 import contextlib
+import os
 import re
 import statistics
 import sys
@@ -48,6 +49,8 @@ def write(member, number):
 
 
 def main(program, commands="300000"):
+    # Else glibc keeps freed memory for each thread that has taken a snapshot, which would hide a leak of that size.
+    os.environ["MALLOC_ARENA_MAX"] = "1"
     with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
         members = start_members(program, directory, stack)
         rows = []
