@@ -35,10 +35,13 @@ struct ConsumerShapeTests {
         defer { PosixFileSystem().removeTree(directory) }
         try shape.write(to: directory, world: world)
         let models = shape.partitions.map(\.model)
+        // A transform starts the transaction coordinator. A second later the broker aborts the open
+        // transactions, which that does not know, and the log no longer is what the models have.
+        let isOpen = models.contains { $0.openTransaction != nil }
         let broker = try TestBroker.brisk(["log.dirs=\(directory)", "log.cleaner.enable=false"])
         try await broker.withClient { kafka in
             try await withThrowingDiscardingTaskGroup { tasks in
-                for way in Way.allCases {
+                for way in Way.allCases where way != .transform || !isOpen {
                     tasks.addTask { try await check(way, models, isResumed: false, kafka) }
                     tasks.addTask { try await check(way, models, isResumed: true, kafka) }
                 }
