@@ -35,16 +35,40 @@ struct ConsumerShapeTests {
         defer { PosixFileSystem().removeTree(directory) }
         try shape.write(to: directory, world: world)
         let models = shape.partitions.map(\.model)
-        // A transform starts the transaction coordinator. A second later the broker aborts the open
-        // transactions, which that does not know, and the log no longer is what the models have.
-        let isOpen = models.contains { $0.openTransaction != nil }
         let broker = try TestBroker.brisk(["log.dirs=\(directory)", "log.cleaner.enable=false"])
         try await broker.withClient { kafka in
-            try await withThrowingDiscardingTaskGroup { tasks in
-                for way in Way.allCases where way != .transform || !isOpen {
-                    tasks.addTask { try await check(way, models, isResumed: false, kafka) }
-                    tasks.addTask { try await check(way, models, isResumed: true, kafka) }
-                }
+            try await check(Way.allCases.filter { $0 != .transform }, models, kafka)
+            try await check([.transform], try await startCoordinator(models, kafka), kafka)
+        }
+    }
+
+    /// A transform needs the transaction coordinator. Once that runs, the broker aborts the open
+    /// transactions, which it does not know. Returns the models as they are after that.
+    private func startCoordinator(_ models: [PartitionModel], _ kafka: Kafka) async throws
+        -> [PartitionModel]
+    {
+        try await kafka.admin.createTopic("other")
+        try await kafka.transaction(id: "starter") {
+            _ = try await $0.send(ProducerRecord(topic: "other", value: KafkaBytes("x".utf8)))
+        }
+        var settled = models
+        for (place, model) in models.enumerated() where model.openTransaction != nil {
+            let partition = KafkaPartition(LogShape.topic, Int32(model.index))
+            try await eventually {
+                let stable = try await kafka.ends(of: [partition], isStable: true)
+                settled[place].end = stable[partition] ?? 0
+                return try await kafka.ends(of: [partition], isStable: false) == stable
+            }
+            settled[place].openTransaction = nil
+        }
+        return settled
+    }
+
+    private func check(_ ways: [Way], _ models: [PartitionModel], _ kafka: Kafka) async throws {
+        try await withThrowingDiscardingTaskGroup { tasks in
+            for way in ways {
+                tasks.addTask { try await check(way, models, isResumed: false, kafka) }
+                tasks.addTask { try await check(way, models, isResumed: true, kafka) }
             }
         }
     }
