@@ -240,11 +240,16 @@ struct StoreBackend: EventBackend {
         _ body: nonisolated(nonsending) () async throws -> Void
     ) async throws {
         let wanted = Set(topics.map { Claim(store: ObjectIdentifier(base), name: name, topic: $0) })
-        let waits = isClaimed(topics, as: name)
-        if waits { onWait?("another instance is running; this one goes on when it has stopped") }
-        try await Self.claims.wait { $0.isDisjoint(with: wanted) ? $0.formUnion(wanted) : nil }
+        func take(from claims: inout Set<Claim>) -> Void? {
+            claims.isDisjoint(with: wanted) ? claims.formUnion(wanted) : nil
+        }
+        // Looking and taking are one step, or two that start together would both find it free.
+        if Self.claims.update(take) == nil {
+            onWait?("another instance is running; this one goes on when it has stopped")
+            try await Self.claims.wait(take)
+            onWait?(nil)
+        }
         defer { Self.claims.update { $0.subtract(wanted) } }
-        if waits { onWait?(nil) }
         try await body()
     }
 }
