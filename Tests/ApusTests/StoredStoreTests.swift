@@ -17,12 +17,7 @@ struct StoredStoreTests {
     /// Returns the path of the unpacked store.
     private func unpack(_ name: String) throws -> String {
         let folder = place.path + "/" + name
-        try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
-        let tar = try Process.run(
-            URL(fileURLWithPath: "/usr/bin/env"),
-            arguments: ["tar", "-xf", fixture(name + ".tar.xz"), "-C", folder])
-        tar.waitUntilExit()
-        try #require(tar.terminationStatus == 0)
+        try unpackFixture(name, into: folder)
         return folder + "/store"
     }
 

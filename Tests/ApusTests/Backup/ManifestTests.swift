@@ -16,12 +16,7 @@ internal import Testing
     init() throws { source = try Desk.forBackups() }
 
     private func unpack(_ sample: String) throws {
-        let archive = fixture("stored-5b104f76/5b104f76-\(sample)-clean.tar.xz")
-        let tar = try Process.run(
-            URL(fileURLWithPath: "/usr/bin/env"),
-            arguments: ["tar", "-xf", archive, "-C", source.place.path])
-        tar.waitUntilExit()
-        try #require(tar.terminationStatus == 0)
+        try unpackFixture("stored-5b104f76/5b104f76-\(sample)-clean", into: source.place.path)
     }
 
     @Test("one damaged, emptied or missing manifest loses nothing", arguments: names)

@@ -140,12 +140,7 @@ import Testing
         struct Stored: Decodable { let before: [String: [String]] }
         let (site, sample) = (Site(), "stored-f39e622f/f39e622f-job-clean")
         defer { withExtendedLifetime(site) {} }
-        try FileManager.default.createDirectory(
-            atPath: site.root, withIntermediateDirectories: true)
-        try Process.run(
-            URL(fileURLWithPath: "/usr/bin/env"),
-            arguments: ["tar", "-xf", fixture(sample + ".tar.xz"), "-C", site.root]
-        ).waitUntilExit()
+        try unpackFixture(sample, into: site.root)
         let json = try Data(contentsOf: URL(fileURLWithPath: fixture(sample + ".json")))
         let topics = try JSONDecoder().decode(Stored.self, from: json).before
         // A product's total only grows, and each has one price.

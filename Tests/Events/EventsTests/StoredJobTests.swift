@@ -79,13 +79,7 @@ import Testing
     func goesOn(isRestored: Bool) async throws {
         let site = Site()
         defer { withExtendedLifetime(site) {} }
-        try FileManager.default.createDirectory(
-            atPath: site.root, withIntermediateDirectories: true)
-        let tar = try Process.run(
-            URL(fileURLWithPath: "/usr/bin/env"),
-            arguments: ["tar", "-xf", fixture(Self.sample + ".tar.xz"), "-C", site.root])
-        tar.waitUntilExit()
-        try #require(tar.terminationStatus == 0)
+        try unpackFixture(Self.sample, into: site.root)
         let json = try Data(contentsOf: URL(fileURLWithPath: fixture(Self.sample + ".json")))
         let expected = try JSONDecoder().decode(Expected.self, from: json)
         try #require(expected.before.count == 9 && expected.after != expected.before)

@@ -1,12 +1,11 @@
 import ApusEventsNode
 import ApusTestSupport
-import Foundation
 import Testing
 
 /// `Tests/Fixtures/stored.md` lists the sample's input. Only records move this job's time, so the
 /// results do not depend on the clock.
 @Suite("Timers and expiring state that an earlier release stored") struct StoredTimerTests {
-    private static let sample = "stored-69a4fccd/69a4fccd-timers-clean.tar.xz"
+    private static let sample = "stored-69a4fccd/69a4fccd-timers-clean"
     /// The keys that were put into the expiring state. Both partitions have some of them.
     private static let keys = ["expired", "soon", "renewed", "deleted", "lasting", "extended"]
 
@@ -63,15 +62,7 @@ import Testing
             Row($0.key, $0.value, at: time(100))
         }
 
-        init() throws {
-            try FileManager.default.createDirectory(
-                atPath: site.root, withIntermediateDirectories: true)
-            let tar = try Process.run(
-                URL(fileURLWithPath: "/usr/bin/env"),
-                arguments: ["tar", "-xf", fixture(sample), "-C", site.root])
-            tar.waitUntilExit()
-            try #require(tar.terminationStatus == 0)
-        }
+        init() throws { try unpackFixture(sample, into: site.root) }
 
         /// Opens the store, appends the input, asks for every key, runs the job and compares its output.
         ///

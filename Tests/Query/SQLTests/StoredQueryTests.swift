@@ -8,9 +8,8 @@ import Testing
     @Test("those of plan version 1 go on with their catalog, their positions and their state")
     func goOn() async throws {
         let root = FileManager.default.temporaryDirectory.appendingPathComponent("apus-\(UUID())")
-        try FileManager.default.createDirectory(at: root, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(at: root) }
-        try unpack("stored-sql/plan-1.tar.xz", into: root.path)
+        try unpackFixture("stored-sql/plan-1", into: root.path)
         let store = try await LogStore.open(root.path + "/store")
         let shop = Shop(log: store.log)
         try await shop.log.execute(
@@ -31,13 +30,5 @@ import Testing
             ])
         #expect(try await shop.ask("SELECT * FROM paid") == ["x,3.00,true,2020-02-29"])
         try await store.close()
-    }
-
-    private func unpack(_ sample: String, into folder: String) throws {
-        let tar = try Process.run(
-            URL(fileURLWithPath: "/usr/bin/env"),
-            arguments: ["tar", "-xf", fixture(sample), "-C", folder])
-        tar.waitUntilExit()
-        try #require(tar.terminationStatus == 0)
     }
 }
