@@ -169,6 +169,26 @@ let sources: [Target] = [
         ]),
 
     module(
+        "ApusClient", "Clients/Client",
+        [
+            "ApusCodecs", "ApusConnections", "ApusHTTP", "ApusHealth", "ApusNetworking",
+            "ApusPrimitives", "ApusRecordFormat", "ApusSecurity", "ApusWireProtocol",
+        ]),
+    module(
+        "ApusAdministration", "Clients/Administration",
+        [
+            "ApusBalancing", "ApusClient", "ApusHealth", "ApusJSONText", "ApusMetadata",
+            "ApusNetworking", "ApusPrimitives", "ApusRecordFormat", "ApusSecurity", "ApusSettings",
+            "ApusWireProtocol",
+        ]),
+    module(
+        "ApusClusterBackup", "Clients/ClusterBackup",
+        [
+            "ApusArguments", "ApusClient", "ApusMetadata", "ApusObjectStorage", "ApusPrimitives",
+            "ApusRecordFormat", "ApusS3", "ApusWireProtocol",
+        ]),
+
+    module(
         "ApusGroupsAndTransactions", "Broker/GroupsAndTransactions",
         ["ApusMetadata", "ApusPatterns", "ApusPrimitives", "ApusWireProtocol"]),
     module(
@@ -201,13 +221,19 @@ let sources: [Target] = [
             "ApusRecordFormat", "ApusSettings", "ApusWireProtocol",
         ]),
     module(
+        "ApusStandby", "Broker/Standby",
+        [
+            "ApusClient", "ApusLogEngine", "ApusMetadata", "ApusNetworking", "ApusPrimitives",
+            "ApusRecordFormat", "ApusReplication", "ApusSettings", "ApusWireProtocol",
+        ]),
+    module(
         "ApusServer", "Broker/Server",
         [
             "ApusClusterArchive", "ApusConnections", "ApusConsole", "ApusCoordination", "ApusHTTP",
             "ApusHealing", "ApusLogEngine", "ApusMetadata", "ApusMetrics", "ApusNetworking",
             "ApusObjectStorage", "ApusPrimitives", "ApusRecordFormat", "ApusReplication",
-            "ApusRequests", "ApusS3", "ApusSecurity", "ApusSettings", "ApusWireProtocol",
-            "ApusZooKeeper", "LogCore",
+            "ApusRequests", "ApusS3", "ApusSecurity", "ApusSettings", "ApusStandby",
+            "ApusWireProtocol", "ApusZooKeeper", "LogCore",
         ]),
     module(
         "ApusDaemon", "Broker/Daemon",
@@ -215,26 +241,6 @@ let sources: [Target] = [
             "ApusArguments", "ApusCoordination", "ApusLogEngine", "ApusMetadata", "ApusPrimitives",
             "ApusRecordFormat", "ApusReplication", "ApusRequests", "ApusSecurity", "ApusServer",
             "ApusSettings", "ApusWireProtocol", "LogCore",
-        ]),
-
-    module(
-        "ApusClient", "Clients/Client",
-        [
-            "ApusCodecs", "ApusConnections", "ApusHTTP", "ApusHealth", "ApusNetworking",
-            "ApusPrimitives", "ApusRecordFormat", "ApusSecurity", "ApusWireProtocol",
-        ]),
-    module(
-        "ApusAdministration", "Clients/Administration",
-        [
-            "ApusBalancing", "ApusClient", "ApusHealth", "ApusJSONText", "ApusMetadata",
-            "ApusNetworking", "ApusPrimitives", "ApusRecordFormat", "ApusSecurity", "ApusSettings",
-            "ApusWireProtocol",
-        ]),
-    module(
-        "ApusClusterBackup", "Clients/ClusterBackup",
-        [
-            "ApusArguments", "ApusClient", "ApusMetadata", "ApusObjectStorage", "ApusPrimitives",
-            "ApusRecordFormat", "ApusS3", "ApusWireProtocol",
         ]),
 
     module(

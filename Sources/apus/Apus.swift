@@ -37,7 +37,7 @@ enum Apus {
         [
             TopicCommands.family, GroupCommands.family, PartitionCommands.family,
             TransactionCommands.family, BrokerCommands.family, QuorumCommands.family,
-            ArchiveCommands.family,
+            ArchiveCommands.family, StandbyCommands.family,
             ConfigCommands.family, FeatureCommands.family, ACLCommands.family, UserCommands.family,
             QuotaCommands.family, PerfCommands.family, MigrateCheck.family,
             SchemaCommands.family, ConnectRun.family,
@@ -153,6 +153,7 @@ enum Apus {
           backup DIRECTORY                 copies a running cluster, or what is new
           restore DIRECTORY                restores a backup, or single topics
           prune DIRECTORY                  removes kept copies from a backup
+          standby start|status|promote     follows another cluster, and takes over
           archive status|restore|resume    the bucket of tiered storage
           archive verify|skip-lost|recreate
                                            objects that the bucket has lost

@@ -33,13 +33,13 @@ package struct MetricsService: Sendable {
     package func serve(
         node: BrokerID, view: CurrentView, storage: Storage, quorum: QuorumDriver,
         controller: ControllerDriver, coordinators: Coordinators, shares: ShareLeader,
-        archives: ArchiveService?
+        archives: ArchiveService?, standby: any StandbyAdministration
     ) {
         endpoint.serve(
             ScrapeSource(
                 node: node, meters: meters, storage: storage, controller: controller,
                 quorum: quorum, view: view, coordinators: coordinators, shares: shares,
-                archives: archives,
+                archives: archives, standby: standby,
                 readiness: Readiness(node: node, view: view),
                 certificates: certificates, processStart: ProcessUsage.start(storage.world)))
     }

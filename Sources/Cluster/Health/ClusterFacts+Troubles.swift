@@ -98,6 +98,10 @@ extension BrokerTrouble {
         case .incompleteReplica, .lostRecords, .underMinimum, .unreachableBroker: nil
         case .archiveFails, .archiveLags, .archiveHalted, .restoreUnfinished: nil
         case .archiveLoss, .archiveReadsFail: nil
+        case .standby, .standbyProblem:
+            Finding(
+                severity: kind == .standby ? .warning : .problem, label: "standby",
+                subject: "Standby", sentence: name)
         case .stalled:
             finding(
                 .problem, "stalled",

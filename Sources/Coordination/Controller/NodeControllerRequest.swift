@@ -73,6 +73,17 @@ extension AlterArchiveFolderRequest: NodeControllerRequest {
     ) -> Decision<AlterArchiveFolderResponse> { machine.alterArchiveFolder(self, context) }
 }
 
+extension AlterStandbyResponse: CodedResult {}
+
+extension AlterStandbyRequest: NodeControllerRequest {
+    // Its sender tries again with what it knows by then.
+    package var limitMilliseconds: Int64 { 10_000 }
+
+    package func decide(
+        _ machine: ControllerMachine, _ context: DecisionContext, from _: RequestOrigin
+    ) -> Decision<AlterStandbyResponse> { machine.alterStandby(self, context) }
+}
+
 extension ControllerRegistrationRequest: NodeControllerRequest {
     package func decide(
         _ machine: ControllerMachine, _: DecisionContext, from _: RequestOrigin

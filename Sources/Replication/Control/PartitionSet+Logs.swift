@@ -158,7 +158,10 @@ extension PartitionSet {
                 let partition = Partition(
                     id: id, topicID: name.topicID, log: log, leadership: Leadership(new.image),
                     configuration: new.configuration, context: context,
-                    meter: traffic?.makeMeter(), tier: new.tier)
+                    meter: traffic?.makeMeter(), tier: new.tier,
+                    standby: image.topic(name.topicID).flatMap {
+                        image.standbyRole(of: $0, id.partition)
+                    })
                 replicas.partitions.update(id.topic) { $0[new.position] = partition }
                 opened.append(partition)
             case .failure(let problem):

@@ -109,6 +109,9 @@ package final class PartitionSet: Sendable {
         context.takesNotes.store(image.allFollowRecoveryRules, ordering: .relaxed)
         if isStart { deleteLogsOfArrivingReplicas(image, settings) }
         let moved = topics.flatMap { giveUp($0, after: before.image, from: &replicas) }
+        if image.standbyChanged != before.image.standbyChanged {
+            applyStandbyRoles(image, to: replicas)
+        }
         let missing = topics.flatMap { update($0, image, settings, &replicas) }
         backlog.withLock { for name in missing { $0.open(name) } }
         if isStart || !hadBacklog && !missing.isEmpty && hasLittleWork {
@@ -161,6 +164,15 @@ package final class PartitionSet: Sendable {
                 + ids.firstFew)
         storage.withdrawSynced(ids)
         storage.deleteLogs(logs)
+    }
+
+    /// Before the leader epochs that come with them.
+    private func applyStandbyRoles(_ image: MetadataImage, to replicas: LocalReplicas) {
+        for topic in image.topics.values {
+            for case let partition? in replicas.partitions[topic.name] ?? [] {
+                partition.apply(image.standbyRole(of: topic, partition.id.partition))
+            }
+        }
     }
 
     private func logMoved(_ ids: [TopicPartition]) {

@@ -195,6 +195,14 @@ package struct LeaderRole: Sendable {
         }
     }
 
+    /// Whether all is committed, and no replica that could be elected has a longer log.
+    var isMatchedByAll: Bool {
+        hasMinimum && !hasUncommitted && pending == nil
+            && assignment.inSync.allSatisfy {
+                $0 == leader || followers[$0]?.progress.logEnd == logEnd
+            }
+    }
+
     /// Whether the records below `end` have been acknowledged. With too few replicas in sync, only acks=1 can be.
     func hasAcknowledged(upTo end: Offset) -> Bool {
         (hasMinimum ? highWatermark : limit.end) >= end

@@ -1,5 +1,5 @@
-internal import ApusPrimitives
-internal import ApusWireProtocol
+package import ApusPrimitives
+package import ApusWireProtocol
 
 /// A follower's side of its fetch session with a leader (KIP-227): what the leader was told, and so what the
 /// next request has to say.
@@ -10,9 +10,9 @@ internal import ApusWireProtocol
 ///
 /// An open session may be a *stream*. Then a partition's position changes in two ways: `confirm` lets the leader go on,
 /// and `note` has it start over, so that earlier responses do not count.
-struct LeaderSession {
+package struct LeaderSession {
     /// What a partition's log has, as it is told to the leader.
-    struct Position: Equatable, Sendable {
+    package struct Position: Equatable, Sendable {
         let topicID: TopicID
         let epoch: LeaderEpoch
         let end: Offset
@@ -21,6 +21,13 @@ struct LeaderSession {
         var lacksNote = false
         /// Told instead of `start` until that is on disk, because DeleteRecords relies on it.
         var storedStart: Offset?
+
+        /// For a consumer, which says nothing of a log of its own.
+        package static func consuming(_ topic: TopicID, in epoch: LeaderEpoch, from offset: Offset)
+            -> Position
+        {
+            Position(topicID: topic, epoch: epoch, end: offset, start: .none, lastEpoch: .none)
+        }
     }
 
     /// What an answer says to a follower.
@@ -71,6 +78,10 @@ struct LeaderSession {
     private var news: [Int] = []
     private var lastRequest = 0
     private var stream: Stream?
+    private let partitionBytes: Int32
+
+    /// - Parameter partitionBytes: `replica.fetch.max.bytes`
+    package init(partitionBytes: Int32 = 1 << 20) { self.partitionBytes = partitionBytes }
 
     /// Whether another request may follow before the last one is answered.
     var isOpen: Bool { if case .open = state { true } else { false } }
@@ -81,7 +92,7 @@ struct LeaderSession {
     var owesReceipt: Bool { stream?.responses != stream?.reported }
 
     /// The partition's log has changed, or it is followed in another way or not at all.
-    mutating func note(_ partition: TopicPartition) {
+    package mutating func note(_ partition: TopicPartition) {
         let place = entries.place(of: partition) ?? entries.insert(Entry(), forKey: partition)
         if entries[at: place]?.isListed == false { news.append(place) }
         entries[at: place]?.isNews = true
@@ -98,7 +109,7 @@ struct LeaderSession {
     }
 
     /// Starts over with the next request: the last one failed.
-    mutating func reset() {
+    package mutating func reset() {
         (state, stream) = (.new, nil)
         replaceAll(by: news.map(entries.key))
     }
@@ -114,7 +125,7 @@ struct LeaderSession {
     /// - Parameters:
     ///   - all: every partition that is followed, in any order.
     ///   - position: of one that is to be fetched; nil for others.
-    mutating func nextRequest(
+    package mutating func nextRequest(
         all: some Sequence<TopicPartition>, at position: (TopicPartition) -> Position?
     ) -> (number: Int, request: FetchRequest)? {
         lastRequest += 1
@@ -128,7 +139,7 @@ struct LeaderSession {
             let (partition, old) = (entries.key(at: place), entries[at: place]?.told?.position)
             entries[at: place]?.isConfirming = false
             if let old, entries[at: place]?.isNews == false {
-                request.name(partition, old)
+                request.name(partition, old, bytes: partitionBytes)
                 continue
             }
             guard let position = position(partition) else {
@@ -143,7 +154,7 @@ struct LeaderSession {
                 request.forget(partition, old.topicID)
             }
             entries[at: place]?.told = Told(position: position, request: lastRequest)
-            request.name(partition, position)
+            request.name(partition, position, bytes: partitionBytes)
         }
         news.removeAll(keepingCapacity: true)
         if entries.isEmpty, request.forgottenTopicsData.isEmpty {
@@ -164,7 +175,7 @@ struct LeaderSession {
     }
 
     /// An answer without an error has come.
-    mutating func answered(_ request: FetchRequest, with response: FetchResponse) {
+    package mutating func answered(_ request: FetchRequest, with response: FetchResponse) {
         guard request.sessionEpoch == 0 else { return }
         id = response.sessionId
         state = id == 0 ? .refused : .open(epoch: 1)
@@ -193,10 +204,9 @@ struct LeaderSession {
 }
 
 extension FetchRequest {
-    /// `replica.fetch.max.bytes`
-    private static let partitionBytes: Int32 = 1 << 20
-
-    fileprivate mutating func name(_ id: TopicPartition, _ position: LeaderSession.Position) {
+    fileprivate mutating func name(
+        _ id: TopicPartition, _ position: LeaderSession.Position, bytes: Int32
+    ) {
         var partition = FetchPartition()
         partition.partition = id.partition.rawValue
         partition.currentLeaderEpoch = position.epoch.rawValue
@@ -205,7 +215,7 @@ extension FetchRequest {
         partition.logStartOffset =
             min(position.storedStart ?? position.start, position.start).rawValue
         partition.lacksNote = position.lacksNote
-        partition.partitionMaxBytes = Self.partitionBytes
+        partition.partitionMaxBytes = bytes
         if topics.last?.topicId != position.topicID {
             var topic = FetchTopic()
             (topic.topic, topic.topicId) = (id.topic, position.topicID)

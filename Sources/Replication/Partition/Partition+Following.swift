@@ -2,7 +2,7 @@ package import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusSettings
-internal import ApusWireProtocol
+package import ApusWireProtocol
 
 /// Whom a replica follows.
 struct FollowedLeader: Sendable, Equatable {
@@ -116,7 +116,7 @@ extension Partition {
     var mustFlushCopies: Bool { withState { $0.configuration.acknowledgesAfterFlush } }
 
     /// Calls `body` once, from any thread, when all that the log has now is on disk or never will be.
-    func whenFlushed(_ body: @escaping @Sendable (Refusal?) -> Void) {
+    package func whenFlushed(_ body: @escaping @Sendable (Refusal?) -> Void) {
         let log = currentLog
         do throws(LogError) {
             log.commit(upTo: try log.logEndOffset, on: context.currentLoop) {
@@ -203,7 +203,7 @@ extension Partition {
     }
 
     /// The batches without a last one that is incomplete. Each one's checksum is verified.
-    private static func wholeBatches(
+    static func wholeBatches(
         of records: Bytes, upTo epoch: LeaderEpoch
     ) throws(Refusal) -> Bytes {
         var batches = RecordBatches(records)

@@ -15,7 +15,9 @@ extension Partition {
     private func startEpoch(_ state: inout State) throws(LogError) {
         let log = state.log
         let archived = try archivedEnd(&state)
-        try log.beginEpoch(state.machine.leadership.epoch)
+        if try isTruncationDue(&state) { throw .awaitsTruncation(id) }
+        // The batches of a copy have lower epochs than its leader.
+        if state.standby?.role.isCopy != true { try log.beginEpoch(state.machine.leadership.epoch) }
         let end = try log.logEndOffset
         let committed = max(log.knownHighWatermark ?? .zero, try log.logStartOffset, archived)
         // No fetch needs waking: the election woke every waiter, and a waiter's read starts the epoch.
@@ -280,6 +282,7 @@ extension Partition {
     ) throws(Refusal) -> (start: Offset, epoch: LeaderEpoch) {
         try perform { (state, wakeups) throws(Refusal) in
             guard state.machine.isLeading else { throw notLeading(state.machine.phase) }
+            if state.standby != nil { throw belongsElsewhere }
             do throws(LogError) {
                 let committed = try highWatermark(&state)
                 let target = offset == .none ? committed : offset

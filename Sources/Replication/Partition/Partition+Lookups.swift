@@ -134,11 +134,19 @@ extension Partition {
             guard state.machine.isLeading else { throw notLeading(state.machine.phase) }
             do throws(LogError) {
                 try startEpochIfDue(&state)
-                return try state.log.endOffset(forEpoch: earlier)
+                return try end(of: earlier, &state)
             } catch {
                 throw Refusal(error)
             }
         }
+    }
+
+    /// The leader's epoch begins at the log's end, even if the log is a copy, which does not have it.
+    func end(of earlier: LeaderEpoch, _ state: inout State) throws(LogError) -> EpochEnd? {
+        if let known = try state.log.endOffset(forEpoch: earlier) { return known }
+        guard earlier > .none, earlier <= state.machine.leadership.epoch else { return nil }
+        return EpochEnd(
+            epoch: try state.log.latestEpoch ?? earlier, endOffset: try state.log.logEndOffset)
     }
 
     /// The producers that the log remembers (DescribeProducers).

@@ -272,7 +272,7 @@ extension Partition {
         if lastEpoch == .none, (start...end).contains(offset) { return nil }
         // The epochs of a tiered log reach back to the start of its archive, and those of lost segments are kept.
         guard lastEpoch != .none, offset >= start || lacks(offset, &state),
-            let leaders = try log.endOffset(forEpoch: lastEpoch)
+            let leaders = try self.end(of: lastEpoch, &state)
         else { throw .offsetOutOfRange(requested: offset, start: start, end: end) }
         let found = LeaderEpochEnd(epoch: leaders.epoch, end: leaders.endOffset)
         return EpochReconciliation.diverges(found, from: lastEpoch, end: offset) ? leaders : nil

@@ -44,6 +44,8 @@ extension Partition {
                     OffsetGap.ceiling(named: details.ceiling, gapEnd: details.gapEnd), end)
             }
         }
+        // A copy gets the same records again from its source.
+        if state.standby?.role.isCopy == true { loss = leadership.isUnclean ? .unflushed : nil }
         #if APUS_SABOTAGE
         if isSabotaged("offsetsUsedAgain") {
             return LeaderRecovery(
@@ -116,12 +118,16 @@ extension Partition {
         return fencesProducers || loss == .committed
     }
 
-    /// The markers have the next epoch, so that the producers cannot go on with these transactions.
     private func abortOpenTransactions(_ state: inout State) throws(LogError) {
         #if APUS_SABOTAGE
         if isSabotaged("unfencedAfterLoss") { return }
         #endif
-        for producer in try state.log.openTransactions {
+        try fence(state.log.openTransactions, &state)
+    }
+
+    /// Appends an abort marker with the next epoch of each. The caller wakes the readers.
+    func fence(_ producers: [ProducerDescription], _ state: inout State) throws(LogError) {
+        for producer in producers {
             let epoch = ProducerEpoch(Int16(clamping: Int(producer.epoch.rawValue) + 1))
             let marker = AppendedMarker(
                 writer: TransactionalWriter(id: producer.id, epoch: epoch), isCommit: false,

@@ -162,6 +162,7 @@ extension Partition {
         try withState { (state) throws(Refusal) in
             // An elected replica may still be truncating the records that opened the transaction.
             guard state.machine.isLeading else { throw notLeading(state.machine.phase) }
+            if state.standby != nil { throw belongsElsewhere }
             let log = state.log
             let known = try knownProducer(writer.id, in: log)
             if known == writer.inTransaction || writer.isFenced(by: known) {
@@ -185,6 +186,7 @@ extension Partition {
     package var openTransactions: [ProducerDescription] {
         withState { state in
             guard state.machine.isLeading, state.machine.role != nil,
+                state.standby?.role.isCopy != true,
                 state.log.producerSummary?.silentSince != nil
             else { return [] }
             return (try? state.log.openTransactions) ?? []
@@ -200,6 +202,7 @@ extension Partition {
         guard state.machine.isLeading,
             terms.generation == nil || terms.generation == state.machine.generation
         else { throw notLeading(state.machine.phase) }
+        if state.standby != nil { try requireOwnLog(terms, &state) }
         if terms.isJoined, !state.refused.isEmpty {
             throw Refusal(.invalidRequest, "\(id) takes one batch at a time for now")
         }

@@ -34,6 +34,8 @@ package final class Partition: Sendable {
         var held = HoldWaits()
         /// When this broker last stopped leading the partition; nil if it has not led since its start.
         var ledUntil: MonotonicTime?
+        /// nil for a partition that takes writes.
+        var standby: Standby?
     }
 
     /// A producer that waits until its records are committed.
@@ -71,7 +73,7 @@ package final class Partition: Sendable {
     init(
         id: TopicPartition, topicID: TopicID, log: Log, leadership: Leadership,
         configuration: TopicConfiguration, context: PartitionContext, meter: PartitionMeter? = nil,
-        tier: Tier? = nil
+        tier: Tier? = nil, standby: StandbyRole? = nil
     ) {
         self.id = id
         self.topicID = topicID
@@ -82,8 +84,11 @@ package final class Partition: Sendable {
             maxLag: context.maxLag)
         isElected = Atomic(machine.isLeading)
         log.noteArchive(tier?.id, head: tier?.head)
+        if let standby { log.stableLimit = standby.stableLimit }
         state = Guarded(
-            State(machine: machine, log: log, configuration: configuration, tier: tier),
+            State(
+                machine: machine, log: log, configuration: configuration, tier: tier,
+                standby: standby.map { Standby(role: $0) }),
             rank: .partition)
     }
 
@@ -253,6 +258,7 @@ package final class Partition: Sendable {
         perform { state, wakeups in
             // The topic's settings may have changed since a copy was created.
             if new !== old { new.configuration = old.configuration }
+            new.stableLimit = state.standby?.role.stableLimit ?? Offset(.max)
             state.log = new
             new.noteArchive(state.tier?.id, head: state.tier?.head)
             if new !== old { state.awaitsRefill = false }

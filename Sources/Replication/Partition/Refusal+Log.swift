@@ -18,7 +18,7 @@ extension Refusal {
             // A client comes again with the same batch.
             case .tooManyTransactions, .transactionUnderWay: .concurrentTransactions
             case .noSuchLog, .closed: .unknownTopicOrPartition
-            case .awaitsArchive: .notLeaderOrFollower
+            case .awaitsArchive, .awaitsTruncation: .notLeaderOrFollower
             case .syncRefused, .retryUndecided: .requestTimedOut
             case .io, .offline, .lockedByAnotherProcess, .directoryOfPartition, .corrupt,
                 .logExists, .differsOnlyInCase, .invalidTopicName, .offsetsExhausted,

@@ -85,7 +85,7 @@ struct ImportTests {
             ("Connectors", ["SQL"]),
             ("gatewayd", ["Metadata", "Server"]),
             ("apus", ["Coordination", "Replication", "GroupsAndTransactions"]),
-            ("Server", ["Client", "Daemon", "Arguments"]),
+            ("Server", ["Administration", "Daemon", "Arguments"]),
             ("EventsNode", ["Daemon", "Arguments"]),
             ("Replication", ["Coordination"]),
             ("GroupsAndTransactions", ["Coordination", "Replication", "Networking", "LogEngine"]),

@@ -87,6 +87,9 @@ struct TidyTests {
                 && !file.path.hasPrefix("Sources/Query/SQL/Running/SQLSession")
                 && file.path != "Sources/Query/SQL/Running/SQLTopics.swift"
                 && file.path != "Sources/Query/SQL/Formats/SQLSchemas.swift"
+                // A standby is a client of its source.
+                && (file.module != "Standby" || file.components.contains("Machine"))
+                && !file.path.hasPrefix("Sources/Development/Simulation/Standby/")
                 // The gateway is a program on the client's API.
                 && (file.module != "Gateway" || file.components.contains("Machine"))
                 && !file.components.contains("Embedded")
@@ -129,7 +132,7 @@ struct TidyTests {
         let modules: Set = [
             "Console", "Health", "Coordination", "GroupsAndTransactions", "Metadata", "Metrics",
             "Connections", "AccessControl", "Patterns", "Replication",
-            "Requests", "Server", "Daemon", "Settings", "ZooKeeper",
+            "Requests", "Server", "Daemon", "Settings", "Standby", "ZooKeeper",
         ]
         #expect(modules.isSubset(of: SourceTree.modules))
         expectNone(

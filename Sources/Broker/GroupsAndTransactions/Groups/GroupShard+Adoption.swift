@@ -2,7 +2,7 @@ internal import ApusMetadata
 package import ApusPrimitives
 internal import ApusWireProtocol
 
-/// An offset that a group reached outside the cluster: as a cursor of an embedded store, or in a lost cluster.
+/// An offset that a group reached outside the cluster: as a cursor of an embedded store, or in another cluster.
 package struct AdoptedOffset: Sendable {
     let partition: TopicPartition
     let topicID: TopicID
@@ -33,11 +33,13 @@ extension GroupShard {
     /// - an open transaction may still move it.
     ///
     /// The offsets count as committed now, so that they do not expire at once.
-    package mutating func adopt(_ adopted: [AdoptedOffset], for group: String, _ call: ShardCall)
-        -> [GroupEffect]
-    {
+    ///
+    /// - Parameter overwrites: only the first of those conditions counts.
+    package mutating func adopt(
+        _ adopted: [AdoptedOffset], for group: String, overwrites: Bool = false, _ call: ShardCall
+    ) -> [GroupEffect] {
         var step = begin(at: call.now)
-        let records = adopted.filter { !keepsOwn(over: $0, group) }.map { one in
+        let records = adopted.filter { !keepsOwn(over: $0, group, overwrites) }.map { one in
             var value = OffsetCommitValue()
             (value.offset, value.topicId) = (one.offset.rawValue, one.topicID)
             (value.leaderEpoch, value.metadata) = (-1, one.metadata)
@@ -56,9 +58,10 @@ extension GroupShard {
         return step.effects
     }
 
-    private func keepsOwn(over adopted: AdoptedOffset, _ group: String) -> Bool {
+    private func keepsOwn(over adopted: AdoptedOffset, _ group: String, _ overwrites: Bool) -> Bool
+    {
         if case .share? = groups[group] { return true }
-        guard let known = offsets[group] else { return false }
+        guard !overwrites, let known = offsets[group] else { return false }
         if known.isUnstable(adopted.partition) { return true }
         guard let own = known[adopted.partition],
             !topics.isDeleted(own, of: adopted.partition.topic)

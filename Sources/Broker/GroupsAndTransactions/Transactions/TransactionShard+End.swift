@@ -44,6 +44,11 @@ extension TransactionShard {
                 let answer = TransactionResult(producer: entry.producer.writer)
                 return [.answer(call.ticket, .result(answer))]
             }
+            if outcome == .commit, cluster.standby != nil,
+                entry.producer.partitions.contains(where: { cluster.refusesWrites(to: $0.topic) })
+            {
+                throw Refusal(.invalidTxnState, "Another site has taken over, and aborts it.")
+            }
             var next = entry.producer.ending(outcome, fencing: raises, at: now)
             var answer = TransactionResult(producer: next.writer)
             // That of this request counts: a client may have written by the other one.

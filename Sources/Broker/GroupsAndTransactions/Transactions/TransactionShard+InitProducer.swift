@@ -33,7 +33,10 @@ extension TransactionShard {
                     id: spare, timeout: request.transactionTimeoutMs, at: now)
                 return [give(first, to: id, lastEpoch: .none, call)]
             }
-            if spare != nil, !entry.producer.isExhausted {
+            // A copied log may have an earlier id for a producer of the other site.
+            let lowest = cluster.standby?.link.firstProducerId ?? 0
+            let needsNewID = entry.producer.isExhausted || entry.producer.id.rawValue < lowest
+            if spare != nil, !needsNewID {
                 throw Refusal(
                     .concurrentTransactions, "A concurrent request changed the transactional id.")
             }
@@ -47,7 +50,7 @@ extension TransactionShard {
                 return [.answer(call.ticket, .result(answer))]
             case .next:
                 let lastEpoch: ProducerEpoch = asked?.epoch ?? .none
-                if !entry.producer.isExhausted {
+                if !needsNewID {
                     let next = entry.producer.raised(
                         timeout: request.transactionTimeoutMs, at: now)
                     return [give(next, to: id, lastEpoch: lastEpoch, call)]

@@ -47,7 +47,9 @@ extension TransactionShard {
         return [.answer(call.ticket, .listed(listed))]
     }
 
-    package var overview: TransactionOverview { TransactionOverview(entries: entries) }
+    package var overview: TransactionOverview {
+        TransactionOverview(entries: entries, commits: commits)
+    }
 }
 
 /// What ListTransactions asks of all shards. Its pattern is too much work for one of their steps.
@@ -77,6 +79,15 @@ extension TransactionalProducer {
 /// held, the shard copies parts of its tables before it changes them.
 package struct TransactionOverview: Sendable {
     fileprivate let entries: SharedMap<ExactString, TransactionShard.Entry>
+    /// How many commits the shard has decided since it was loaded, and how many still lack markers.
+    package let commits: (decided: Int64, open: Int)
+
+    /// The ids with a transaction that has not ended, in their order.
+    package var unfinished: [(id: String, producer: TransactionalProducer)] {
+        zip(entries.keys, entries.values).compactMap { id, entry in
+            entry.producer.partitionCount > 0 ? (id.text, entry.producer) : nil
+        }
+    }
 
     /// How many transactional ids there are in each of Kafka's states.
     package var counts: [ExactString: Int] {

@@ -70,6 +70,8 @@ package struct TransactionShard: CoordinatorShard, ~Copyable {
     static let (fewPartitions, sparePartitions) = (4, 2_000)
     /// Of all its transactions.
     package private(set) var partitionCount = 0
+    /// How many commits it has decided, and how many of those still lack markers.
+    private(set) var commits: (decided: Int64, open: Int) = (0, 0)
     /// What its ids take of `memory`.
     private var taken = 0
     /// Until then the operator is not told again that memory is short.
@@ -147,7 +149,9 @@ extension TransactionShard {
         if !unwrittenFences.isEmpty { unwrittenFences.remove(id.exact) }
         if producer?.isOngoing != true { deadlines[id.exact] = nil }
         func size(partitions: Int?) -> Int { partitions.map { id.utf8.count + 384 + 64 * $0 } ?? 0 }
+        var wasCommitting = false
         let before = entries.update(id) { entry in
+            wasCommitting = entry.producer.isCommitting
             let before = entry.producer.partitionCount
             if let producer { entry = Entry(producer: producer, lastEpoch: lastEpoch) }
             return before
@@ -155,6 +159,8 @@ extension TransactionShard {
         if before == nil || producer == nil {
             entries[id] = producer.map { Entry(producer: $0, lastEpoch: lastEpoch) }
         }
+        if wasCommitting { commits.open -= 1 }
+        if producer?.isCommitting == true { commits = (commits.decided + 1, commits.open + 1) }
         partitionCount += (producer?.partitionCount ?? 0) - (before ?? 0)
         let bytes = size(partitions: producer?.partitionCount) - size(partitions: before)
         taken += bytes

@@ -41,7 +41,8 @@ package struct TransactionalProducer: Equatable, Sendable {
 
     package var writer: TransactionalWriter { TransactionalWriter(id: id, epoch: epoch) }
     var isExhausted: Bool { epoch >= Self.lastClientEpoch }
-    var isOngoing: Bool { if case .ongoing = phase { true } else { false } }
+    package var isOngoing: Bool { if case .ongoing = phase { true } else { false } }
+    package var isCommitting: Bool { if case .ending(.commit, _) = phase { true } else { false } }
 
     /// Whether a client may act as this writer. The epoch of a fence is nobody's.
     func isHeld(by client: TransactionalWriter) -> Bool {

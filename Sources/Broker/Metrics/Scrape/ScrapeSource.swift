@@ -19,6 +19,7 @@ struct ScrapeSource: MetricsSource {
     let coordinators: Coordinators
     let shares: ShareLeader
     let archives: ArchiveService?
+    let standby: any StandbyAdministration
     let readiness: Readiness
     let certificates: Certificates
     let processStart: Int64?
@@ -64,7 +65,8 @@ struct ScrapeSource: MetricsSource {
             transactionFamilies(transactions), shareCoordinatorFamilies(shares),
             shareGroupFamilies(shares, partitions, view.image),
             producerFamilies(partitions, view.settings.transactions),
-            shareLeaderFamilies(), archiveFamilies(view.image), [certificates.expiryFamily],
+            shareLeaderFamilies(), archiveFamilies(view.image), standbyFamilies(),
+            [certificates.expiryFamily],
             processFamilies(ProcessUsage(world.files)),
         ]
         return all.flatMap { $0 }

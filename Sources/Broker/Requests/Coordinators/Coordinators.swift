@@ -17,6 +17,7 @@ package struct Coordinators: LeadershipObserver {
     let streamsTopics: StreamsTopicCreation
     let latestOffsets: LatestOffsets
     let markerWriter: MarkerWriter
+    let commitHold = CommitHold()
     let verifier: TransactionVerifier
     package let markers: MarkerDelivery
     package let hangingTransactions: HangingTransactions

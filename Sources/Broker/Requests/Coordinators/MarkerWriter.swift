@@ -139,6 +139,8 @@ extension Refusal {
         switch code {
         case .coordinatorLoadInProgress, .coordinatorNotAvailable, .notCoordinator:
             .notLeaderOrFollower
+        // The partition is a standby's copy, in which only the source's transactions end.
+        case .policyViolation: .noError
         default: code
         }
     }

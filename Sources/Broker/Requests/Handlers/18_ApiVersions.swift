@@ -55,8 +55,10 @@ struct ApiVersionsHandler: RequestHandler {
             response.finalizedFeatures.append(finalized)
         }
         // Kafka's clients read a least version of 0 from version 4 on (KAFKA-17011).
-        let named = SupportedFeatures.all(withArchives: SupportedFeatures.hasArchives(image))
-            .filter { call.version >= 4 || $0.minimum > 0 }
+        let named = SupportedFeatures.all(
+            withArchives: SupportedFeatures.hasArchives(image),
+            withStandby: image.features[SupportedFeatures.standby.name] != nil
+        ).filter { call.version >= 4 || $0.minimum > 0 }
         response.supportedFeatures = named.messages { supported, range in
             supported.name = range.name
             supported.minVersion = range.minimum

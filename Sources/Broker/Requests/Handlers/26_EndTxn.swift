@@ -12,10 +12,16 @@ struct EndTxnHandler: RequestHandler {
 
     let transactions: TransactionCoordinator
     let producerIDs: ProducerIDs
+    let hold: CommitHold
 
     static func writtenTopic(_: EndTxnRequest) -> String? { CoordinatorTopic.transactions }
 
     func handle(_ request: EndTxnRequest, _ call: Call<EndTxnResponse>) {
+        guard hold.isHolding, request.committed else { return end(request, call) }
+        hold.afterwards { end(request, call) }
+    }
+
+    @inline(__always) private func end(_ request: EndTxnRequest, _ call: Call<EndTxnResponse>) {
         transactions.submit(request.transactionalId, for: call, spares: producerIDs) {
             $0.endTransaction(request, spare: $1, $2)
         } answer: { result in

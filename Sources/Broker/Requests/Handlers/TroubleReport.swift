@@ -15,13 +15,14 @@ struct TroubleReport: Sendable {
     let liveness: Liveness
     let groups: GroupCoordinator
     var archive: (any ArchiveAdministration)?
+    var standby: (any StandbyAdministration)?
     /// When the certificate of each listener expires.
     let certificateEnds: @Sendable () -> [(listener: String, end: Timestamp)]
 
     /// Blocks.
     func troubles(_ view: ClusterView) -> [BrokerTrouble] {
         liveness.troubles + directoryTroubles + replicaTroubles(view) + certificateTroubles
-            + groups.stalls + (archive?.troubles ?? [])
+            + groups.stalls + (archive?.troubles ?? []) + (standby?.troubles ?? [])
     }
 
     private var directoryTroubles: [BrokerTrouble] {

@@ -20,7 +20,7 @@ package final class ProducerIDs: Sendable {
     private let brokerEpoch: BrokerEpoch
     private let lowest: @Sendable () -> Int64
 
-    /// - Parameter lowest: ids below it belong to the cluster that this one was restored from.
+    /// - Parameter lowest: ids below it belong to the cluster that this one was restored from, or has copied.
     init(
         controller: any ControllerAccess, broker: BrokerID, brokerEpoch: BrokerEpoch,
         lowest: @escaping @Sendable () -> Int64 = { 0 }

@@ -17,14 +17,15 @@ package enum BrokerRoutes {
         longPolls: LongPolls, damage: DamageWatch, checks: ReadChecks, moves: ReplicaMoves,
         meters: BrokerMeters?, loops: [any EventLoop],
         shares: ShareLeader, certificates: Certificates, contentLimit: Int, rules: AnswerRules,
-        archive: (any ArchiveAdministration)? = nil
+        archive: (any ArchiveAdministration)?, standby: any StandbyAdministration,
+        standbyTasks: StandbyTasks
     ) -> [RequestRouter] {
         let world = storage.world
         let leader = QuorumLeader(
             quorum: quorum, peers: peers, clusterID: storage.clusterID)
         let producerIDs = ProducerIDs(
             controller: controller, broker: configuration.nodeID, brokerEpoch: brokerEpoch
-        ) { view.now.image.archiveFolder?.restoredProducerIds ?? 0 }
+        ) { view.now.image.lowestProducerID }
         let topicCreation = coordinators.topicCreation
         let suspect: @Sendable (Partition, Offset) -> Void = { damage.suspect($0, at: $1) }
         let sessions = FetchSessions(
@@ -46,7 +47,9 @@ package enum BrokerRoutes {
             ]
         }
         let report = TroubleReport(
-            storage: storage, liveness: view.liveness, groups: coordinators.groups, archive: archive
+            storage: storage, liveness: view.liveness, groups: coordinators.groups,
+            archive: archive,
+            standby: standby
         ) {
             certificates.ends
         }
@@ -81,6 +84,8 @@ package enum BrokerRoutes {
             Route(DescribeClusterHandler(view: view)),
             Route(DescribeProducersHandler(view: view)),
             Route(HoldWritesHandler(view: view)),
+            Route(ManageStandbyHandler(standby: standby, view: view)),
+            Route(StandbyTaskHandler(work: standbyTasks.local, standby: standby)),
             Route(ShareStateHandler<InitializeShareGroupStateRequest>(shards: coordinators.shares)),
             Route(ShareStateHandler<ReadShareGroupStateRequest>(shards: coordinators.shares)),
             Route(ShareStateHandler<WriteShareGroupStateRequest>(shards: coordinators.shares)),
@@ -153,7 +158,10 @@ package enum BrokerRoutes {
                 AddOffsetsToTxnHandler(
                     view: view, groups: coordinators.groups, transactions: transactions,
                     topicCreation: topicCreation)),
-            Route(hot: EndTxnHandler(transactions: transactions, producerIDs: producerIDs)),
+            Route(
+                hot: EndTxnHandler(
+                    transactions: transactions, producerIDs: producerIDs,
+                    hold: coordinators.commitHold)),
             Route(WriteTxnMarkersHandler(writer: coordinators.markerWriter)),
             Route(ConfirmTransactionsHandler(confirmations: .init(transactions: transactions))),
             Route(DescribeTransactionsHandler(transactions: transactions)),

@@ -42,6 +42,7 @@ package enum ControllerRoutes {
             controllerRoute(ControllerRegistrationRequest.self),
             controllerRoute(UpdateFeaturesRequest.self),
             controllerRoute(AlterArchiveFolderRequest.self),
+            controllerRoute(AlterStandbyRequest.self),
             Route(
                 ControllerHandler<CreateTopicsRequest>(controller: controller) { request in
                     !request.topics.allSatisfy { TopicName.isInternal($0.name) }

@@ -155,7 +155,9 @@ extension ShardSet where Shard: ~Copyable {
 extension MetadataImage {
     fileprivate func differsForCoordinators(from other: MetadataImage) -> Bool {
         topicsChanged != other.topicsChanged || groupSettingsChanged != other.groupSettingsChanged
-            || features != other.features
+            || features != other.features || standby?.state != other.standby?.state
+            || standby?.choice != other.standby?.choice
+            || standby?.topics.count != other.standby?.topics.count
     }
 }
 
@@ -208,10 +210,18 @@ extension ShardSet where Shard: ~Copyable {
     /// Gives `body` an overview of every shard that is loaded, in the order of the partitions, on
     /// whichever thread.
     package func overviews(_ body: @escaping @Sendable ([Shard.Overview]) -> Void) {
+        placedOverviews { body($0.map(\.overview)) }
+    }
+
+    typealias PlacedOverview = (index: PartitionIndex, epoch: LeaderEpoch, overview: Shard.Overview)
+
+    /// The same, with each shard's partition and leader epoch.
+    func placedOverviews(_ body: @escaping @Sendable ([PlacedOverview]) -> Void) {
         let drivers = state.withLock { $0.inOrder }
-        let gathered = Gathered<[Shard.Overview]>(drivers.count) { body($0.flatMap { $0 }) }
-        for (index, driver) in drivers.enumerated() {
-            driver.overview { gathered.put($0.map { [$0] } ?? [], at: index) }
+        let gathered = Gathered<[PlacedOverview]>(drivers.count) { body($0.flatMap { $0 }) }
+        for (place, driver) in drivers.enumerated() {
+            let (index, epoch) = (driver.partition.id.partition, driver.generation.leaderEpoch)
+            driver.overview { gathered.put($0.map { [(index, epoch, $0)] } ?? [], at: place) }
         }
     }
 }

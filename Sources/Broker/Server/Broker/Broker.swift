@@ -42,6 +42,7 @@ package final class Broker: Sendable {
     private let metrics: MetricsService?
     private let bucket: OpenBucket?
     private let keeper: BrokerKeeper?
+    private let standby: BrokerStandby
     /// Set at the end of the start, for `stop`.
     private let zooKeeper = Guarded<ZooKeeperNode?>(nil)
     /// One for all loops, or one for each.
@@ -158,14 +159,16 @@ package final class Broker: Sendable {
         let cursors = CursorAdoption(
             configuration: configuration, storage: storage, view: partitions.view,
             controller: member.channel, coordinators: coordinators)
-        try Self.publish(member.feed, to: partitions, coordinators, cursors, network, interruption)
-        {
-            image, changes in
+        let standby = BrokerStandby(partitions.view, coordinators, storage, member.channel, peers)
+        try Self.publish(
+            member.feed, to: partitions, coordinators, standby, cursors, network, interruption
+        ) { image, changes in
             if succession.hasHappened(in: image) { return }
             publication.publish(image, changes)
             throttles.use(image.clientQuotas)
             shares.metadataChanged()
             clock.metadataChanged()
+            standby.metadataChanged()
         }
         storage.logUnclaimed(
             partitions.view.now.image, node: configuration.nodeID, except: StoredTopic.cursors)
@@ -185,11 +188,12 @@ package final class Broker: Sendable {
             loops: network.loops, shares: shares, certificates: member.security.certificates,
             contentLimit: contentLimit,
             rules: Self.answerRules(memory, member.security, partitions.view, throttles, world),
-            archive: keeper)
+            archive: keeper, standby: standby, standbyTasks: standby.tasks)
         metrics?.serve(
             node: configuration.nodeID, view: partitions.view, storage: storage,
             quorum: member.quorum, controller: member.controller,
-            coordinators: coordinators, shares: shares, archives: partitions.archives)
+            coordinators: coordinators, shares: shares, archives: partitions.archives,
+            standby: standby)
         let makeHandler = Self.handlers(
             routers, configuration, member.security, partitions.view,
             network.loops, world)
@@ -226,7 +230,7 @@ package final class Broker: Sendable {
         (self.network, self.storage, self.epoch, self.member) = (network, storage, epoch, member)
         (self.partitions, self.coordinators) = (partitions, coordinators)
         (self.shares, self.compaction) = (shares, compaction)
-        (self.metrics, self.bucket) = (metrics, bucket)
+        (self.metrics, self.bucket, self.standby) = (metrics, bucket, standby)
     }
 
     /// Answers what is under way, closes connections, flushes the logs and marks them clean.
@@ -237,6 +241,7 @@ package final class Broker: Sendable {
         zooKeeper.withLock { $0.take() }?.stop()
         metrics?.stop()
         keeper?.stop()
+        _ = network.wait { standby.stop($0) }
         housekeeping.stop()
         compaction.stop()
         damage.stop()
@@ -312,14 +317,15 @@ extension Broker {
     /// it stops what acts on images.
     private static func publish(
         _ feed: MetadataFeed, to partitions: PartitionSet, _ coordinators: Coordinators,
-        _ cursors: CursorAdoption, _ network: any Network, _ interruption: StartInterruption,
-        _ publish: @escaping MetadataFeed.Publish
+        _ standby: BrokerStandby, _ cursors: CursorAdoption, _ network: any Network,
+        _ interruption: StartInterruption, _ publish: @escaping MetadataFeed.Publish
     ) throws(StartError) {
         partitions.whenTransactionsAreOpen(coordinators.hangingTransactions.check)
         do throws(StartError) {
             try interruption.wait(on: network) { feed.publish(publish, then: $0) }
             try cursors.run(on: network, interruption)
         } catch {
+            _ = network.wait { standby.stop($0) }
             _ = network.wait { partitions.stop($0) }
             coordinators.stop()
             throw error

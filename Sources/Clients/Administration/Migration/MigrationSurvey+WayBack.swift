@@ -37,6 +37,14 @@ extension MigrationSurvey {
                     "Turn it off for every topic, run 'apus feature downgrade \(archives)=0', then "
                         + "wait until every node has written a metadata snapshot."))
         }
+        let standby = SupportedFeatures.standby.name
+        if level(of: standby) > 0 {
+            findings.append(
+                .blocker(
+                    .feature, "the cluster is or was a standby, and Kafka cannot read its metadata",
+                    "Promote it, run 'apus feature downgrade \(standby)=0', then wait until every "
+                        + "node has written a metadata snapshot."))
+        }
         return findings + [
             .note(
                 .feature,

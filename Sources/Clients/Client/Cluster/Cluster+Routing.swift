@@ -83,6 +83,15 @@ extension Cluster {
         return try (answers[partition] ?? .failure(.missing(.partition(partition)))).get()
     }
 
+    /// Sends a request once to one broker, over a connection that only `owner` uses.
+    package nonisolated func call<Request: RequestMessage>(
+        _ request: Request, at broker: BrokerID, for owner: ObjectIdentifier
+    ) async throws -> Request.Response {
+        let deadline = deadline
+        return try await connection(to: broker, for: .dedicated(owner), by: deadline)
+            .call(request, by: deadline)
+    }
+
     /// Sends a request as it is to the coordinator of a group and gives its answer, whatever that
     /// says; only what keeps it from being asked is tried again.
     package nonisolated func callCoordinator<Request: RequestMessage>(

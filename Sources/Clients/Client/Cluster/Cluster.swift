@@ -225,7 +225,7 @@ package actor Cluster {
 
     /// Closes the connections that `owner` has for itself: to one broker, or to all. Requests that
     /// wait on them fail.
-    func hangUp(on broker: BrokerID? = nil, of owner: ObjectIdentifier) {
+    package func hangUp(on broker: BrokerID? = nil, of owner: ObjectIdentifier) {
         let endpoint = broker.flatMap(brokers.endpoint(of:))
         closeConnections { line in
             line.purpose == .dedicated(owner) && (endpoint == nil || line.endpoint == endpoint)

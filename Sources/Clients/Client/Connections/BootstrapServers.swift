@@ -14,6 +14,9 @@ package struct BootstrapServers: Sendable, Equatable {
 
     private init(only endpoint: Endpoint) { endpoints = [endpoint] }
 
+    /// As `init?(_:)` reads them.
+    package var description: String { endpoints.map(\.description).joined(separator: ",") }
+
     /// Whether every address of `other` is one of these.
     package func includes(_ other: BootstrapServers) -> Bool {
         other.endpoints.allSatisfy(endpoints.contains)

@@ -112,7 +112,7 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
     }
 
     /// Whether the broker lacks the API, or has its feature switched off.
-    var isUnsupported: Bool {
+    package var isUnsupported: Bool {
         if case .unsupported = self { true } else { isRefusal(.unsupportedVersion) }
     }
 

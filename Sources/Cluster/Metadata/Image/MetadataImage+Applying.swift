@@ -21,6 +21,7 @@ extension MetadataImage {
         self.provenance = provenance
         topicsChange = Change(offset: provenance.offset)
         groupSettingsChange = Change(offset: provenance.offset)
+        standbyChange = Change(offset: provenance.offset)
     }
 
     /// Applies one record, which lies at `offset`.
@@ -37,6 +38,7 @@ extension MetadataImage {
         case .topic, .removeTopic, .partition: topicsChange = Change(offset: offset)
         case .config(let setting) where setting.resourceType == ConfigResourceType.group.rawValue:
             groupSettingsChange = Change(offset: offset)
+        case .standby, .standbyTopic: standbyChange = Change(offset: offset)
         default: break
         }
     }
@@ -63,6 +65,13 @@ extension MetadataImage {
             if record.name == SupportedFeatures.archives.name, record.featureLevel == 0 {
                 archives = ClusterArchives()
             }
+            if record.name == SupportedFeatures.standby.name, record.featureLevel == 0 {
+                standby = nil
+            }
+        case .standby(let record): try apply(record)
+        case .standbyTopic(let record): try apply(record)
+        case .standbyPoint(let record): try apply(record)
+        case .standbyRight(let record): try apply(record)
         case .archiveFolder(let record): try apply(record)
         case .topicArchive(let record): try apply(record)
         case .archiveHead(let record): try apply(record)
@@ -112,6 +121,7 @@ extension MetadataImage {
             throw InvalidRecord(.unknownTopic(record.topicId))
         }
         dropArchive(of: topic)
+        dropCopy(topic.id)
         topics[topic.id] = nil
         topicIDs[topic.name] = nil
         configurations[ConfigResource(.topic, topic.name)] = nil

@@ -1,4 +1,4 @@
-internal import ApusPrimitives
+package import ApusPrimitives
 package import ApusWireProtocol
 
 /// The image as records, for a snapshot.
@@ -40,6 +40,7 @@ extension MetadataImage {
         for topic in topicsByName where topic.hasImpliedMinimum {
             try body(ReplicationDefaults.minimumRecord(of: topic.name))
         }
+        for record in standby?.records ?? [] { try body(record) }
         try clientQuotas.forEachRecord(body)
         try forEachRetained([.clientQuota], body)
         if nextProducerID > ProducerID(0) {
@@ -96,7 +97,7 @@ extension ControllerImage {
 }
 
 extension PartitionImage {
-    fileprivate func record(of topic: TopicID, withDirectories: Bool) -> PartitionRecord {
+    package func record(of topic: TopicID, withDirectories: Bool) -> PartitionRecord {
         func ids(_ brokers: [BrokerID]) -> [Int32] { brokers.map(\.rawValue) }
         var record = PartitionRecord()
         (record.topicId, record.partitionId) = (topic, index.rawValue)

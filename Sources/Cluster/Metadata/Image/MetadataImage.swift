@@ -30,6 +30,10 @@ package struct MetadataImage: Equatable, Sendable {
     package var groupSettingsChanged: Offset { groupSettingsChange.offset }
     var groupSettingsChange = Change(offset: .none)
 
+    /// The last record that changed `standby`, as far as is known.
+    package var standbyChanged: Offset { standbyChange.offset }
+    var standbyChange = Change(offset: .none)
+
     /// How an image came about, not what it is: two images that differ in it alone are equal.
     package struct Change: Equatable, Sendable {
         package let offset: Offset
@@ -55,6 +59,13 @@ package struct MetadataImage: Equatable, Sendable {
     /// How much clients may do.
     package internal(set) var clientQuotas = ClientQuotas()
     var archives = ClusterArchives()
+    /// nil unless the cluster is or was a standby, or has handed over to one.
+    package internal(set) var standby: StandbyImage? {
+        get { standbyBox.first }
+        set { standbyBox = newValue.map { [$0] } ?? [] }
+    }
+    /// Keeps the image small, which is copied often.
+    private var standbyBox: [StandbyImage] = []
     /// Records that go into a snapshot as they came.
     var retained = SharedMap<RetainedKey, RetainedRecord>()
 

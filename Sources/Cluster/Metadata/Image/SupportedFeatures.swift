@@ -33,9 +33,12 @@ package enum SupportedFeatures {
     /// Tiered storage. It is not in `all`, because a broker has it only if it has a bucket.
     package static let archives = FeatureRange(name: "apus.archive.version", minimum: 0, maximum: 1)
 
+    /// A standby, or a source that has handed over. It is not in `all`, because clients see it only once it is used.
+    package static let standby = FeatureRange(name: "apus.standby.version", minimum: 0, maximum: 1)
+
     /// What a node announces.
-    package static func all(withArchives: Bool) -> [FeatureRange] {
-        withArchives ? [archives] + all : all
+    package static func all(withArchives: Bool, withStandby: Bool = true) -> [FeatureRange] {
+        (withArchives ? [archives] : []) + (withStandby ? [standby] : []) + all
     }
 
     /// Whether the metadata may have tiered topics.

@@ -22,6 +22,7 @@ extension ControllerMachine {
                     throw Refusal(
                         .invalidRequest, "The topic name occurs more than once in the request.")
                 }
+                try checkTakesWrites(topic.name)
                 let target = forwarding?.targets[topic.name].flatMap { image.topic($0) }
                 if target?.partitions.count != Int(topic.count) {
                     records += try partitionRecords(
@@ -36,7 +37,7 @@ extension ControllerMachine {
     }
 
     /// - Parameter room: how many records the request may still lead to.
-    private func partitionRecords(
+    func partitionRecords(
         for request: CreatePartitionsRequest.CreatePartitionsTopic, room: Int,
         _ context: DecisionContext
     ) throws(Refusal) -> [MetadataRecord] {

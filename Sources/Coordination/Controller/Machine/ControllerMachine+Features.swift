@@ -43,6 +43,7 @@ extension ControllerMachine {
                 if name == SupportedFeatures.archives.name, level == 0 {
                     try checkNoTopicIsTiered()
                 }
+                if name == SupportedFeatures.standby.name, level == 0 { try checkNoStandby() }
                 records.append(.featureLevel(.init(.init(name: name, level: level))))
                 if name == MetadataImage.eligibleLeadersFeature, level == 0 {
                     records += recordsOfLastInSync
@@ -155,7 +156,7 @@ extension ControllerMachine {
     }
 
     /// Whether everybody who follows the metadata can work with the level.
-    private func checkSupport(
+    func checkSupport(
         of name: String, at level: Int16, _ context: DecisionContext
     ) throws(Refusal) {
         // A feature that Kafka has enabled can be turned off, although this controller lacks it.

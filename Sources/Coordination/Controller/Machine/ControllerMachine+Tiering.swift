@@ -82,6 +82,7 @@ extension ControllerMachine {
         if InternalTopics.contains(name) {
             throw Refusal(.invalidConfig, "\(name) is an internal topic, and cannot be tiered.")
         }
+        if image.standby?.topics[id] != nil { try checkTakesWrites(name) }
         if !SupportedFeatures.hasArchives(image) { try checkNodesHaveArchives(context) }
         return .topicArchive(.init(.random(context.random), of: id))
     }

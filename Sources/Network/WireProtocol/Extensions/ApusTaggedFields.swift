@@ -245,6 +245,8 @@ package struct BrokerTrouble: Sendable, Equatable {
         case archiveReadsFail
         // The name is the cluster's folder in the bucket.
         case archiveHalted, restoreUnfinished
+        // The name is a sentence: on a standby's lag or a source's handover, or on what is not being copied.
+        case standby, standbyProblem
         // These have neither.
         case selfFenced, outOfDescriptors
     }

@@ -87,6 +87,9 @@ extension APIKey {
     package static let alterShareGroupOffsets = APIKey(rawValue: 91)
     package static let deleteShareGroupOffsets = APIKey(rawValue: 92)
     package static let unregisterController = APIKey(rawValue: 94)
+    package static let manageStandby = APIKey(rawValue: 117)
+    package static let standbyTask = APIKey(rawValue: 118)
+    package static let alterStandby = APIKey(rawValue: 119)
     package static let findCluster = APIKey(rawValue: 120)
     package static let alterArchives = APIKey(rawValue: 121)
     package static let alterArchiveFolder = APIKey(rawValue: 122)
@@ -362,6 +365,15 @@ extension APIDescription {
         APIDescription(
             UnregisterControllerRequest.self, name: "UnregisterController",
             listeners: [.broker, .controller]),
+        APIDescription(
+            ManageStandbyRequest.self, name: "ManageStandby",
+            listeners: [.broker]),
+        APIDescription(
+            StandbyTaskRequest.self, name: "StandbyTask",
+            listeners: [.broker]),
+        APIDescription(
+            AlterStandbyRequest.self, name: "AlterStandby",
+            listeners: [.controller]),
         APIDescription(
             FindClusterRequest.self, name: "FindCluster",
             listeners: [.controller]),

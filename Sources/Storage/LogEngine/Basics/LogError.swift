@@ -55,6 +55,8 @@ package enum LogError: Error, Sendable, CustomStringConvertible {
     case syncRefused(TopicPartition)
     /// The log lacks archived records, and cannot lead until it has installed the archive.
     case awaitsArchive(TopicPartition)
+    /// The leader of a standby partition has yet to truncate its log.
+    case awaitsTruncation(TopicPartition)
     /// A topic name that cannot be a directory's.
     case invalidTopicName(String)
 
@@ -109,6 +111,7 @@ package enum LogError: Error, Sendable, CustomStringConvertible {
         case .syncRefused(let partition):
             "cannot sync log \(partition): the background queue is full"
         case .awaitsArchive(let partition): "log \(partition) waits to install its archive"
+        case .awaitsTruncation(let partition): "log \(partition) is about to be truncated"
         case .invalidTopicName(let name): "topic name \"\(name)\" cannot name a directory"
         }
     }

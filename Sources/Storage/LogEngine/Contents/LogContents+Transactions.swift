@@ -3,7 +3,8 @@ internal import ApusPrimitives
 extension LogContents {
     /// See `Log.lastStableOffset`.
     var lastStableOffset: Offset {
-        let mark = min(highWatermark ?? endOffset, endOffset)
+        var mark = min(highWatermark ?? endOffset, endOffset)
+        if stableLimit < mark { mark = min(mark, max(stableLimit, earliestOffset)) }
         let first =
             highWatermark == nil
             ? producers.transactions.firstOpenOffset : producers.transactions.firstUnstableOffset

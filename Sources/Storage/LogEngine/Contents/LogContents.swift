@@ -36,6 +36,8 @@ struct LogContents: Sendable {
             if let highWatermark { producers.replicated(below: highWatermark) }
         }
     }
+    /// See `Log.stableLimit`.
+    var stableLimit = Offset(.max)
     var epochs = LeaderEpochs()
     var producers: ProducerTable
     var positions = PositionCache()

@@ -99,4 +99,9 @@ package struct LeaderEpochs: Sendable, Equatable {
 package struct EpochEnd: Sendable, Equatable {
     package let epoch: LeaderEpoch
     package let endOffset: Offset
+
+    package init(epoch: LeaderEpoch, endOffset: Offset) {
+        self.epoch = epoch
+        self.endOffset = endOffset
+    }
 }

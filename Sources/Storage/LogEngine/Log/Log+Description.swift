@@ -118,6 +118,19 @@ extension Log {
         }
     }
 
+    /// The last stable offset does not pass it, so neither readers of committed records nor compaction do. A standby sets
+    /// it, because a commit here may lack its records in other partitions.
+    package var stableLimit: Offset {
+        get { state.withLock { $0.stableLimit } }
+        set {
+            state.withLock { state in
+                state.stableLimit = newValue
+                state.contents?.stableLimit = newValue
+                state.quietUntil = nil
+            }
+        }
+    }
+
     /// The value in `replication-offset-checkpoint` at the start. Opening the log lowers it to the log
     /// end offset.
     package var restoredHighWatermark: Offset? { state.withLock { $0.restoredHighWatermark } }

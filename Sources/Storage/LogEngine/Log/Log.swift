@@ -47,6 +47,7 @@ package final class Log: Sendable {
         /// The newest leader epoch while the log is not open. The file omits an epoch without records.
         var epochBefore: LeaderEpochs.Entry?
         var restoredHighWatermark: Offset?
+        var stableLimit = Offset(.max)
         var directory: String
         /// The contents' version when they were opened after a clean stop.
         var found: LogContents.Version?
@@ -201,6 +202,7 @@ package final class Log: Sendable {
     func use(_ loaded: LogContents, isTrusted: Bool, flushedEnd: Offset, _ state: inout State) {
         var contents = loaded
         contents.apply(state.archiveNote)
+        contents.stableLimit = state.stableLimit
         if let begun = state.epochBefore.take(), begun.start == contents.endOffset {
             contents.epochs.find(begun.epoch, from: begun.start)
         }

@@ -37,6 +37,10 @@ package enum MetadataRecord: Sendable {
     case topicArchive(TopicArchiveRecord)
     case archiveHead(ArchiveHeadRecord)
     case droppedArchive(DroppedArchiveRecord)
+    case standby(StandbyRecord)
+    case standbyTopic(StandbyTopicRecord)
+    case standbyPoint(StandbyPointRecord)
+    case standbyRight(StandbyRightRecord)
 
     /// The record's own structure.
     package var body: any MetadataRecordBody {
@@ -72,6 +76,10 @@ package enum MetadataRecord: Sendable {
         case .topicArchive(let body): body
         case .archiveHead(let body): body
         case .droppedArchive(let body): body
+        case .standby(let body): body
+        case .standbyTopic(let body): body
+        case .standbyPoint(let body): body
+        case .standbyRight(let body): body
         }
     }
 
@@ -124,6 +132,10 @@ package enum MetadataRecord: Sendable {
         case 121: self = .topicArchive(try TopicArchiveRecord(from: &reader, version: version))
         case 122: self = .archiveHead(try ArchiveHeadRecord(from: &reader, version: version))
         case 123: self = .droppedArchive(try DroppedArchiveRecord(from: &reader, version: version))
+        case 124: self = .standby(try StandbyRecord(from: &reader, version: version))
+        case 125: self = .standbyTopic(try StandbyTopicRecord(from: &reader, version: version))
+        case 126: self = .standbyPoint(try StandbyPointRecord(from: &reader, version: version))
+        case 127: self = .standbyRight(try StandbyRightRecord(from: &reader, version: version))
         default: return nil
         }
     }

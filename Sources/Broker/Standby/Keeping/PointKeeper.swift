@@ -1,0 +1,261 @@
+internal import ApusMetadata
+internal import ApusPrimitives
+internal import ApusReplication
+internal import ApusSettings
+internal import ApusWireProtocol
+
+/// Stores the source's points, and carries out a promotion. All that it has decided is in the metadata, so any broker can go on.
+///
+/// A point is *taken*, *arrives* in the logs, is *stored* in the metadata, and then its offsets are given to the coordinators. Nothing
+/// else is stored before those have them.
+struct PointKeeper {
+    /// Between two points, between two looks at one that is on its way, and after a failure. Large clusters get longer ones.
+    private static let pauses: (point: Int64, arrival: Int64, failure: Int64) = (150, 20, 500)
+    /// An unchanged point is stored again after this time, so that the next keeper knows the lag.
+    private static let refreshMilliseconds: Int64 = 60_000
+    /// A point is given up when no record has arrived for so long.
+    private static let stallMilliseconds: Int64 = 5000
+    /// The bytes of offsets in one record, and the transactional ids.
+    private static let (offsetBytes, doubtfulLimit) = (2 << 20, 20)
+
+    private let source: Source
+    private let findings: SharedFindings
+    private var pending: SourcePoint?
+    /// The sum of the logs' ends at the last survey, and when that last changed.
+    private var progress: (sum: Int64, time: MonotonicTime)?
+    /// The point whose offsets the coordinators have.
+    private var storedNumber: Int64 = -1
+    /// What was stored of the share groups, whose positions take too long to read in each round.
+    private var shares = GroupValues()
+    /// The ends of the last point of a switch.
+    private var lastEnds: [TopicIDPartition: Int64]?
+    private var hasHandedOver = false
+
+    private var site: Site { source.site }
+
+    init(_ source: Source, _ findings: SharedFindings) {
+        self.source = source
+        self.findings = findings
+    }
+
+    /// Ends when its task is cancelled, which each change of the standby's state leads to.
+    mutating func run() async {
+        while !Task.isCancelled {
+            var pause = Self.pauses.failure
+            do {
+                try await storeOffsets()
+                pause = try await site.image.standby?.isCopying == true ? follow() : promote()
+            } catch {
+                if !Task.isCancelled { wait(sentence(error)) }
+            }
+            try? await site.sleep(milliseconds: pause)
+        }
+    }
+
+    private func wait(_ reason: String) { findings.withLock { $0.obstacle = reason } }
+
+    // MARK: Following
+
+    /// Returns the pause before the next round.
+    private mutating func follow() async throws -> Int64 {
+        var failure: String?
+        if pending == nil {
+            do { pending = try await takePoint() } catch {
+                failure = "the source gives no point: \(sentence(error))"
+            }
+        }
+        let logs = try await site.ask(.survey).logsByID
+        let (image, topics) = (site.image, findings.withLock { $0.topics })
+        findings.withLock { $0.logs = logs }
+        let plan = PointPlan(
+            following: topics == nil ? nil : pending, of: topics ?? SourceTopics(), in: image,
+            logs: logs,
+            lacksDeletions: lacksDeletions)
+        let point = plan.outcome == .arrived ? pending : nil
+        try await store(plan, point, in: image)
+        let size = Int64(logs.count + (pending?.groups.count ?? 0))
+        if case .waiting(let reason) = plan.outcome {
+            wait(failure ?? reason)
+            if isStalled(logs) { pending = nil }
+            return failure == nil ? Self.pauses.arrival + size / 50 : Self.pauses.failure
+        }
+        (pending, progress) = (nil, nil)
+        guard let point else { return Self.pauses.point }
+        findings.withLock { ($0.currentTime, $0.obstacle) = (point.time, "") }
+        if image.standby?.state == .switching { try await endSwitch(at: point, plan) }
+        return Self.pauses.point + size / 20
+    }
+
+    private mutating func takePoint() async throws -> SourcePoint {
+        if site.image.standby?.state == .switching, !hasHandedOver {
+            _ = try await source.ask(.handOver)
+            var topics = TopicKeeper(source, SharedFindings(Findings(at: .none)))
+            try await topics.follow()
+            try await RightsKeeper(source: source, findings: findings).follow()
+            hasHandedOver = true
+        }
+        let shareGroups = findings.withLock { $0.shareGroups }
+        var (point, kind) = try await source.takePoint()
+        point.groups.merge(shareGroups) { first, _ in first }
+        findings.withLock { [kind] in $0.sourceKind = kind }
+        return point
+    }
+
+    private mutating func isStalled(_ logs: [TopicIDPartition: StandbyTaskResponse.Log]) -> Bool {
+        let sum = logs.values.reduce(0) { $0 &+ $1.endOffset }
+        guard let (before, time) = progress, before == sum else {
+            progress = (sum, site.now)
+            return false
+        }
+        guard site.now.milliseconds(since: time) > Self.stallMilliseconds else { return false }
+        progress = nil
+        return true
+    }
+
+    /// Short retentions are left out: even a standby that keeps up could not tell.
+    private func lacksDeletions(_ topic: TopicImage) -> Bool {
+        let cluster = site.view.now
+        guard let time = cluster.image.standby?.point.timeMs, time >= 0 else { return false }
+        let age = site.world.clock.wall().rawValue - time
+        if age < 3_600_000 { return false }
+        let settings = TopicConfiguration(
+            overrides: cluster.image.settingsInForce(of: topic), broker: cluster.settings)
+        return settings.compacts && age > settings.deleteRetentionMilliseconds
+    }
+
+    /// Kafka cannot stop its writes, so the operator does. Two equal points show that.
+    private mutating func endSwitch(at point: SourcePoint, _ plan: PointPlan) async throws {
+        let ends = point.logs.mapValues(\.endOffset)
+        let isQuiet = exchange(&lastEnds, with: ends) == ends && point.doubtful.isEmpty
+        let isKafka = findings.withLock { $0.sourceKind } == .kafka
+        if plan.isPartial {
+            wait("the switch would lose the records of a topic that is not being copied")
+        } else if isKafka ? isQuiet : point.isFinal {
+            try await site.advance(to: .promoting, in: site.image)
+        } else {
+            wait(
+                isKafka
+                    ? "the source still takes writes; stop its producers"
+                    : "the source's writes are ending")
+        }
+    }
+
+    // MARK: Promoting
+
+    private mutating func promote() async throws -> Int64 {
+        let response = try await site.ask(.seal)
+        let image = site.image
+        let plan = PointPlan(promoting: image, logs: response.logsByID)
+        try await store(plan, nil, in: image)
+        if case .waiting(let reason) = plan.outcome {
+            wait(reason)
+        } else {
+            try site.require(response, covers: CoordinatorTopic.transactions)
+            if response.isFinal { try await site.advance(to: .promoted, in: site.image) }
+            wait("a transaction of this cluster is being aborted")
+        }
+        return Self.pauses.arrival + Int64(response.logs.count / 50)
+    }
+
+    // MARK: Storing
+
+    /// - Parameter point: nil unless it has arrived.
+    private mutating func store(_ plan: PointPlan, _ point: SourcePoint?, in image: MetadataImage)
+        async throws
+    {
+        guard var record = image.standby?.point else { return }
+        var offsets: ArraySlice<(GroupPosition, GroupValue)> = []
+        if point != nil || !plan.limits.isEmpty {
+            let own = try await site.ask(.readOffsets)
+            try site.require(own, covers: CoordinatorTopic.offsets)
+            offsets = plan.offsets(of: point, over: own.groupValues.merging(shares) { $1 })[...]
+        }
+        var isDue = !plan.marks.isEmpty || !offsets.isEmpty
+        if let point {
+            isDue =
+                isDue || point.doubtful.count != record.doubtfulCount
+                || point.time.rawValue - record.timeMs > Self.refreshMilliseconds
+                || record.timeMs < 0
+            (record.timeMs, record.doubtfulCount) = (
+                point.time.rawValue, Int32(clamping: point.doubtful.count)
+            )
+            record.doubtfulTransactions = Array(point.doubtful.prefix(Self.doubtfulLimit))
+        }
+        guard isDue else { return }
+        // If the offsets need several records, the marks come first: a crash between them repeats records, and skips none.
+        var (known, marks, renewals) = (
+            image, Self.records(of: plan.marks, in: image), plan.renewals
+        )
+        repeat {
+            var bytes = 0
+            let part = offsets.prefix { position, value in
+                bytes += 40 + position.group.text.utf8.count + value.metadata.text.utf8.count
+                return bytes <= Self.offsetBytes
+            }
+            offsets = offsets.dropFirst(part.count)
+            record.groups = Self.groups(of: part)
+            try await site.change(.storePoint, in: known, records: [.standbyPoint(record)] + marks)
+            {
+                $0.renewals = renewals
+            }
+            let number = known.standby?.point.number
+            try await site.awaitImage { $0.point.number != number }
+            (known, marks, renewals) = (site.image, [], [])
+            guard known.standby?.point.number == number.map({ $0 + 1 }) else {
+                throw Obstacle("another broker has stored a point")
+            }
+            try await storeOffsets()
+            for (position, value) in part where position.isShareGroup { shares[position] = value }
+        } while !offsets.isEmpty
+    }
+
+    /// Returns when the coordinators have the offsets of the stored point.
+    private mutating func storeOffsets() async throws {
+        guard let point = site.image.standby?.point, point.number != storedNumber else { return }
+        // The other brokers get the metadata a moment later.
+        for pause: Int64 in point.groups.isEmpty ? [] : [5, 10, 20, 50, 100, 200, 0] {
+            do {
+                let response = try await site.ask(.storeOffsets, number: point.number)
+                try site.require(response, covers: CoordinatorTopic.offsets)
+                break
+            } catch  where pause > 0 {
+                try await site.sleep(milliseconds: pause)
+            }
+        }
+        storedNumber = point.number
+    }
+
+    private static func records(of marks: [TopicIDPartition: StandbyMark], in image: MetadataImage)
+        -> [MetadataRecord]
+    {
+        let byTopic = Dictionary(grouping: marks.sorted { $0.key < $1.key }, by: \.key.topic)
+        return byTopic.sorted { $0.key < $1.key }.map { id, marks in
+            let source = image.standby?.topics[id]?.sourceID ?? .zero
+            return .standbyTopic(
+                .init(id, source: source, marks: marks.map { ($0.key.index, $0.value) }))
+        }
+    }
+
+    private static func groups(of offsets: ArraySlice<(GroupPosition, GroupValue)>)
+        -> [StandbyPointRecord.Group]
+    {
+        var groups: [StandbyPointRecord.Group] = []
+        for (position, value) in offsets {
+            if groups.last?.id.exact != position.group
+                || groups.last?.isShareGroup != position.isShareGroup
+            {
+                groups.append(
+                    .with {
+                        ($0.id, $0.isShareGroup) = (position.group.text, position.isShareGroup)
+                    })
+            }
+            var entry = StandbyPointRecord.GroupOffset()
+            (entry.topicId, entry.partition) = (
+                position.partition.topic, position.partition.index.rawValue
+            )
+            (entry.offset, entry.metadata) = (value.offset.rawValue, value.metadata.text)
+            groups[groups.count - 1].offsets.append(entry)
+        }
+        return groups
+    }
+}

@@ -1,0 +1,130 @@
+internal import ApusClient
+internal import ApusMetadata
+internal import ApusPrimitives
+internal import ApusReplication
+internal import ApusSettings
+internal import ApusWireProtocol
+
+/// Gives this cluster the source's ACLs, quotas, passwords and settings of groups. It also reads the share groups' positions, which
+/// the next point takes along.
+struct RightsKeeper {
+    private static let pauseMilliseconds: Int64 = 2000
+    /// Records in one request. It is even, so that a new right stays with its note.
+    private static let recordLimit = 2000
+
+    let source: Source
+    let findings: SharedFindings
+
+    private var site: Site { source.site }
+
+    /// Ends when its task is cancelled. A source that is away shows in the age of the point.
+    func run() async {
+        while !Task.isCancelled {
+            try? await follow()
+            try? await site.sleep(milliseconds: Self.pauseMilliseconds)
+        }
+    }
+
+    func follow() async throws {
+        let admin = try await source.admin()
+        var (problems, notes): ([String], [String]) = ([], [])
+        /// nil if the source refuses. What it lacks is empty.
+        func read<Value>(_ subject: String, none: Value, _ body: () async throws -> Value)
+            async throws
+            -> Value?
+        {
+            do { return try await body() } catch let error as ClientError {
+                if error.isUnsupported || error.code == .securityDisabled { return none }
+                guard let code = error.code, !code.isRetriable else { throw error }
+                problems.append("\(subject) are not copied: \(error)")
+                return nil
+            }
+        }
+        var theirs: [RightsPlan.Kind: [MetadataRecord]] = [:]
+        theirs[.acl] = try await read("ACLs", none: []) { try await acls(of: admin, notes: &notes) }
+        theirs[.quota] = try await read("quotas", none: []) { try await Self.quotas(of: admin) }
+        theirs[.group] = try await read("the settings of groups", none: []) {
+            try await Self.groupSettings(of: admin)
+        }
+        let described = try await source.ask(.describeSource)
+        if let described, !described.withholdsCredentials {
+            theirs[.user] = try described.credentials.map {
+                .userScramCredential(try UserScramCredentialRecord($0.value, version: 0))
+            }
+        } else if (try? await admin.credentials())?.isEmpty == false {
+            let reason =
+                described == nil
+                ? "the source does not give them out"
+                : "the standby is not a super user over TLS there"
+            notes.append(
+                "passwords are not copied, because \(reason); set them here with apus user")
+        }
+        let image = site.image
+        let plan = RightsPlan(
+            theirs, inherited: described?.copiedRights ?? [], in: image, nodeUser: site.nodeUser(),
+            random: site.world.random)
+        for start in stride(from: 0, to: plan.records.count, by: Self.recordLimit) {
+            let part = Array(plan.records[start...].prefix(Self.recordLimit))
+            try await site.change(.copyRights, in: image, records: part)
+        }
+        if !plan.ownUsers.isEmpty {
+            let users = plan.ownUsers.exactSet.sortedTexts.joined(separator: ", ")
+            notes.append("these users keep the passwords that they have here: \(users)")
+        }
+        let shares = try await read("share groups", none: [:]) { try await source.sharePositions() }
+        findings.withLock { [problems, notes] in
+            ($0.rightProblems, $0.rightNotes, $0.shareGroups) = (problems, notes, shares ?? [:])
+        }
+    }
+
+    private func acls(of admin: Admin, notes: inout [String]) async throws -> [MetadataRecord] {
+        var rules = try await admin.acls(matching: ACL()).compactMap { acl in
+            var record = AccessControlEntryRecord()
+            (record.resourceType, record.resourceName) = (acl.resource.rawValue, acl.name ?? "")
+            (record.patternType, record.principal) = (acl.pattern.rawValue, acl.principal ?? "")
+            (record.host, record.operation) = (acl.host ?? "", acl.operation.rawValue)
+            record.permissionType = acl.permission.rawValue
+            return AccessRule(record)
+        }
+        let policy = site.view.now.settings.accessPolicy
+        if policy == nil, !rules.isEmpty {
+            notes.append(
+                "the source has ACLs, but this cluster has no authorizer, so anybody may read the copies"
+            )
+        } else if policy?.superUsers.isEmpty == true,
+            rules.contains(where: { $0.pattern.type == .cluster })
+        {
+            rules.removeAll { $0.pattern.type == .cluster }
+            notes.append(
+                "ACLs on the cluster are not copied, because without super.users they could lock the nodes out"
+            )
+        }
+        return rules.map { .accessControlEntry($0.record(id: .zero)) }
+    }
+
+    private static func quotas(of admin: Admin) async throws -> [MetadataRecord] {
+        try await admin.quotas(of: [:]).compactMap { quota in
+            let parts = quota.entity.sorted { $0.key < $1.key }.map {
+                ClientQuotaRecord.EntityData(type: $0.key, name: $0.value)
+            }
+            guard let entity = try? QuotaEntity(parts), let kind = QuotaKind(rawValue: quota.name),
+                entity.kinds.contains(kind), quota.value > 0, quota.value < Double(Int64.max)
+            else { return nil }
+            return entity.record(kind, quota.value)
+        }
+    }
+
+    private static func groupSettings(of admin: Admin) async throws -> [MetadataRecord] {
+        var records: [MetadataRecord] = []
+        for group in try await admin.groupsWithSettings() {
+            for setting in try await admin.settings(of: .group(group)) where setting.source == .own
+            {
+                guard let value = setting.value,
+                    ConfigurationRules.validateGroup(setting.name, value) == nil
+                else { continue }
+                records.append(.groupSetting(setting.name, value, of: group))
+            }
+        }
+        return records
+    }
+}

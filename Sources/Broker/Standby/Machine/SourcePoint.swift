@@ -1,0 +1,72 @@
+internal import ApusMetadata
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+/// A group's position in one partition.
+struct GroupPosition: Hashable, Comparable, Sendable {
+    let group: ExactString
+    let isShareGroup: Bool
+    let partition: TopicIDPartition
+
+    static func < (left: Self, right: Self) -> Bool {
+        (left.group, left.isShareGroup ? 1 : 0, left.partition)
+            < (right.group, right.isShareGroup ? 1 : 0, right.partition)
+    }
+}
+
+struct GroupValue: Equatable, Sendable {
+    var offset: Offset
+    var metadata = ExactString("")
+}
+
+typealias GroupValues = [GroupPosition: GroupValue]
+
+/// The source at one moment. Its partitions have the source's topic ids.
+///
+/// The starts are from before the groups' offsets, and the ends from after them. So what a group has produced before its commit
+/// lies below the ends, and what it has yet to read lies above the starts.
+struct SourcePoint: Sendable {
+    /// When it was asked for.
+    var time: Timestamp
+    var logs: [TopicIDPartition: StandbyTaskResponse.Log] = [:]
+    var groups: GroupValues = [:]
+    /// These may have committed while the ends were read. Always empty for Apus.
+    var doubtful: [String] = []
+    /// Later ends, below which those transactions are whole.
+    var laterEnds: [TopicIDPartition: Offset] = [:]
+    /// The source has handed over, and takes no more records.
+    var isFinal = false
+}
+
+/// The source's topics that are chosen, as the keeper last saw them.
+struct SourceTopics: Sendable {
+    /// The leader epochs of each topic's partitions.
+    var epochs: [TopicID: [LeaderEpoch]] = [:]
+    /// Copies whose topic the source has not listed for a while.
+    var gone: Set<TopicID> = []
+    /// They are not copied, because another topic has their name here.
+    var displaced: Set<TopicID> = []
+}
+
+extension StandbyTaskResponse.Log {
+    var id: TopicIDPartition { TopicIDPartition(topicId, PartitionIndex(partition)) }
+}
+
+extension StandbyTaskResponse {
+    /// Of two leaders of a partition, the later one counts.
+    var logsByID: [TopicIDPartition: Log] {
+        Dictionary(logs.map { ($0.id, $0) }) { $0.leaderEpoch > $1.leaderEpoch ? $0 : $1 }
+    }
+
+    var groupValues: GroupValues {
+        var values = GroupValues()
+        for group in groups {
+            for entry in group.offsets {
+                let id = TopicIDPartition(entry.topicId, PartitionIndex(entry.partition))
+                values[GroupPosition(group: group.id.exact, isShareGroup: false, partition: id)] =
+                    GroupValue(offset: Offset(entry.offset), metadata: entry.metadata.exact)
+            }
+        }
+        return values
+    }
+}

@@ -1,0 +1,122 @@
+internal import ApusClient
+internal import ApusMetadata
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+extension Source {
+    /// Groups whose offsets are asked for at once.
+    private static let groupLimit = 64
+
+    func takePoint() async throws -> (point: SourcePoint, kind: SourceKind) {
+        var point = SourcePoint(time: site.world.clock.wall())
+        guard let response = try await ask(.takePoint) else {
+            try await assemble(&point)
+            return (point, .kafka)
+        }
+        let taken = try StandbyTaskResponse(response.point, version: 0)
+        (point.logs, point.groups, point.isFinal) = (
+            taken.logsByID, taken.groupValues, taken.isFinal
+        )
+        return (point, .apus)
+    }
+
+    /// Kafka cannot hold its commits. A transactional id that has changed meanwhile may be committed in only some partitions.
+    private func assemble(_ point: inout SourcePoint) async throws {
+        let (admin, topics) = (try await admin(), try await topics())
+        let ids = Dictionary(topics.map { ($0.name.exact, $0.id) }) { first, _ in first }
+        let partitions = topics.flatMap(\.partitionIDs)
+        func offsets(at query: OffsetQuery) async throws -> [TopicIDPartition: Offset] {
+            var found: [TopicIDPartition: Offset] = [:]
+            for (id, outcome) in try await admin.offsets(of: partitions, at: query) {
+                found[TopicIDPartition(ids[id.topic] ?? .zero, id.partition)] = try outcome.get()
+            }
+            guard found.count == partitions.count else {
+                throw Obstacle("a partition has no offsets")
+            }
+            return found
+        }
+        let starts = try await offsets(at: .earliest)
+        let groups = try await Self.groups(of: admin).filter { !$0.isShareGroup }
+        let before = try await Self.transactions(of: admin)
+        point.groups = try await Self.positions(of: groups, in: ids, admin)
+        let (stable, ends) = (try await offsets(at: .latestStable), try await offsets(at: .latest))
+        point.doubtful = try await Self.transactions(of: admin).filter { id, after in
+            guard let known = before[id], !after.state.hasPrefix("Prepare") else { return true }
+            return (known.producer, known.epoch, known.start, known.state)
+                != (after.producer, after.epoch, after.start, after.state)
+        }.keys.sortedTexts
+        if !point.doubtful.isEmpty { point.laterEnds = try await offsets(at: .latest) }
+        for topic in topics {
+            for partition in topic.partitions {
+                let id = TopicIDPartition(topic.id, partition.index)
+                var log = StandbyTaskResponse.Log()
+                (log.leaderEpoch, log.startOffset) = (
+                    partition.leaderEpoch.rawValue, starts[id]?.rawValue ?? 0
+                )
+                (log.stableOffset, log.endOffset) = (
+                    stable[id]?.rawValue ?? 0, ends[id]?.rawValue ?? 0
+                )
+                point.logs[id] = log
+            }
+        }
+    }
+
+    /// The start offsets of the share groups.
+    func sharePositions() async throws -> GroupValues {
+        let admin = try await admin()
+        let groups = try await Self.groups(of: admin).filter(\.isShareGroup)
+        if groups.isEmpty { return [:] }
+        let ids = Dictionary(try await topics().map { ($0.name.exact, $0.id) }) { first, _ in first
+        }
+        return try await Self.positions(of: groups, in: ids, admin)
+    }
+
+    private static func groups(of admin: Admin) async throws -> [ListedGroup] {
+        let listing = try await admin.listGroups()
+        if let failure = listing.failures.first { throw failure }
+        return listing.groups
+    }
+
+    private static func transactions(of admin: Admin) async throws -> [ExactString:
+        TransactionDescription]
+    {
+        let (listed, failures) = try await admin.listTransactions()
+        if let failure = failures.first { throw failure }
+        if listed.isEmpty { return [:] }
+        return try await admin.describe(transactions: listed.map(\.id)).compactMapValues {
+            outcome in
+            if case .failure(let error) = outcome, error.isMissing { return nil }
+            return try outcome.get()
+        }
+    }
+
+    private static func positions(
+        of groups: [ListedGroup], in topics: [ExactString: TopicID], _ admin: Admin
+    ) async throws -> GroupValues {
+        var values = GroupValues()
+        for start in stride(from: 0, to: groups.count, by: groupLimit) {
+            try await withThrowingTaskGroup(
+                of: (ListedGroup, [TopicPartition: CommittedOffset]).self
+            ) {
+                tasks in
+                for group in groups[start...].prefix(groupLimit) {
+                    tasks.addTask {
+                        let kind: GroupDescription.Kind? = group.isShareGroup ? .share : nil
+                        return (group, try await admin.offsets(ofGroup: group.id, kind))
+                    }
+                }
+                for try await (group, offsets) in tasks {
+                    for (partition, committed) in offsets {
+                        guard let topic = topics[partition.topic] else { continue }
+                        let position = GroupPosition(
+                            group: group.id.exact, isShareGroup: group.isShareGroup,
+                            partition: TopicIDPartition(topic, partition.partition))
+                        values[position] = GroupValue(
+                            offset: committed.offset, metadata: committed.metadata.exact)
+                    }
+                }
+            }
+        }
+        return values
+    }
+}
