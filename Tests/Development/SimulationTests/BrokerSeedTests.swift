@@ -47,7 +47,7 @@ struct BrokerSeedTests {
             .releaseAfterReopening, .unfencedAfterLoss, .hangingTransactionsStay,
             .unsyncedCoordinators, .offsetsUsedAgain, .shownBeforeSync, .handoverWithoutHold,
             .droppedProposal, .lateTopicForShard, .decisionAfterLeadership, .unreadCoordinator,
-            .readWithoutBarrier, .retryAppliedTwice,
+            .readWithoutBarrier, .retryAppliedTwice, .offsetCopiedEarly, .unheldCommits,
             .ignoredProgress, .holdForSuccessorOnly, .gapAfterPowerCut, .gapBeforeRecord:
             nil
         case .skippedSync: (["is out of range", "was read before"] + changed, 12)

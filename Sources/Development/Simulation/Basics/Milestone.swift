@@ -53,6 +53,12 @@ package enum Milestone: String, CaseIterable, Sendable {
     case leases
     case lostLeases
 
+    // A standby
+    case lostSites
+    case plannedSwitches
+    case waysBack
+    case setAsideTails
+
     /// Its name in words.
     package var label: String {
         rawValue.map { $0.isUppercase ? " " + $0.lowercased() : "\($0)" }.joined()

@@ -188,6 +188,12 @@ package enum Sabotage: String, CaseIterable, Sendable {
     /// A command that is submitted again is not recognised.
     case retryAppliedTwice
 
+    // A standby, for `StandbySeed`
+    /// The keeper is told that all records have arrived, so it copies the groups' offsets early.
+    case offsetCopiedEarly
+    /// A source reads the ends of its partitions beside commits that are under way.
+    case unheldCommits
+
     // Work, see `isOfWork`
     /// All background jobs share two threads.
     case sharedThreads

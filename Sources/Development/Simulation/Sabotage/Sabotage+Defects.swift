@@ -67,6 +67,8 @@ extension Sabotage {
         case .resetShareState: ResetShareState()
         case .evictedEpochs: EvictedEpochs()
         case .nearAborts: NearAborts()
+        case .offsetCopiedEarly: ClaimedArrival()
+        case .unheldCommits: UnheldCommits()
         default: nil
         }
     }

@@ -123,6 +123,21 @@ final class ClusterScene: ClientScene {
         return node
     }
 
+    /// The nodes of a second cluster with the same settings. They are down.
+    func addSite(of count: Int, sabotage: Sabotage) throws(Violation) -> [SimulatedNode] {
+        var site: [SimulatedNode] = []
+        for id in 1...count {
+            site.append(
+                try SimulatedNode(
+                    id, voters: (1...count).map { "west-\($0)" }, site: 1,
+                    overrides: overrides + streaming.settings(of: id), sabotage: sabotage,
+                    pauses: pauses, fabric: fabric, judge: judge,
+                    seed: UInt64(agenda.choose(below: .max)), trace: trace))
+        }
+        addedBrokers += site
+        return site
+    }
+
     /// Gives every node that is down a new address, and the new addresses in `controller.quorum.voters`.
     /// Clients connect to the new addresses.
     ///

@@ -59,8 +59,8 @@ struct NodeSettings {
     }
 
     /// Makes the world's disk one of the cluster's.
-    func format(_ world: World) throws(Violation) {
-        let cluster = "\(UUID128(high: 1, low: 2))"
+    func format(_ world: World, site: UInt64 = 0) throws(Violation) {
+        let cluster = "\(UUID128(high: 1, low: 2 + site))"
         guard case .format(let format) = command.parse(words + ["--format", cluster]) else {
             throw Violation("the settings are refused: \(words)")
         }

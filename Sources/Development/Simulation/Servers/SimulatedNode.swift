@@ -123,9 +123,11 @@ final class SimulatedNode: @unchecked Sendable {
     ///   - hosts: of the voters, which are numbered from 1 on.
     ///   - brokerHost: makes it a broker only, with an empty disk.
     ///   - overrides: settings, `key=value`.
+    ///   - site: tells the clusters of one scene apart.
     ///   - pauses: nil if turns and jobs run whole.
     init(
-        _ id: Int, voters hosts: [String], brokerHost: String? = nil, overrides: [String],
+        _ id: Int, voters hosts: [String], brokerHost: String? = nil, site: UInt64 = 0,
+        overrides: [String],
         sabotage: Sabotage, pauses: PausePlan?, fabric: Fabric, judge: Judge, seed: UInt64,
         trace: (any LogSink)?
     ) throws(Violation) {
@@ -144,7 +146,7 @@ final class SimulatedNode: @unchecked Sendable {
         configuration = try settings.configuration()
         let disk = SimulatedDisk(clock: fabric.agenda.clock)
         let world = SimulatedWorld(disk: disk, clock: fabric.agenda.clock, seed: self.seed).world
-        if brokerHost == nil { try settings.format(world) }
+        if brokerHost == nil { try settings.format(world, site: site) }
         state = .down(disk.state.after(.processDeath))
     }
 

@@ -13,7 +13,7 @@ struct SeedOptions {
     private(set) var sabotage: String?
 
     static let usage =
-        "simulate [cluster|balance|transactions|shares|archive|client|jobs|state|quorum] --seeds A..B [--limit SECONDS] | --seed N [--trace]   [--sabotage NAME] [--interleave] [--twice]"
+        "simulate [cluster|balance|transactions|shares|archive|client|jobs|state|standby|quorum] --seeds A..B [--limit SECONDS] | --seed N [--trace]   [--sabotage NAME] [--interleave] [--twice]"
 
     init(_ arguments: [String], of subject: SeedSubject) throws(UsageError) {
         self.subject = subject

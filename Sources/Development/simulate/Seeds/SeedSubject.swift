@@ -12,6 +12,7 @@ enum SeedSubject: String {
     case client
     case jobs
     case state
+    case standby
     case quorum
 
     /// Before the options, in the command that repeats a seed.
@@ -20,7 +21,8 @@ enum SeedSubject: String {
     /// Ways to break it on purpose.
     var sabotages: [String] {
         switch self {
-        case .broker, .cluster, .balance, .transactions, .shares, .archive, .client, .jobs, .state:
+        case .broker, .cluster, .balance, .transactions, .shares, .archive, .client, .jobs, .state,
+            .standby:
             Sabotage.allCases.map(\.rawValue)
         case .quorum: QuorumSabotage.allCases.map(\.rawValue)
         }
@@ -76,6 +78,9 @@ enum SeedSubject: String {
         case .state:
             let sabotage = Sabotage(rawValue: sabotage) ?? .none
             return [try StateSeed(seed: seed, sabotage: sabotage, trace: trace).run()]
+        case .standby:
+            let sabotage = Sabotage(rawValue: sabotage) ?? .none
+            return [try StandbySeed(seed: seed, sabotage: sabotage, trace: trace).run()]
         case .quorum:
             let sabotage = QuorumSabotage(rawValue: sabotage) ?? .none
             return [try QuorumSeed(seed: seed, sabotage: sabotage, trace: trace).run()]
