@@ -21,8 +21,8 @@ struct Desk {
     let broker: TestBroker
     let place: Place
 
-    init(_ settings: [String] = []) throws {
-        broker = try TestBroker(settings)
+    init(_ settings: [String] = [], port: UInt16 = 0) throws {
+        broker = try TestBroker(settings, port: port)
         place = try Place()
     }
 

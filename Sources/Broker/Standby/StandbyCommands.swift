@@ -62,6 +62,11 @@ struct StandbyCommands: Sendable {
         if let reason = found.errorMessage {
             status.notes.append("this lacks a part, from \(reason)")
         }
+        if site.image.standby?.isStandby == true {
+            let plan = PointPlan(promoting: site.image, logs: found.logsByID)
+            status.incompleteTopics =
+                plan.incomplete.union(status.incompleteTopics.exactSet).sortedTexts
+        }
         let cuts = Dictionary(grouping: found.logs.filter { $0.firstCommit >= 0 }, by: \.topicId)
         for index in status.topics.indices {
             let logs = site.image.topicIDs[status.topics[index].name].flatMap { cuts[$0] } ?? []
@@ -122,7 +127,7 @@ struct StandbyCommands: Sendable {
         _ described: ManageStandbyResponse?,
         in image: MetadataImage, setsAside: Bool
     ) throws {
-        if link.peerClusterId == image.clusterID {
+        if link.peerClusterId.exact == image.clusterID.exact {
             throw Obstacle(
                 "\(link.servers) has this cluster's id; the source must be another cluster")
         }
@@ -188,5 +193,6 @@ extension ManageStandbyResponse {
         )
         doubtfulTransactions = standby.point.doubtfulTransactions
         doubtfulCount = standby.point.doubtfulCount
+        incompleteTopics = standby.point.incompleteTopics
     }
 }

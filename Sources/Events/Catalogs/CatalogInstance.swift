@@ -6,7 +6,7 @@ internal import ApusRevisions
 ///
 /// Inputs: the catalog, which it reads twice a second. Effects: it stops the tasks of items that have ended or changed,
 /// then starts those that are missing, and then reports the revision. An item that fails is started again after a pause,
-/// and the others go on. While the catalog cannot be read, the tasks stay as they are.
+/// and the others go on. While the catalog cannot be read, the tasks stay as they are. While it belongs to another site, none runs.
 package final class CatalogInstance<Catalog: RevisedCatalog, Status: ReportedStatus>: Sendable {
     private static var pollMilliseconds: Int64 { 500 }
 
@@ -16,6 +16,7 @@ package final class CatalogInstance<Catalog: RevisedCatalog, Status: ReportedSta
     private let warn: @Sendable (String) -> Void
     private let revision = Watched(0)
     private let catalogProblem = Watched<String?>(nil)
+    private let wasRefused = Watched(false)
 
     /// - Parameter name: nil for the log's instance, or else a random one.
     package init(
@@ -38,18 +39,32 @@ package final class CatalogInstance<Catalog: RevisedCatalog, Status: ReportedSta
     ///
     /// - Parameters:
     ///   - statuses: is called twice a second.
-    ///   - started: is called once it has reported and read the catalog.
+    ///   - started: is called once it has reported and read the catalog, or waits for a promotion.
     package func run(
         statuses: @escaping @Sendable (_ isRunning: Bool) -> [Status], started: () -> Void,
         _ work: @escaping @Sendable (Catalog) async throws -> Void
     ) async throws {
         // Before the catalog is read, so that whoever ends an item from then on waits for this instance.
-        try await topics.publish(report(isRunning: true, statuses))
+        var hasStarted = false
+        while true {
+            do {
+                try await topics.publish(report(isRunning: true, statuses))
+                break
+            } catch  where error.isOfAnotherSite {
+                if !exchange(&hasStarted, with: true) {
+                    warn(
+                        "the catalog belongs to another site, so nothing of it runs until this one is promoted"
+                    )
+                    started()
+                }
+                try await runtime.sleep(milliseconds: 2 * Self.pollMilliseconds)
+            }
+        }
         var failure: (any Error)?
         do {
             if let warning = try await topics.requireSync() { warn(warning) }
             let catalog = try await topics.catalog()
-            started()
+            if !hasStarted { started() }
             try await withThrowingTaskGroup { group in
                 group.addTask { try await self.keepReporting(statuses) }
                 group.addTask { try await work(catalog) }
@@ -82,7 +97,13 @@ package final class CatalogInstance<Catalog: RevisedCatalog, Status: ReportedSta
         var running: [(item: Item, task: Task<Void, any Error>)] = []
         var isUnreadable = false
         while !Task.isCancelled {
-            let wanted = items(catalog)
+            var wanted = items(catalog)
+            let hasNew = wanted.contains { item in !running.contains { $0.item == item } }
+            if wasRefused.update({ exchange(&$0, with: false) }) || hasNew,
+                await topics.belongsElsewhere()
+            {
+                wanted = []
+            }
             await stop(running.filter { !wanted.contains($0.item) }.map(\.task))
             running.removeAll { !wanted.contains($0.item) }
             adopt(catalog)
@@ -146,6 +167,7 @@ package final class CatalogInstance<Catalog: RevisedCatalog, Status: ReportedSta
                 lastTime = runtime.now
                 hasWarned = false
             } catch {
+                if error.isOfAnotherSite { wasRefused.update { $0 = true } }
                 if Task.isCancelled || exchange(&hasWarned, with: true) { continue }
                 warn("cannot report, so others take this instance for stopped: \(error)")
             }

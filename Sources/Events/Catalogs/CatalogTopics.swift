@@ -114,6 +114,13 @@ package final class CatalogTopics<Catalog: RevisedCatalog, Status: ReportedStatu
 
     package func publish(_ report: Report) async throws { try await appendToReports(report.stored) }
 
+    /// Whether the catalog belongs to another site, as on a standby. Its reports are then refused.
+    func belongsElsewhere() async -> Bool {
+        guard (try? log)?.backend.store == nil else { return false }
+        do { try await appendToReports(Bytes("{}")) } catch { return error.isOfAnotherSite }
+        return false
+    }
+
     /// The newest report of each instance that has reported lately, oldest first. It is for showing: a
     /// process that only reads has to judge their age by its own clock.
     package func reports() async throws -> [Report] {
@@ -201,4 +208,8 @@ package final class CatalogTopics<Catalog: RevisedCatalog, Status: ReportedStatu
             for try await record in partition.records(from: .offset(start)) { try visit(record) }
         }
     }
+}
+
+extension Error {
+    var isOfAnotherSite: Bool { (self as? EventLogError)?.isAgainstPolicy == true }
 }

@@ -92,8 +92,10 @@ extension EventLogError {
             default: .failed
             }
         if error.kind == .cancelled { return CancellationError() }
-        return EventLogError(
+        var translated = EventLogError(
             kind, error.message, isOutcomeUnknown: error.isOutcomeUnknown, cause: error)
+        translated.isAgainstPolicy = error.code == ErrorCode.policyViolation.rawValue
+        return translated
     }
 
     private static let invalidArgumentCodes = [

@@ -43,11 +43,15 @@ extension Partition {
         }
     }
 
-    /// Only a log that is still this cluster's own takes markers, and none takes records.
+    /// Only a log that is still this cluster's own takes markers, and only those that end a transaction. None takes records.
     @inline(never) func requireOwnLog(_ terms: AppendTerms, _ state: inout State) throws(Refusal) {
-        guard case .marker = terms.transaction, state.standby?.role.isCopy == false else {
-            throw belongsElsewhere
+        guard case .marker(let marker) = terms.transaction, state.standby?.role.isCopy == false
+        else { throw belongsElsewhere }
+        let start: Offset?
+        do { start = try state.log.transactionStart(of: marker.writer.id) } catch {
+            throw Refusal(error)
         }
+        if start == nil { throw belongsElsewhere }
     }
 
     func isTruncationDue(_ state: inout State) throws(LogError) -> Bool {
@@ -86,7 +90,8 @@ extension Partition {
                 if seals { try seal(below: sharedProducerIDs, &state, &wakeups) }
                 try followStart(of: mark, &state, &wakeups)
                 try describe(into: &result, &state)
-                result.isSettled = result.isSettled && (seals || mark.phase == .cutting)
+                result.isSettled =
+                    result.isSettled && (seals || task == .inspect || mark.phase == .cutting)
             }
         } catch {
             result.problem = error.message

@@ -26,14 +26,26 @@ struct StandbyReport {
         }
     }
 
-    /// nil if every transaction is whole.
-    private var doubts: String? {
-        if status.doubtfulCount == 0 { return nil }
-        let others = Int(status.doubtfulCount) - status.doubtfulTransactions.count
-        return
-            "the last transaction of each of these may be there in part, or without its offsets: "
-            + status.doubtfulTransactions.joined(separator: ", ")
-            + (others > 0 ? " and \(others) more" : "")
+    /// Empty if every transaction is whole.
+    private var doubts: [String] {
+        var sentences: [String] = []
+        if status.doubtfulCount > 0 {
+            let others = Int(status.doubtfulCount) - status.doubtfulTransactions.count
+            sentences.append(
+                "the last transaction of each of these may be there in part, or without its offsets: "
+                    + status.doubtfulTransactions.joined(separator: ", ")
+                    + (others > 0 ? " and \(others) more" : ""))
+        }
+        if !status.incompleteTopics.isEmpty {
+            sentences.append(
+                "these may lack records although the rest of their transactions and the offsets are there: "
+                    + status.incompleteTopics.joined(separator: ", "))
+        }
+        return sentences
+    }
+
+    private var promise: String {
+        "each transaction \(isKafka ? "that the standby's user may describe " : "")is there as a whole or not at all"
     }
 
     /// What a promotion would do now, a sentence each.
@@ -52,7 +64,7 @@ struct StandbyReport {
             }
             let first =
                 isKafka
-                ? "the standby waits until you have stopped the source's producers"
+                ? "Kafka cannot refuse writes, so stop its clients first; the standby waits for 10 s without a change"
                 : "the source refuses writes to these topics from then on"
             return [first, "all of its records and offsets arrive", last]
         }
@@ -67,9 +79,8 @@ struct StandbyReport {
             cut.isEmpty
                 ? nil
                 : "records from the first later commit on are set aside: \(cut.joined(separator: ", "))",
-            doubts ?? "each transaction is there as a whole or not at all", last,
         ]
-        return steps.compactMap { $0 }
+        return steps.compactMap { $0 } + (doubts.isEmpty ? [promise] : doubts) + [last]
     }
 
     var unfinishedPromotion: String {
@@ -96,7 +107,7 @@ struct StandbyReport {
         if !status.topics.isEmpty { table.write(to: output) }
         for problem in status.problems { output.write(line: "problem: \(problem)", .red) }
         for note in status.notes { output.write(line: "note: \(note)") }
-        if state == .promoted, let doubts { output.write(line: "note: \(doubts)") }
+        for doubt in state == .promoted ? doubts : [] { output.write(line: "note: \(doubt)") }
         for path in status.setAside { output.write(line: "set aside: \(path)") }
         if !plan.isEmpty { output.write(line: "what a promotion does:") }
         for step in plan { output.write(line: "- \(step)") }
@@ -121,6 +132,7 @@ struct StandbyReport {
         object.add("doubtfulTransactions", each: status.doubtfulTransactions) {
             output.writeJSON($0)
         }
+        object.add("incompleteTopics", each: status.incompleteTopics) { output.writeJSON($0) }
         object.add("problems", each: status.problems) { output.writeJSON($0) }
         object.add("notes", each: status.notes) { output.writeJSON($0) }
         object.add("setAside", each: status.setAside) { output.writeJSON($0) }

@@ -132,6 +132,8 @@ internal import Testing
         #expect(survey(["share.version": 1]).findingsForKafka.map(\.severity) == [.note])
         let tiered = survey(["apus.archive.version": 1]).findingsForKafka
         #expect(tiered.map(\.severity) == [.blocker, .note])
+        let standby = survey(["apus.standby.version": 1]).findingsForKafka
+        #expect(standby.map(\.severity) == [.blocker, .note])
         var survey = survey(["metadata.version": 30, "share.version": 2])
         let setting = Given(name: "errors.deadletterqueue.topic.name", value: "dlq.jobs")
         survey.groups = [.init(id: "a", settings: [setting])]

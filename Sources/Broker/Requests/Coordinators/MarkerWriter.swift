@@ -139,7 +139,7 @@ extension Refusal {
         switch code {
         case .coordinatorLoadInProgress, .coordinatorNotAvailable, .notCoordinator:
             .notLeaderOrFollower
-        // The partition is a standby's copy, in which only the source's transactions end.
+        // The partition belongs to another site, and has nothing of this transaction to end.
         case .policyViolation: .noError
         default: code
         }

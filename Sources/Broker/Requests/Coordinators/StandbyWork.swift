@@ -34,6 +34,14 @@ struct StandbyWork: Sendable {
         case .seal?: seal(answer)
         case .readOffsets?: readOffsets(of: choice, answer)
         case .storeOffsets?: storeOffsets(ofPoint: request.number, answer)
+        case .readEnds? where view.now.image.standby?.state == .handedOver:
+            abortTransactions { _, areOver in
+                inBackground(answer) {
+                    var response = ends(of: choice)
+                    response.isFinal = areOver && response.logs.allSatisfy(\.isSettled)
+                    return response
+                }
+            }
         case .readEnds?: inBackground(answer) { ends(of: choice) }
         case .holdCommits?: holdCommits(request.number, answer)
         case .releaseCommits?:
@@ -57,7 +65,11 @@ struct StandbyWork: Sendable {
     private func survey(_ task: StandbyTask) -> StandbyTaskResponse {
         let cluster = view.now
         var response = StandbyTaskResponse()
-        if task == .inspect { response.setAside = storage.directories.flatMap(\.truncatedTails) }
+        if task == .inspect {
+            response.setAside = storage.directories.flatMap { directory in
+                directory.truncatedTails.map { "\(directory.path)/\($0)" }
+            }
+        }
         guard let standby = cluster.image.standby else { return response }
         for topic in standby.topics.keys.compactMap({ cluster.image.topic($0) }) {
             response.logs += cluster.ledPartitions(of: topic.name).compactMap {
@@ -74,8 +86,6 @@ struct StandbyWork: Sendable {
         for topic in cluster.image.topicsByName where choice.contains(topic.name) {
             response.logs += cluster.ledPartitions(of: topic.name).compactMap { try? $0?.ends() }
         }
-        response.isFinal =
-            cluster.image.standby?.state == .handedOver && response.logs.allSatisfy(\.isSettled)
         return response
     }
 
@@ -83,8 +93,22 @@ struct StandbyWork: Sendable {
 
     /// A transaction of this cluster that wrote to a topic before that became a copy must not commit after the promotion.
     private func seal(_ answer: @escaping Answer) {
+        guard view.now.image.standby?.state == .promoting else {
+            return answer(.failure("it lags behind"))
+        }
+        abortTransactions { counted, areOver in
+            inBackground(answer) {
+                var response = survey(.seal)
+                (response.coordinators, response.isFinal) = (counted.coordinators, areOver)
+                return response
+            }
+        }
+    }
+
+    /// Begins to abort those in topics of another site. `body` is told whether none was left.
+    private func abortTransactions(_ body: @escaping @Sendable (StandbyTaskResponse, Bool) -> Void)
+    {
         let image = view.now.image
-        guard image.standby?.state == .promoting else { return answer(.failure("it lags behind")) }
         countCommits { counted, overviews in
             let unfinished = overviews.flatMap(\.unfinished).filter {
                 $0.producer.partitions.contains { image.refusesWrites(to: $0.topic) }
@@ -98,11 +122,7 @@ struct StandbyWork: Sendable {
                 } answer: { (_: Result<TransactionResult, Refusal>) in
                 }
             }
-            inBackground(answer) { [isFinal = unfinished.isEmpty] in
-                var response = survey(.seal)
-                (response.coordinators, response.isFinal) = (counted.coordinators, isFinal)
-                return response
-            }
+            body(counted, unfinished.isEmpty)
         }
     }
 

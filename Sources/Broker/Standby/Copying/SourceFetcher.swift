@@ -164,7 +164,11 @@ actor SourceFetcher {
         var batches = RecordBatches(records)
         let first = try batches.next()?.header
         switch copy.stage {
-        case .unchecked, .copying: break
+        case .unchecked: break
+        case .copying:
+            if let first, first.baseOffset < copy.end {
+                return giveUp(copy, cuttingAt: first.baseOffset)
+            }
         case .comparing(let ours):
             guard let first else { return }
             guard LogComparison.matches(ours, first) else { return giveUp(copy, cuttingAt: .zero) }

@@ -15,7 +15,9 @@ struct PointKeeper {
     private static let refreshMilliseconds: Int64 = 60_000
     /// A point is given up when no record has arrived for so long.
     private static let stallMilliseconds: Int64 = 5000
-    /// The bytes of offsets in one record, and the transactional ids.
+    /// Kafka is taken to have no more writers after this time without a change. It is above the pace of automatic commits.
+    private static let quietMilliseconds: Int64 = 10_000
+    /// The bytes of offsets in one record, and the transactional ids or topics.
     private static let (offsetBytes, doubtfulLimit) = (2 << 20, 20)
 
     private let source: Source
@@ -27,9 +29,13 @@ struct PointKeeper {
     private var storedNumber: Int64 = -1
     /// What was stored of the share groups, whose positions take too long to read in each round.
     private var shares = GroupValues()
-    /// The ends of the last point of a switch.
-    private var lastEnds: [TopicIDPartition: Int64]?
+    /// What the points of a switch have had since that time.
+    private var quiet: (ends: [TopicIDPartition: Int64], groups: GroupValues, since: MonotonicTime)?
     private var hasHandedOver = false
+    /// Why it has not.
+    private var handoverFailure: String?
+    /// When each copy last had all that its source had.
+    private var currentTimes: [TopicIDPartition: Timestamp] = [:]
 
     private var site: Site { source.site }
 
@@ -71,6 +77,7 @@ struct PointKeeper {
             following: topics == nil ? nil : pending, of: topics ?? SourceTopics(), in: image,
             logs: logs,
             lacksDeletions: lacksDeletions)
+        noteCurrent(logs)
         let point = plan.outcome == .arrived ? pending : nil
         try await store(plan, point, in: image)
         let size = Int64(logs.count + (pending?.groups.count ?? 0))
@@ -80,7 +87,10 @@ struct PointKeeper {
             return failure == nil ? Self.pauses.arrival + size / 50 : Self.pauses.failure
         }
         (pending, progress) = (nil, nil)
-        guard let point else { return Self.pauses.point }
+        guard let point else {
+            wait("the source's topics or leaders have changed since its last point")
+            return Self.pauses.point
+        }
         findings.withLock { ($0.currentTime, $0.obstacle) = (point.time, "") }
         if image.standby?.state == .switching { try await endSwitch(at: point, plan) }
         return Self.pauses.point + size / 20
@@ -88,17 +98,23 @@ struct PointKeeper {
 
     private mutating func takePoint() async throws -> SourcePoint {
         if site.image.standby?.state == .switching, !hasHandedOver {
-            _ = try await source.ask(.handOver)
-            var topics = TopicKeeper(source, SharedFindings(Findings(at: .none)))
-            try await topics.follow()
-            try await RightsKeeper(source: source, findings: findings).follow()
-            hasHandedOver = true
+            // The points go on meanwhile, because the source may still be taking writes.
+            do { try await handOver() } catch { handoverFailure = sentence(error) }
         }
         let shareGroups = findings.withLock { $0.shareGroups }
         var (point, kind) = try await source.takePoint()
         point.groups.merge(shareGroups) { first, _ in first }
-        findings.withLock { [kind] in $0.sourceKind = kind }
+        let topics = Set(point.logs.keys.map(\.topic))
+        findings.withLock { [kind] in ($0.sourceKind, $0.pointTopics) = (kind, topics) }
         return point
+    }
+
+    private mutating func handOver() async throws {
+        _ = try await source.ask(.handOver)
+        var topics = TopicKeeper(source, SharedFindings(Findings(at: .none)))
+        try await topics.follow()
+        try await RightsKeeper(source: source, findings: findings).follow()
+        hasHandedOver = true
     }
 
     private mutating func isStalled(_ logs: [TopicIDPartition: StandbyTaskResponse.Log]) -> Bool {
@@ -112,30 +128,61 @@ struct PointKeeper {
         return true
     }
 
-    /// Short retentions are left out: even a standby that keeps up could not tell.
-    private func lacksDeletions(_ topic: TopicImage) -> Bool {
+    private func settings(of id: TopicID) -> TopicConfiguration? {
         let cluster = site.view.now
-        guard let time = cluster.image.standby?.point.timeMs, time >= 0 else { return false }
-        let age = site.world.clock.wall().rawValue - time
-        if age < 3_600_000 { return false }
-        let settings = TopicConfiguration(
-            overrides: cluster.image.settingsInForce(of: topic), broker: cluster.settings)
+        return cluster.image.topic(id).map {
+            TopicConfiguration(
+                overrides: cluster.image.settingsInForce(of: $0), broker: cluster.settings)
+        }
+    }
+
+    /// Short retentions are left out: even a standby that keeps up could not tell.
+    private func lacksDeletions(_ id: TopicIDPartition) -> Bool {
+        guard let time = site.image.standby?.point.timeMs, time >= 0 else { return false }
+        let age = site.world.clock.wall().rawValue - max(time, currentTimes[id]?.rawValue ?? 0)
+        guard age >= 3_600_000, let settings = settings(of: id.topic) else { return false }
         return settings.compacts && age > settings.deleteRetentionMilliseconds
     }
 
-    /// Kafka cannot stop its writes, so the operator does. Two equal points show that.
+    private mutating func noteCurrent(_ logs: [TopicIDPartition: StandbyTaskResponse.Log]) {
+        let now = site.world.clock.wall()
+        currentTimes = currentTimes.filter { site.image.topic($0.key.topic) != nil }
+        for (id, log) in logs
+        where log.problem.isEmpty && (0...max(log.endOffset, 0)).contains(log.sourceEnd)
+            && !lacksDeletions(id)
+        {
+            currentTimes[id] = now
+        }
+    }
+
+    /// While a point was on its way for long, the source may have compacted its records away for later ones.
+    private func compactedTopics(of point: SourcePoint, in image: MetadataImage) -> [ExactString] {
+        guard site.world.clock.wall().rawValue - point.time.rawValue > Findings.patienceMilliseconds
+        else { return [] }
+        return image.standby?.topics.keys.compactMap {
+            settings(of: $0)?.compacts == true ? image.topic($0)?.name.exact : nil
+        } ?? []
+    }
+
+    /// Kafka cannot stop its writes, so the operator does.
     private mutating func endSwitch(at point: SourcePoint, _ plan: PointPlan) async throws {
         let ends = point.logs.mapValues(\.endOffset)
-        let isQuiet = exchange(&lastEnds, with: ends) == ends && point.doubtful.isEmpty
+        if quiet?.ends != ends || quiet?.groups != point.groups || !point.doubtful.isEmpty {
+            quiet = (ends, point.groups, site.now)
+        }
+        let isQuiet =
+            site.now.milliseconds(since: quiet?.since ?? site.now) >= Self.quietMilliseconds
         let isKafka = findings.withLock { $0.sourceKind } == .kafka
-        if plan.isPartial {
-            wait("the switch would lose the records of a topic that is not being copied")
+        if !hasHandedOver {
+            wait("the source has not handed over: \(handoverFailure ?? "it has yet to be asked")")
+        } else if let name = plan.incomplete.min() {
+            wait("the switch would lose records of \(name.text), which is not being copied")
         } else if isKafka ? isQuiet : point.isFinal {
             try await site.advance(to: .promoting, in: site.image)
         } else {
             wait(
                 isKafka
-                    ? "the source still takes writes; stop its producers"
+                    ? "the source's records and offsets must stay as they are for 10 s; stop its clients"
                     : "the source's writes are ending")
         }
     }
@@ -170,7 +217,15 @@ struct PointKeeper {
             try site.require(own, covers: CoordinatorTopic.offsets)
             offsets = plan.offsets(of: point, over: own.groupValues.merging(shares) { $1 })[...]
         }
-        var isDue = !plan.marks.isEmpty || !offsets.isEmpty
+        var incomplete = record.incompleteTopics.exactSet
+        if let point {
+            incomplete = plan.incomplete.union(compactedTopics(of: point, in: image))
+        } else if image.standby?.isCopying == false {
+            incomplete.formUnion(plan.incomplete)
+        }
+        let named = Array(incomplete.sortedTexts.prefix(Self.doubtfulLimit))
+        var isDue = exchange(&record.incompleteTopics, with: named) != named
+        isDue = isDue || !plan.marks.isEmpty || !offsets.isEmpty
         if let point {
             isDue =
                 isDue || point.doubtful.count != record.doubtfulCount

@@ -16,11 +16,24 @@ struct RightsKeeper {
     let findings: SharedFindings
 
     private var site: Site { source.site }
+    private var keepsClusterRules: Bool {
+        site.view.now.settings.accessPolicy?.superUsers.isEmpty == true
+    }
 
-    /// Ends when its task is cancelled. A source that is away shows in the age of the point.
+    /// Ends when its task is cancelled.
     func run() async {
+        var lastSuccess = site.now
         while !Task.isCancelled {
-            try? await follow()
+            do {
+                try await follow()
+                lastSuccess = site.now
+            } catch {
+                if site.now.milliseconds(since: lastSuccess) > Findings.patienceMilliseconds {
+                    let problem =
+                        "ACLs, quotas and passwords are not being copied: \(sentence(error))"
+                    findings.withLock { $0.rightProblems = [problem] }
+                }
+            }
             try? await site.sleep(milliseconds: Self.pauseMilliseconds)
         }
     }
@@ -28,25 +41,30 @@ struct RightsKeeper {
     func follow() async throws {
         let admin = try await source.admin()
         var (problems, notes): ([String], [String]) = ([], [])
-        /// nil if the source refuses. What it lacks is empty.
-        func read<Value>(_ subject: String, none: Value, _ body: () async throws -> Value)
-            async throws
-            -> Value?
+        /// nil if the source refuses, or has no such thing. What is here then stays.
+        func read<Value>(_ subject: String, _ body: () async throws -> Value) async throws -> Value?
         {
             do { return try await body() } catch let error as ClientError {
-                if error.isUnsupported || error.code == .securityDisabled { return none }
+                if error.isUnsupported || error.code == .securityDisabled { return nil }
                 guard let code = error.code, !code.isRetriable else { throw error }
                 problems.append("\(subject) are not copied: \(error)")
                 return nil
             }
         }
         var theirs: [RightsPlan.Kind: [MetadataRecord]] = [:]
-        theirs[.acl] = try await read("ACLs", none: []) { try await acls(of: admin, notes: &notes) }
-        theirs[.quota] = try await read("quotas", none: []) { try await Self.quotas(of: admin) }
-        theirs[.group] = try await read("the settings of groups", none: []) {
+        theirs[.acl] = try await read("ACLs") { try await acls(of: admin, notes: &notes) }
+        theirs[.quota] = try await read("quotas") { try await Self.quotas(of: admin) }
+        theirs[.group] = try await read("the settings of groups") {
             try await Self.groupSettings(of: admin)
         }
         let described = try await source.ask(.describeSource)
+        if let described, described.state == StandbyState.handedOver.rawValue,
+            described.peerClusterId.exact != site.image.clusterID.exact
+        {
+            problems.append(
+                "the source has handed over to cluster \(described.peerClusterId), whose records do not arrive here"
+            )
+        }
         if let described, !described.withholdsCredentials {
             theirs[.user] = try described.credentials.map {
                 .userScramCredential(try UserScramCredentialRecord($0.value, version: 0))
@@ -62,7 +80,7 @@ struct RightsKeeper {
         let image = site.image
         let plan = RightsPlan(
             theirs, inherited: described?.copiedRights ?? [], in: image, nodeUser: site.nodeUser(),
-            random: site.world.random)
+            keepsClusterRules: keepsClusterRules, random: site.world.random)
         for start in stride(from: 0, to: plan.records.count, by: Self.recordLimit) {
             let part = Array(plan.records[start...].prefix(Self.recordLimit))
             try await site.change(.copyRights, in: image, records: part)
@@ -71,14 +89,14 @@ struct RightsKeeper {
             let users = plan.ownUsers.exactSet.sortedTexts.joined(separator: ", ")
             notes.append("these users keep the passwords that they have here: \(users)")
         }
-        let shares = try await read("share groups", none: [:]) { try await source.sharePositions() }
+        let shares = try await read("share groups") { try await source.sharePositions() }
         findings.withLock { [problems, notes] in
             ($0.rightProblems, $0.rightNotes, $0.shareGroups) = (problems, notes, shares ?? [:])
         }
     }
 
     private func acls(of admin: Admin, notes: inout [String]) async throws -> [MetadataRecord] {
-        var rules = try await admin.acls(matching: ACL()).compactMap { acl in
+        let rules = try await admin.acls(matching: ACL()).compactMap { acl in
             var record = AccessControlEntryRecord()
             (record.resourceType, record.resourceName) = (acl.resource.rawValue, acl.name ?? "")
             (record.patternType, record.principal) = (acl.pattern.rawValue, acl.principal ?? "")
@@ -91,10 +109,7 @@ struct RightsKeeper {
             notes.append(
                 "the source has ACLs, but this cluster has no authorizer, so anybody may read the copies"
             )
-        } else if policy?.superUsers.isEmpty == true,
-            rules.contains(where: { $0.pattern.type == .cluster })
-        {
-            rules.removeAll { $0.pattern.type == .cluster }
+        } else if keepsClusterRules, rules.contains(where: { $0.pattern.type == .cluster }) {
             notes.append(
                 "ACLs on the cluster are not copied, because without super.users they could lock the nodes out"
             )

@@ -18,6 +18,8 @@ struct TopicKeeper {
     let findings: SharedFindings
     private var settingsDue = MonotonicTime(nanoseconds: .min)
     private var absentSince: [TopicID: MonotonicTime] = [:]
+    /// Since when each round has had a problem and has left the topic without a whole copy.
+    private var refusedSince: [TopicID: MonotonicTime] = [:]
 
     private var site: Site { source.site }
 
@@ -77,18 +79,37 @@ struct TopicKeeper {
             settingsDue = site.now.adding(milliseconds: Self.settingsMilliseconds)
         }
         if !problems.isEmpty { settingsDue = site.now }
+        let refused = problems.isEmpty ? [] : topics.filter { Self.lacksCopy($0, in: image) }
+        refusedSince = Dictionary(refused.map { ($0.id, refusedSince[$0.id] ?? site.now) }) {
+            first, _ in first
+        }
         findings.withLock { [all = plan.problems + problems] in $0.topicProblems = all }
         return topics.reduce(0) { $0 + $1.partitions.count }
+    }
+
+    private static func lacksCopy(_ theirs: ClusterMetadata.Topic, in image: MetadataImage) -> Bool
+    {
+        let copy = image.topicIDs[theirs.name].flatMap { image.standby?.topics[$0] }
+        return copy?.marks.count ?? 0 < theirs.partitions.count
     }
 
     private mutating func describe(
         _ topics: [ClusterMetadata.Topic], displaced: Set<TopicID>, _ image: MetadataImage
     ) -> SourceTopics {
-        var listed = SourceTopics(displaced: displaced)
-        for topic in topics { listed.epochs[topic.id] = topic.partitions.map(\.leaderEpoch) }
+        var listed = SourceTopics()
         let (now, before) = (site.now, exchange(&absentSince, with: [:]))
-        for id in image.standby?.topics.values.map(\.sourceID) ?? [] where listed.epochs[id] == nil
-        {
+        for topic in topics {
+            listed.epochs[topic.id] = topic.partitions.map(\.leaderEpoch)
+            let waited = now.milliseconds(since: refusedSince[topic.id] ?? now)
+            if displaced.contains(topic.id)
+                || waited >= Self.absenceMilliseconds && Self.lacksCopy(topic, in: image)
+            {
+                listed.refused[topic.id] = topic.name
+            }
+        }
+        let expected = findings.withLock { $0.pointTopics }.union(
+            image.standby?.topics.values.map(\.sourceID) ?? [])
+        for id in expected where listed.epochs[id] == nil {
             let since = before[id] ?? now
             absentSince[id] = since
             if now.milliseconds(since: since) >= Self.absenceMilliseconds { listed.gone.insert(id) }

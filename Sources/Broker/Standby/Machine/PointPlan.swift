@@ -25,8 +25,8 @@ struct PointPlan {
     private(set) var renewals: [AlterStandbyRequest.Renewal] = []
     /// No group's offset may be above these.
     private(set) var limits: [TopicIDPartition: Offset] = [:]
-    /// The point's partitions that it does not wait for.
-    private(set) var isPartial = false
+    /// The topics that may lack a part of the point, so that a transaction may be torn.
+    private(set) var incomplete: Set<ExactString> = []
     /// The copy of each of the point's partitions, and the mark that it gets if the point has arrived.
     private var reached: [TopicIDPartition: (copy: TopicIDPartition, mark: StandbyMark)] = [:]
 
@@ -47,10 +47,11 @@ struct PointPlan {
 
     /// While the standby copies.
     ///
-    /// - Parameter lacksDeletions: whether the source may have dropped tombstones of the topic that were never copied.
+    /// - Parameter lacksDeletions: whether the source may have dropped tombstones of the partition that were never copied.
     init(
         following point: SourcePoint?, of source: SourceTopics, in image: MetadataImage,
-        logs: [TopicIDPartition: StandbyTaskResponse.Log], lacksDeletions: (TopicImage) -> Bool
+        logs: [TopicIDPartition: StandbyTaskResponse.Log],
+        lacksDeletions: (TopicIDPartition) -> Bool
     ) {
         (self.image, self.logs) = (image, logs)
         var awaited = Set(point?.logs.keys.map { $0 } ?? [])
@@ -60,19 +61,19 @@ struct PointPlan {
             let isOutdated =
                 theirs.map { $0.endOffset > copy.mark.end.rawValue } == true
                 && copy.mark.end > .zero
-            react(to: copy, source, lacksDeletions: isOutdated && lacksDeletions(copy.topic))
+            react(to: copy, source, lacksDeletions: isOutdated && lacksDeletions(copy.id))
             guard let point, let theirs else { continue }
-            if copy.mark.phase == .diverged {
-                isPartial = true
-            } else if source.gone.contains(copy.source.topic) {
-                outcome = .outdated
+            if copy.mark.phase == .diverged || source.gone.contains(copy.source.topic) {
+                incomplete.insert(copy.topic.name.exact)
             } else {
                 compare(copy, with: theirs, later: point.laterEnds[copy.source])
             }
         }
         for id in awaited.sorted() {
-            if source.displaced.contains(id.topic) {
-                isPartial = true
+            if let name = source.refused[id.topic] {
+                incomplete.insert(name.exact)
+            } else if source.gone.contains(id.topic) {
+                incomplete.insert("the topic with the id \(id.topic)".exact)
             } else if source.epochs[id.topic] == nil {
                 outcome = .outdated
             } else {
@@ -93,6 +94,12 @@ struct PointPlan {
             guard let log = copy.log, log.endOffset >= 0 else {
                 wait(for: copy)
                 continue
+            }
+            let isShort =
+                log.isSettled && copy.mark.phase == .following
+                && log.endOffset < copy.mark.end.rawValue
+            if isShort || copy.mark.start > copy.mark.end || copy.mark.phase == .diverged {
+                incomplete.insert(copy.topic.name.exact)
             }
             if copy.mark.phase == .cutting {
                 endCut(of: copy)
@@ -132,6 +139,9 @@ struct PointPlan {
         let sourceEpoch = epochs.dropFirst(Int(copy.id.index.rawValue)).first?.rawValue ?? -1
         switch mark.phase {
         case .joining where log.wantedCut >= 0:
+            renew(copy, as: mark.cutting(at: Offset(log.wantedCut)), above: sourceEpoch)
+        // A log without records has nothing to keep. It may have been started anew within a batch.
+        case .following where log.wantedCut >= 0 && log.startOffset == log.endOffset:
             renew(copy, as: mark.cutting(at: Offset(log.wantedCut)), above: sourceEpoch)
         case .cutting: endCut(of: copy)
         case .following where log.wantedCut >= 0 || lacksDeletions:

@@ -16,9 +16,10 @@ struct RightsPlan {
     ///   - theirs: by kind. A kind that the source has not shown stays as it is.
     ///   - inherited: the keys of what the source has copied from this cluster, when that was its source.
     ///   - nodeUser: keeps its password, or the nodes could not log in.
+    ///   - keepsClusterRules: ACLs on the cluster are neither added nor removed.
     init(
         _ theirs: [Kind: [MetadataRecord]], inherited: [String], in image: MetadataImage,
-        nodeUser: String?, random: any RandomSource
+        nodeUser: String?, keepsClusterRules: Bool, random: any RandomSource
     ) {
         let own = Dictionary(grouping: Self.rights(in: image)) { $0.rightKey }
         let noted = Set(image.standby?.rights.keys.map { $0 } ?? [])
@@ -30,7 +31,7 @@ struct RightsPlan {
             else { continue }
             let present = own[key]?.first
             if case .accessControlEntry(var entry) = record {
-                if present != nil { continue }
+                if present != nil || keepsClusterRules && record.isClusterRule { continue }
                 entry.id = .random(random)
                 record = .accessControlEntry(entry)
             }
@@ -43,7 +44,10 @@ struct RightsPlan {
         }
         for key in copied.subtracting(wanted).sorted()
         where theirs.keys.contains(where: { key.text.hasPrefix($0.rawValue) }) {
-            let removed = own[key]?.filter { $0.user == nil || $0.user?.exact != nodeUser?.exact }
+            let removed = own[key]?.filter {
+                ($0.user == nil || $0.user?.exact != nodeUser?.exact)
+                    && !(keepsClusterRules && $0.isClusterRule)
+            }
             records += removed?.compactMap(\.removal) ?? []
             guard noted.contains(key) else { continue }
             records.append(.standbyRight(.with { ($0.key, $0.isRemoved) = (key.text, true) }))
@@ -70,6 +74,14 @@ extension MetadataRecord {
         (record.resourceType, record.resourceName) = (ConfigResourceType.group.rawValue, group)
         (record.name, record.value) = (name, value)
         return .config(record)
+    }
+
+    fileprivate var isClusterRule: Bool {
+        if case .accessControlEntry(let entry) = self {
+            AccessRule(entry)?.pattern.type == .cluster
+        } else {
+            false
+        }
     }
 
     fileprivate var user: String? {

@@ -42,10 +42,10 @@ struct SourcePoint: Sendable {
 struct SourceTopics: Sendable {
     /// The leader epochs of each topic's partitions.
     var epochs: [TopicID: [LeaderEpoch]] = [:]
-    /// Copies whose topic the source has not listed for a while.
+    /// Topics of copies or of points that the source has not listed for a while.
     var gone: Set<TopicID> = []
-    /// They are not copied, because another topic has their name here.
-    var displaced: Set<TopicID> = []
+    /// The names of those that cannot be copied, for example because another topic has the name here.
+    var refused: [TopicID: String] = [:]
 }
 
 extension StandbyTaskResponse.Log {

@@ -5,13 +5,15 @@ internal import ApusWireProtocol
 /// What the keeper's tasks have found, for each other and for the status.
 struct Findings: Sendable {
     /// A point that is older has a problem.
-    private static let patienceMilliseconds: Int64 = 10_000
+    static let patienceMilliseconds: Int64 = 10_000
     /// Sentences of one kind.
     private static let limit = 100
 
     var sourceKind = SourceKind.unknown
     /// nil until the source has listed them.
     var topics: SourceTopics?
+    /// Of the last point. It also has those that the standby's user may not describe.
+    var pointTopics: Set<TopicID> = []
     /// From before the next point.
     var shareGroups = GroupValues()
     /// When the newest point was asked for that is stored in full.
@@ -40,6 +42,11 @@ struct Findings: Sendable {
             let isLasting = waited > Self.patienceMilliseconds
             if isLasting { problems.insert(obstacle, at: 0) }
             if !isLasting, standby.state != .following { notes.insert(obstacle, at: 0) }
+        }
+        if let hidden = topics?.gone.intersection(pointTopics).count, hidden > 0 {
+            problems.append(
+                "the source has topics that the standby's user may not describe (\(hidden)), so they are not copied; "
+                    + "allow that, or exclude them")
         }
         for (id, copy) in zip(standby.topics.keys, standby.topics.values)
         where copy.sourceID != .zero {
@@ -71,9 +78,10 @@ struct Findings: Sendable {
         (row.name, row.partitionCount) = (topic.name, Int32(topic.partitions.count))
         let phases = copy.marks.map(\.phase)
         let isKept = phases.contains(.diverged) || topics?.gone.contains(copy.sourceID) == true
-        let isJoining = phases.contains(.joining) || phases.contains(.cutting)
+        let isJoining = phases.isEmpty || phases.contains(.joining) || phases.contains(.cutting)
         row.state =
             !standby.isCopying ? "stopped" : isKept ? "kept" : isJoining ? "joining" : "copying"
+        if phases.isEmpty { row.lagRecords = -1 }
         for partition in topic.partitions.prefix(phases.count) {
             guard let log = logs[TopicIDPartition(topic.id, partition.index)],
                 min(log.sourceEnd, log.endOffset) >= 0, !isKept

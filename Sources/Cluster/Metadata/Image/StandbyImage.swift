@@ -14,7 +14,13 @@ package struct StandbyChoice: Equatable, Sendable {
         self.excluded = excluded
     }
 
+    /// The topic of a gateway's catalog, for that of its reports. Those are about one site's gateways, so they are not copied.
+    fileprivate static func catalog(ofReports name: String) -> String? {
+        name.hasPrefix("_apus-") && name.hasSuffix("-status") ? name.dropLast(6) + "catalog" : nil
+    }
+
     package func contains(_ name: String) -> Bool {
+        if Self.catalog(ofReports: name) != nil { return false }
         if TopicName.isInternal(name) || excluded.contains(where: { Glob.matches($0, name) }) {
             return false
         }
@@ -140,9 +146,10 @@ extension MetadataImage {
         return .copy(mark, isStopped: !standby.isCopying)
     }
 
-    /// Whether the topic is a copy, or has been handed over.
-    package func refusesWrites(to name: String) -> Bool {
+    /// Whether the topic is a copy, or has been handed over. A gateway that cannot report runs nothing of its catalog.
+    package func refusesWrites(to topic: String) -> Bool {
         guard let standby else { return false }
+        let name = StandbyChoice.catalog(ofReports: topic) ?? topic
         if standby.state == .handedOver { return standby.choice.contains(name) }
         return topicIDs[name].flatMap { standby.topics[$0] } != nil
     }

@@ -126,7 +126,14 @@ extension ControllerMachine {
         var ids = ProducerIdsRecord()
         (ids.brokerId, ids.nextProducerId) = (-1, link.firstProducerId)
         let point = StandbyPointRecord.with { $0.number = (image.standby?.point.number ?? 0) + 1 }
+        // What has been handed over goes on refusing writes, also if it never becomes a copy.
+        let kept = image.topicsByName.filter {
+            image.standby?.state == .handedOver && image.standby?.choice.contains($0.name) == true
+        }
         return [.standby(link), .standbyPoint(point), .producerIds(ids)]
+            + kept.prefix(Self.recordLimit).map {
+                .standbyTopic(.init($0.id, source: $0.id, marks: []))
+            }
     }
 
     private func recordsCuttingDiverged(_ standby: StandbyImage) -> [MetadataRecord] {

@@ -19,6 +19,9 @@ extension ControllerMachine {
                 do throws(Refusal) {
                     records += try recordsFollowing(asked, as: topic, standby, context)
                 } catch {
+                    if standby.topics[topic.id] == nil {
+                        records.append(.standbyTopic(.init(topic.id, source: topic.id, marks: [])))
+                    }
                     problems.append(
                         "topic \(asked.name) cannot follow the source: \(error.message)")
                 }

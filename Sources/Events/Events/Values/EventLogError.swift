@@ -86,6 +86,8 @@ public struct EventLogError: Error, CustomStringConvertible {
     public let cause: (any Error)?
     /// If a handler throws this error, its job runs this until it succeeds, and handles the record again.
     package var remedy: (@Sendable () async throws -> Void)?
+    /// The cluster has refused it with POLICY_VIOLATION, as a standby does with writes.
+    package var isAgainstPolicy = false
     /// The group or cursor whose next records have been deleted, and where.
     package var overtaken: (reader: String, places: [Place])?
 

@@ -65,6 +65,8 @@ package struct ManageStandbyResponse: ResponseMessage {
     package var sourceKind: Int8 = 0
     package var doubtfulTransactions: [String] = []
     package var doubtfulCount: Int32 = 0
+    /// The first of the topics that may lack a part of the newest point.
+    package var incompleteTopics: [String] = []
     /// What keeps something from being copied, a sentence each.
     package var problems: [String] = []
     /// What is left out on purpose, a sentence each.
@@ -100,6 +102,7 @@ package struct ManageStandbyResponse: ResponseMessage {
         sourceKind = try reader.readInt8()
         doubtfulTransactions = try reader.readStrings(compact: true)
         doubtfulCount = try reader.readInt32()
+        incompleteTopics = try reader.readStrings(compact: true)
         problems = try reader.readStrings(compact: true)
         notes = try reader.readStrings(compact: true)
         setAside = try reader.readStrings(compact: true)
@@ -132,6 +135,7 @@ package struct ManageStandbyResponse: ResponseMessage {
         writer.write(sourceKind)
         writer.write(strings: doubtfulTransactions, compact: true)
         writer.write(doubtfulCount)
+        writer.write(strings: incompleteTopics, compact: true)
         writer.write(strings: problems, compact: true)
         writer.write(strings: notes, compact: true)
         writer.write(strings: setAside, compact: true)

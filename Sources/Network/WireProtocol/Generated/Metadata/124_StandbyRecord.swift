@@ -15,7 +15,7 @@ package struct StandbyRecord: MetadataRecordBody {
     /// The id of the source, or of the standby that this cluster has handed over to.
     package var peerClusterId: String = ""
     package var servers: String = ""
-    /// The settings of the client for the source. They are never shown.
+    /// The settings of the client for the source. No request shows them.
     package var settings: [ClientSetting] = []
     /// The stores that those settings name.
     package var files: [ClientFile] = []

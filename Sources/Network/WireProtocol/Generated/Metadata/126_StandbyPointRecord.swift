@@ -17,6 +17,8 @@ package struct StandbyPointRecord: MetadataRecordBody {
     /// The first of the transactional ids whose last transaction may be there in part.
     package var doubtfulTransactions: [String] = []
     package var doubtfulCount: Int32 = 0
+    /// The first of the topics that may lack a part of the point.
+    package var incompleteTopics: [String] = []
     /// What the group coordinators have to store before the next point.
     package var groups: [Group] = []
     package var unknownTaggedFields: [TaggedField] = []
@@ -29,6 +31,7 @@ package struct StandbyPointRecord: MetadataRecordBody {
         timeMs = try reader.readInt64()
         doubtfulTransactions = try reader.readStrings(compact: true)
         doubtfulCount = try reader.readInt32()
+        incompleteTopics = try reader.readStrings(compact: true)
         groups = try reader.readArray(of: Group.self, compact: true, version: version)
         unknownTaggedFields = try reader.readTaggedFields()
     }
@@ -38,6 +41,7 @@ package struct StandbyPointRecord: MetadataRecordBody {
         writer.write(timeMs)
         writer.write(strings: doubtfulTransactions, compact: true)
         writer.write(doubtfulCount)
+        writer.write(strings: incompleteTopics, compact: true)
         writer.write(array: groups, compact: true, version: version)
         writer.write(taggedFields: unknownTaggedFields)
     }
