@@ -17,9 +17,11 @@ import urllib.request
 from contextlib import contextmanager
 from pathlib import Path
 
+from broker import Broker
 from cases.metrics import LISTENS, METRICS
 from clients import kcat, share
 from clients.admin import confluent_admin, require_error, settle
+from clients.apus import Apus
 from cluster import free_ports
 from confluent_kafka import KafkaError
 from confluent_kafka.admin import NewTopic
@@ -204,14 +206,19 @@ def check_gateway_alert(alert, series, values, fires):
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--brokerd", required=True)
-    brokerd = parser.parse_args().brokerd
+    parser.add_argument("--apus", required=True)
+    options = parser.parse_args()
+    brokerd = options.brokerd
     check_sql_alerts()
     with (
         scratch_folder(keep=False) as folder,
         Context(brokerd, None, folder, short=True).own_cluster(
             {**METRICS, **ENCRYPTED_CONSOLE, "remote.storage.url": f"file://{folder}/bucket"}
         ) as cluster,
+        Broker(brokerd, folder / "source") as source,
     ):
+        # For the rules of a standby.
+        Apus(options.apus, cluster.bootstrap).run("standby", "start", "--source", source.address)
         admin, prometheus = confluent_admin(cluster.bootstrap), Prometheus()
         replicated = NewTopic(TOPIC, 3, 3, config={"min.insync.replicas": "3"})
         settle(admin.create_topics([replicated, NewTopic("unreplicated", 3, 1)]))

@@ -33,6 +33,7 @@ MODULES = (
     "reassignment",
     "balancing",
     "tiered",
+    "standby",
     "runbook",
     "shell",
     "manual",

@@ -82,6 +82,7 @@ OWN_VALUES = {
     "ShareFetch": {"memberId": "member", "acknowledgementBatches": []},
     "ShareAcknowledge": {"memberId": "member", "shareSessionEpoch": 1},
     "FetchSnapshot": {"topics.name": METADATA_LOG},
+    "AlterStandby": {"records": [{"value": b""}]},
     "AlterArchiveFolder": {"records": [{"value": b""}]},
 }
 

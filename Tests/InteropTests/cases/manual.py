@@ -28,6 +28,7 @@ BROKER = "brokerd --override group.initial.rebalance.delay.ms=0"
 PAGES = {
     "README.md": "",
     "docs/tutorials/three-nodes.md": f'python3() {{ {shlex.quote(sys.executable)} "$@"; }}',
+    "docs/tutorials/failover.md": "",
     "docs/operating/install.md": "",
     "docs/operating/cluster.md": "",
     "docs/operating/balancing.md": BROKER,
