@@ -125,6 +125,19 @@ groups:
         annotations:
           summary: "Records of {{ $labels.topic }} have waited an hour for their upload. See apus archive status."
 
+      - alert: ApusStandbyBehind
+        expr: max by (job) (apus_standby_lag_seconds) > 60
+        labels: {severity: critical}
+        annotations:
+          summary: "A failover would lose all that was written in the last {{ $value }} s. See apus standby status."
+
+      - alert: ApusStandbyProblem
+        expr: max by (job) (apus_standby_problems) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A part of the source is not being copied. apus standby status says which."
+
       - alert: ApusEventLoopsBusy
         expr: avg_over_time(kafka_network_socketserver_networkprocessoravgidle_percent[5m]) < 0.2
         for: 15m
